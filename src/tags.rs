@@ -41,6 +41,8 @@ pub enum Name<'a> {
     FailingName(&'a str),
     /// The number of this app's last failure, if the app has backups.
     LastFailure(&'a str),
+    /// What the node has found about this app, if it is impaired or failing.
+    Finding(&'a str),
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
     /// The last release that the node got from `scripts/deploy`.
@@ -104,6 +106,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
+            .chain(subject.strip_prefix("q.").map(Finding))
             .chain(subject.strip_prefix("s.").map(Strain))
             .chain(subject.strip_prefix("v.").map(Content))
             .chain(subject.strip_prefix("d.").map(Copy))
@@ -135,6 +138,7 @@ impl<'a> Name<'a> {
             Self::Certificate(app) => ("w.c.", app),
             Self::FailingName(app) => ("w.n.", app),
             Self::LastFailure(app) => ("w.f.", app),
+            Self::Finding(app) => ("w.q.", app),
             Self::Strain(app) => ("w.s.", app),
             Self::Release => ("t.release", ""),
             Self::Content(app) => ("w.v.", app),

@@ -492,8 +492,9 @@ impl Agent {
         earliest([
             self.delivery.next_deadline(),
             self.rules.next_deadline(),
-            self.hold_deadline(),
-            earliest(self.apps.iter().map(|own| own.copy.deadline())),
+            earliest(self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until)),
+            earliest(self.decisions.iter().map(|app| app.overall.until)),
+            earliest(self.apps.iter().flat_map(|own| [own.copy.deadline(), own.standing.next_deadline()])),
             watch,
             self.history.next_pass,
         ])

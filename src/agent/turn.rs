@@ -2,12 +2,16 @@
 
 use core::time::Duration;
 
+use crate::agent::decisions::{Inputs, choice};
+use crate::agent::inputs::copies;
+use crate::agent::inputs::evidence::Evidence;
+use crate::agent::logging::events::Event;
 use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::tags;
-use crate::agent::{Action, Agent};
-use crate::delivery::{self, MemberEvent, ReportKind};
+use crate::agent::{Action, Agent, OwnApp};
+use crate::delivery::{self, AppDecision, Delivery, MemberEvent, ReportKind};
 use crate::membership::{Member, SILENCE_LONG};
 use crate::text;
 use crate::time::Instant;
@@ -24,8 +28,7 @@ impl Agent {
         if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
             self.rules.was_late(now);
             if late > SILENCE_LONG {
-                self.note_absence();
-                self.note_absence_for_copies(now);
+                self.note_absence(now);
                 self.interrupt_history(now - late);
             }
             self.dirty = true;
@@ -76,36 +79,67 @@ impl Agent {
         }
     }
 
-    /// One pass from the members' tags to the handlers' runs. If it causes an event itself, the next pass is due at once.
+    /// One pass from the members' tags to the handlers' runs. If it changes a fact itself, the next pass is due at once.
     pub(super) fn run_pass(&mut self, now: Instant) {
+        self.update_facts(now);
+
+        let Self { identity, membership, rules, delivery, operator, apps, decisions, .. } = self;
+        let evidence = Evidence { now, me: &identity.node, membership, rules };
+        let inputs = Inputs { evidence, identity, delivery, overrides: &operator.overrides };
+
+        decisions.clear();
+        decisions.reserve_exact(apps.len());
+        decisions.extend(apps.iter_mut().map(|own| inputs.decide(own)));
+        self.dirty |= conclude(evidence, apps, decisions);
+        let events = report(evidence, apps, decisions, delivery);
+
+        self.act(now, events);
+    }
+
+    /// Brings this server's own facts and tags up to date, and finds whether it may act.
+    fn update_facts(&mut self, now: Instant) {
         self.with_world(now, |delivery, world| delivery.read_tags(now, world));
         self.rules.probes.handle_timeout(now);
         self.count_observations();
         self.end_turns(now);
         self.review_copies(now);
+        for own in &mut self.apps {
+            own.review(now);
+        }
+
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
         self.update_tags(now);
         self.warn_of_similar_names(now);
         self.apply_node_rules(now);
         self.dirty = false;
         self.read_reports();
-        self.decide_sets(now);
-        self.note_servers_out(now);
-        self.number_failures();
-        self.track_absence(now);
-        self.stand_in_if_needed();
-        let mut wanted = self.review_own_addresses();
+    }
+
+    /// Turns the decisions into log lines, probes, history, runs and tags.
+    fn act(&mut self, now: Instant, events: Vec<Event>) {
+        events.into_iter().for_each(|event| self.emit(event));
         self.report_reachability(now);
         self.report_names(now);
-        self.log_sites(now);
+        self.note_servers_out(now);
+        self.keep_published_members();
+
+        let mut wanted = self.review_own_addresses();
         wanted.append(&mut self.watch_suspects(now));
         wanted.append(&mut self.observe(now));
         self.update_probes(now, wanted);
         self.record_history(now);
-        self.apply_demand(now);
+        self.drain_checks();
+
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.update_tags(now);
+    }
+
+    /// However long ago they failed.
+    fn keep_published_members(&mut self) {
+        let sets = self.apps.iter().filter_map(|own| own.published(&self.delivery)).collect::<Vec<_>>();
+        self.membership
+            .set_kept(sets.iter().flat_map(|set| set.iter()).map(|address| address.node.clone()).collect());
     }
 
     fn update_tags(&mut self, now: Instant) {
@@ -179,4 +213,38 @@ impl Agent {
             }
         }
     }
+}
+
+/// Returns whether a fact has changed.
+fn conclude(evidence: Evidence<'_>, apps: &mut [OwnApp], decisions: &[AppDecision]) -> bool {
+    copies::track_absence(evidence, apps);
+
+    let mut has_changed = false;
+    for (own, app) in apps.iter_mut().zip(decisions) {
+        has_changed |= choice::apply(evidence, own, app);
+    }
+    has_changed
+}
+
+fn report(
+    evidence: Evidence<'_>,
+    apps: &mut [OwnApp],
+    decisions: &[AppDecision],
+    delivery: &mut Delivery,
+) -> Vec<Event> {
+    let Evidence { now, me, membership, rules } = evidence;
+    let mut events = Vec::new();
+
+    for (own, app) in apps.iter_mut().zip(decisions) {
+        events.extend(copies::report(now, me, own, delivery));
+        events.extend(own.logged.of_servers(now, me, membership, app));
+        // While this node may not act, its desired set has no effect.
+        if rules.may_act.is_ok() {
+            events.extend(own.logged.of_set(now, app));
+        }
+        if rules.has_settled {
+            events.extend(own.logged.of_site(now, app));
+        }
+    }
+    events
 }

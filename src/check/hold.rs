@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::AppState;
+use super::{AppState, Held};
 use crate::time::{Instant, flap};
 
 /// The combined check result with `hold_up` applied.
@@ -11,8 +11,8 @@ pub struct Hold {
     shown: AppState,
     /// The checks pass again, but the instance is reported as down until this time.
     until: Option<Instant>,
-    /// The value that `until` would have without flaps.
-    until_min: Instant,
+    /// The value that `until` would have without flaps, until that has come.
+    until_min: Option<Instant>,
     /// The first up after a start needs no hold.
     was_up: bool,
     /// How often in a row it went down again soon after it had returned, or while held.
@@ -22,15 +22,16 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::until`].
+    /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::next_deadline`].
     pub fn update(&mut self, now: Instant, verdict: AppState, hold_up: Duration) {
+        self.until_min.take_if(|until| *until <= now);
         match (verdict, self.until) {
             (AppState::Up, _) if self.shown == AppState::Up => {}
             (AppState::Up, None) if self.was_up => {
                 let hold = self.hold(now, hold_up);
                 match hold.is_zero() {
                     true => self.show_up(now),
-                    false => (self.until, self.until_min) = (Some(now + hold), now + hold_up),
+                    false => (self.until, self.until_min) = (Some(now + hold), Some(now + hold_up)),
                 }
             }
             (AppState::Up, Some(until)) if now < until && !hold_up.is_zero() => {}
@@ -41,9 +42,17 @@ impl Hold {
         }
     }
 
-    /// Limits the current hold to `hold_up`, regardless of earlier flaps.
-    pub fn shorten(&mut self) {
-        self.until = self.until.map(|until| until.min(self.until_min));
+    pub fn held(&self) -> Option<Held> {
+        self.until.map(|_| if self.until_min.is_some() { Held::ForHoldUp } else { Held::ForFlaps })
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.until.and(self.until_min).or(self.until)
+    }
+
+    pub fn forget_flaps(&mut self) {
+        self.flaps = 0;
+        self.changed_at = None;
     }
 
     pub fn end(&mut self, now: Instant) {

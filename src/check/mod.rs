@@ -2,6 +2,7 @@
 
 pub mod attempt;
 pub mod cause;
+mod findings;
 mod hold;
 pub mod http;
 pub mod https;
@@ -11,7 +12,6 @@ pub mod names;
 pub mod redirect;
 pub mod schedule;
 mod score;
-mod strain;
 pub mod version;
 
 use core::net::SocketAddr;
@@ -25,13 +25,12 @@ use crate::rng::Rng;
 use crate::time::{Instant, duration, earliest};
 use attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
 use cause::Cause;
+pub use findings::{Findings, Held, Strain};
 use hold::Hold;
 use listener::Listener;
 use names::Names;
 use schedule::{Schedule, Step};
-use score::{Level, Trouble};
-pub use strain::{Demand, Strain};
-use strain::{Findings, Judge};
+use score::Level;
 use version::Reading;
 
 names! {
@@ -87,6 +86,11 @@ impl Config {
         if tls.is_some_and(|tls| !tls.any_certificate) { self.names.tested().collect() } else { Vec::new() }
     }
 
+    /// How long the checks must pass until their failures are forgotten.
+    pub fn calm_time(&self) -> Duration {
+        self.checks.iter().map(score::calm_time).max().unwrap_or_default()
+    }
+
     /// The same app on a node that does not serve it.
     pub fn unserved(&self) -> Self {
         Self { checks: Vec::new(), always_up: false, version: None, ..self.clone() }
@@ -134,11 +138,9 @@ pub struct App {
     next_number: usize,
     grace_until: Instant,
     hold: Hold,
-    judge: Judge,
+    findings: Findings,
     names: Names,
     version: version::Reader,
-    /// Why the app is reported as down even if its checks pass.
-    kept_out: Option<Box<str>>,
     /// What the checks said when they took the app down.
     failure: Option<Box<str>>,
     failed_time: Duration,
@@ -211,10 +213,6 @@ impl App {
         }
         self.config = config;
         self.begin_grace(now);
-        // Other checks may end a flaky app's failures, but they end no overload.
-        if self.judge.strain() == Some(Strain::Kept) {
-            self.resume(now, Strain::Kept);
-        }
         self.update_state(now);
     }
 
@@ -223,9 +221,6 @@ impl App {
         let level = if strain == Strain::Flaky { Level::Flaky } else { Level::Suspected };
         for check in &mut self.checks {
             check.schedule.resume(now, level);
-        }
-        if strain == Strain::Kept {
-            self.judge.keep(now);
         }
 
         self.end_grace(now);
@@ -285,19 +280,6 @@ impl App {
         }
     }
 
-    /// With a `cause`, the app is reported as down although it is healthy. An override goes first.
-    pub fn keep_out(&mut self, now: Instant, cause: Option<Box<str>>) {
-        if self.kept_out != cause {
-            self.kept_out = cause;
-            self.update_state(now);
-        }
-    }
-
-    /// A failure of the checks is the more urgent cause.
-    fn why_kept_out(&self) -> Option<&str> {
-        self.kept_out.as_deref().filter(|_| self.hold.shown() != AppState::Down && self.forced.is_none())
-    }
-
     pub fn handle_timeout(&mut self, now: Instant) {
         let counts = self.failures_count(now);
         for check in &mut self.checks {
@@ -313,11 +295,33 @@ impl App {
         self.update_state(now);
     }
 
-    pub fn handle_demand(&mut self, now: Instant, demand: Demand) {
-        if self.judge.demand != demand {
-            self.judge.demand = demand;
-            self.update_state(now);
+    /// While a late answer would keep the server in DNS, its checks wait for one.
+    pub fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
+        for check in &mut self.checks {
+            let since = &mut check.schedule.in_demand_since;
+            *since = is_in_demand.then(|| since.unwrap_or(now));
         }
+    }
+
+    /// A turn's command may have repaired the app, so only new failures count against it. `is_tested` says that the checks
+    /// have passed since the command.
+    pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
+        for check in &mut self.checks {
+            check.schedule.forget_score(is_tested);
+        }
+        self.forget_flaps();
+        if is_tested {
+            self.hold.end(now);
+        }
+        self.update_state(now);
+    }
+
+    pub fn forget_flaps(&mut self) {
+        self.hold.forget_flaps();
+    }
+
+    pub fn findings(&self) -> Findings {
+        self.findings
     }
 
     pub fn poll_action(&mut self) -> Option<Action> {
@@ -345,12 +349,14 @@ impl App {
     pub fn next_deadline(&self) -> Option<Instant> {
         let checks =
             self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_deadline()));
-        earliest(checks.chain([self.hold.until(), self.forced_until(), self.strain_until()]))
+        earliest(checks.chain([self.hold.next_deadline(), self.forced_until(), self.strain_until()]))
     }
 
     /// Without another right answer, the app then counts as broken.
     fn strain_until(&self) -> Option<Instant> {
-        self.judge.strain()?;
+        if !self.findings.still_answers || !self.findings.has_trouble {
+            return None;
+        }
         let failing = self.checks().filter(|check| check.state() != AppState::Up);
         earliest(failing.map(|check| check.score().silent_at()))
     }
@@ -358,15 +364,13 @@ impl App {
     /// Overrides the state, optionally until a deadline. `None` ends the override.
     pub fn force(&mut self, now: Instant, to: Option<AppState>, until: Option<Instant>) {
         self.forced = to.map(|to| Forced { to, until });
+        for check in &mut self.checks {
+            check.schedule.is_in_maintenance = to == Some(AppState::Maint);
+        }
         self.update_state(now);
     }
 
-    /// Whether the checks pass again, but `hold_up` still reports the app as down.
-    pub fn is_held(&self) -> bool {
-        self.hold.until().is_some()
-    }
-
-    /// Whether the app would be up without an override and [`App::keep_out`].
+    /// Whether the app would be up without an override.
     pub fn is_healthy(&self) -> bool {
         self.hold.shown() == AppState::Up
     }
@@ -394,14 +398,9 @@ impl App {
         self.checks.iter().any(|check| check.schedule.is_untried())
     }
 
-    /// Why the checks took the app down, until it is up again. Or why it is kept, or a check cannot be started.
+    /// Why the checks took the app down, until it is up again. Or why a check cannot be started.
     pub fn failure(&self) -> Option<&str> {
-        self.why_kept_out().or(self.failure.as_deref())
-    }
-
-    /// `None` while the state is forced, or the app is kept out.
-    pub fn strain(&self) -> Option<Strain> {
-        self.judge.strain().filter(|_| self.forced.is_none() && self.kept_out.is_none())
+        self.failure.as_deref()
     }
 
     /// Estimates for how long the app has failed its visitors at an open port. See `loss.rs`.
@@ -424,15 +423,9 @@ impl App {
         self.names.verdict()
     }
 
-    /// Ends `hold_up`, because no other server is left.
+    /// Ends `hold_up`, because the site needs this server.
     pub fn end_hold(&mut self, now: Instant) {
         self.hold.end(now);
-        self.update_state(now);
-    }
-
-    /// Drops the flap penalty. When too few other instances are up, an unstable one is better than none.
-    pub fn shorten_hold(&mut self, now: Instant) {
-        self.hold.shorten();
         self.update_state(now);
     }
 
@@ -466,18 +459,12 @@ impl App {
 
     /// Describes the worst check, such as `2/3 failed: connection refused`. A forced state is ignored.
     pub fn summary(&self, now: Instant) -> String {
-        if let Some(cause) = self.why_kept_out() {
-            return cause.into();
-        }
         if let Some(until) = self.hold.until() {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
-        if let Some(trouble) = self.trouble() {
-            return match now.since(trouble.failed_at()) {
-                calm if calm < CALM_SHOWN_MIN => trouble.to_string(),
-                calm => format!("no failure for {}", duration::rounded(calm)),
-            };
+        if let Some(text) = self.trouble_text(now).filter(|_| self.is_out_as_flaky()) {
+            return text;
         }
         match self.checks().min_by_key(|schedule| weight(schedule)) {
             None if self.config.always_up => "always up".into(),
@@ -490,13 +477,19 @@ impl App {
         self.checks.iter().map(|check| &check.schedule)
     }
 
-    /// The failures of the worst check, while the app is flaky or kept.
-    fn trouble(&self) -> Option<&Trouble> {
-        if !matches!(self.judge.strain(), Some(Strain::Flaky | Strain::Kept)) {
-            return None;
-        }
+    /// Describes the recent failures of the worst check.
+    pub fn trouble_text(&self, now: Instant) -> Option<String> {
         let troubled = self.checks().map(Schedule::score).filter(|score| score.trouble().is_some());
-        troubled.max_by_key(|score| score.level())?.trouble()
+        let trouble = troubled.max_by_key(|score| score.level())?.trouble()?;
+
+        Some(match now.since(trouble.failed_at()) {
+            calm if calm < CALM_SHOWN_MIN => trouble.to_string(),
+            calm => format!("no failure for {}", duration::rounded(calm)),
+        })
+    }
+
+    fn is_out_as_flaky(&self) -> bool {
+        self.findings.is_flaky && self.config.removes_flaky
     }
 
     /// Aborts removed checks and keeps track of those whose programs still have to exit.
@@ -526,29 +519,22 @@ impl App {
         self.collect_failed_time(now);
 
         let was_down = self.hold.shown() == AppState::Down;
-        let strain_before = self.judge.strain();
-        let verdict = self.judge.update(now, &self.config, self.findings(now), was_down);
-        let strain = self.judge.strain();
-        let is_kept = strain == Some(Strain::Kept);
-        for check in &mut self.checks {
-            check.schedule.is_in_demand = is_kept || self.judge.demand.is_high();
-        }
+        let was_flaky = self.is_out_as_flaky();
+        self.findings = self.examine(now);
+        let is_flaky = self.is_out_as_flaky();
 
         // A flaky app has proved itself for long enough when it returns.
-        let needs_hold = !is_kept && strain_before != Some(Strain::Flaky);
-        let hold_up = if needs_hold { self.config.hold_up } else { Duration::ZERO };
-        self.hold.update(now, verdict, hold_up);
+        let hold_up = if was_flaky { Duration::ZERO } else { self.config.hold_up };
+        self.hold.update(now, if is_flaky { AppState::Down } else { self.verdict() }, hold_up);
+        self.findings.state = self.hold.shown();
+        self.findings.held = self.hold.held();
 
         let is_down = self.hold.shown() == AppState::Down;
         let is_untried = !is_down && self.has_untried_check();
-        let has_same_cause = match strain {
-            Some(Strain::Flaky | Strain::Kept) => strain == strain_before,
-            Some(Strain::Suspected) | None => was_down,
-        };
-        if !is_down && !is_kept && !is_untried {
+        if !is_down && !is_untried {
             self.failure = None;
-        } else if !has_same_cause {
-            self.failure = Some(self.trouble().map_or_else(|| self.summary(now), Trouble::to_string).into());
+        } else if !was_down || (is_flaky && !was_flaky) {
+            self.failure = Some(self.summary(now).into());
         }
 
         let awaits_version =
@@ -556,7 +542,6 @@ impl App {
         let state = match self.forced {
             _ if !self.has_instance() => AppState::Unknown,
             Some(forced) => forced.to,
-            None if self.kept_out.is_some() => AppState::Down,
             None if is_untried || awaits_version => AppState::Unknown,
             None => self.hold.shown(),
         };
@@ -578,17 +563,20 @@ impl App {
         }
     }
 
-    fn findings(&self, now: Instant) -> Findings {
+    /// The findings that do not depend on the hold.
+    fn examine(&self, now: Instant) -> Findings {
         let level = self.checks().map(|check| check.score().level()).max().unwrap_or_default();
+        let failing = || self.checks().filter(|check| check.state() != AppState::Up);
+        let still_answers = failing().all(|check| check.score().still_answers(now));
+
         Findings {
-            verdict: self.verdict(),
-            level,
-            is_slow: self.checks().any(|check| check.score().is_slow()),
-            still_answers: self
-                .checks()
-                .all(|check| check.state() == AppState::Up || check.score().still_answers(now)),
-            is_calm: self.checks().all(|check| check.score().trouble().is_none()),
-            calm_time: self.checks().map(|check| score::calm_time(check.config())).max().unwrap_or_default(),
+            still_answers,
+            is_strained: still_answers && level > Level::Steady,
+            is_slow: still_answers && self.checks().any(|check| check.score().is_slow()),
+            is_flaky: still_answers && level == Level::Flaky,
+            has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
+            gives_errors: self.verdict() == AppState::Down && failing().all(Schedule::has_failed_by_answer),
+            ..self.findings
         }
     }
 
@@ -669,4 +657,4 @@ const VERSION_READING: usize = usize::MAX - 1;
 const CALM_SHOWN_MIN: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -36,8 +36,12 @@ pub struct Schedule {
     has_timed_out: bool,
     /// The next result is the second one of `confirms_fall`.
     is_confirming: bool,
-    /// The site can hardly do without this server.
-    pub(super) is_in_demand: bool,
+    /// Since when the site can hardly do without this server.
+    pub(super) in_demand_since: Option<Instant>,
+    /// The operator is at work, so failures do not add to the score.
+    pub(super) is_in_maintenance: bool,
+    /// The last failure was a wrong status or body.
+    has_failed_by_answer: bool,
     score: Score,
     loss: LossMeter,
 }
@@ -82,7 +86,9 @@ impl Schedule {
             untried_since: None,
             has_timed_out: false,
             is_confirming: false,
-            is_in_demand: false,
+            in_demand_since: None,
+            is_in_maintenance: false,
+            has_failed_by_answer: false,
             score: Score::default(),
             loss: LossMeter::default(),
         }
@@ -109,6 +115,7 @@ impl Schedule {
         match self.phase {
             Phase::Waiting { .. } => {
                 self.phase = Phase::Running { started: now, give_up_at: now + self.patience(now) };
+                self.score.handle_run_start(now, &self.config);
                 Some(Step::Start)
             }
             Phase::Running { .. } => {
@@ -194,6 +201,18 @@ impl Schedule {
         (self.state, self.passes, self.fails, self.last) = (AppState::Unknown, 0, 0, None);
         (self.pause, self.untried_since) = (PAUSE_FIRST, None);
         self.score = Score::default();
+    }
+
+    /// A flaky check may be up by chance, so it needs `rise` new passes unless it `is_tested`.
+    pub(super) fn forget_score(&mut self, is_tested: bool) {
+        if self.score.level() == Level::Flaky && !is_tested {
+            (self.state, self.passes) = (AppState::Down, 0);
+        }
+        self.score = Score::default();
+    }
+
+    pub(super) fn has_failed_by_answer(&self) -> bool {
+        self.has_failed_by_answer
     }
 
     /// Gives a check without results the level that its app had before.
@@ -301,8 +320,10 @@ impl Schedule {
 
         // A long wait may delay the return of an app that hangs. It pays only while a late answer would keep the app.
         let longest = silence_max(&self.config);
-        let has_just_begun = self.failing_since.is_some_and(|since| now.since(since) < 2 * longest);
-        let does_pay = is_down && self.is_in_demand && (has_just_begun || self.score.still_answers(now));
+        let has_just_begun =
+            self.failing_since.max(self.in_demand_since).is_some_and(|since| now.since(since) < 2 * longest);
+        let does_pay =
+            is_down && self.in_demand_since.is_some() && (has_just_begun || self.score.still_answers(now));
         let patience = if does_pay { longest } else { interval.min(self.pause) };
         patience.min(PATIENCE_MAX).max(timeout)
     }
@@ -317,11 +338,15 @@ impl Schedule {
         let is_timeout = took >= self.config.timeout * 9 / 10;
         self.has_timed_out = !outcome.passed() && (self.has_timed_out || is_timeout);
         self.is_confirming = false;
+        if !outcome.passed() {
+            self.has_failed_by_answer = matches!(outcome, Outcome::Wrong(_) | Outcome::ServerError(_));
+        }
 
         let follows_pass = self.passes > 0;
         let was_down = self.state == AppState::Down;
         self.count_in_a_row(now, &outcome, counts);
 
+        self.score.handle_run_end();
         let mut visit = Visit::Served;
         if outcome.passed() {
             self.score.handle_pass(now, &self.config);
@@ -333,10 +358,13 @@ impl Schedule {
                 cause: outcome.text(),
                 follows_pass,
                 is_late,
+                took,
                 is_down,
                 has_timed_out: self.has_timed_out,
             };
-            self.score.handle_failure(now, &self.config, &failure);
+            if !self.is_in_maintenance {
+                self.score.handle_failure(now, &self.config, &failure);
+            }
 
             visit = if is_late && took <= 2 * self.config.timeout {
                 Visit::ServedLate

@@ -15,6 +15,8 @@ pub struct Score {
     trouble: Option<Box<Trouble>>,
     /// [`silence_max`] after the last right answer, in time or late. `None` if the port has closed since.
     silent_at: Option<Instant>,
+    /// When the run in progress should answer, if the app is as slow as it was. That run is waited for.
+    awaited_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -25,8 +27,11 @@ pub struct Trouble {
     bursts: u8,
     has_been_down: bool,
     has_timed_out: bool,
-    has_been_late: bool,
+    /// How long the last late answer took.
+    delay: Option<Duration>,
     failed_at: Instant,
+    /// The last failure that did not stand alone. Any server may fail a check now and then.
+    relapsed_at: Option<Instant>,
     cause: Box<str>,
     /// Both are halved at [`CHECKS_COUNTED_MAX`], so that old results fade.
     checks: u16,
@@ -50,6 +55,7 @@ pub struct Failure<'a> {
     pub follows_pass: bool,
     /// The answer was right, but came after the timeout.
     pub is_late: bool,
+    pub took: Duration,
     /// `fall` has been reached.
     pub is_down: bool,
     /// A run has timed out since the last pass.
@@ -61,7 +67,20 @@ impl Score {
     pub fn resumed(now: Instant, config: &CheckConfig, level: Level) -> Self {
         let points = if level == Level::Flaky { FLAKY_POINTS } else { FAILURE_POINTS };
         let trouble = Trouble { points, level, failed_at: now, ..Trouble::default() };
-        Self { trouble: Some(Box::new(trouble)), silent_at: Some(now + silence_max(config)) }
+        Self {
+            trouble: Some(Box::new(trouble)),
+            silent_at: Some(now + silence_max(config)),
+            awaited_until: None,
+        }
+    }
+
+    pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
+        let delay = self.trouble().and_then(|trouble| trouble.delay).filter(|_| self.silent_at > Some(now));
+        self.awaited_until = delay.map(|delay| now + delay + config.timeout);
+    }
+
+    pub fn handle_run_end(&mut self) {
+        self.awaited_until = None;
     }
 
     pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
@@ -70,7 +89,8 @@ impl Score {
         let Some(trouble) = &mut self.trouble else { return };
         trouble.points = trouble.points.saturating_sub(1);
         trouble.count_check();
-        if now.since(trouble.failed_at) >= calm_time(config) {
+        let calm_since = trouble.relapsed_at.filter(|_| trouble.points == 0).unwrap_or(trouble.failed_at);
+        if now.since(calm_since) >= calm_time(config) {
             self.trouble = None;
         }
     }
@@ -100,7 +120,7 @@ impl Score {
     }
 
     pub fn is_slow(&self) -> bool {
-        self.trouble.as_ref().is_some_and(|trouble| trouble.has_been_late)
+        self.trouble.as_ref().is_some_and(|trouble| trouble.delay.is_some())
     }
 
     /// Whether more results are needed soon.
@@ -110,18 +130,21 @@ impl Score {
 
     /// Whether the app has given a right answer lately. That tells a busy app from a broken one.
     pub fn still_answers(&self, now: Instant) -> bool {
-        self.silent_at > Some(now)
+        self.silent_at() > Some(now)
     }
 
     /// When [`Score::still_answers`] ends.
     pub fn silent_at(&self) -> Option<Instant> {
-        self.silent_at
+        self.silent_at.max(self.awaited_until)
     }
 }
 
 impl Trouble {
     fn add(&mut self, now: Instant, failure: &Failure<'_>) {
         self.has_timed_out |= failure.has_timed_out;
+        if self.points > 0 || !failure.follows_pass {
+            self.relapsed_at = Some(now);
+        }
         let is_relapse = failure.follows_pass && self.would_relapse();
         if failure.follows_pass {
             self.bursts = self.bursts.saturating_add(1);
@@ -135,7 +158,7 @@ impl Trouble {
         }
 
         self.has_been_down |= failure.is_down;
-        self.has_been_late |= failure.is_late;
+        self.delay = failure.is_late.then_some(failure.took).or(self.delay);
         self.failed_at = now;
         self.cause = failure.cause.into();
         self.failures += 1;

@@ -10,7 +10,7 @@ const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
 }
 
-fn tcp(port: u16) -> CheckConfig {
+pub fn tcp(port: u16) -> CheckConfig {
     check(Target::Tcp(([127, 0, 0, 1], port).into()))
 }
 
@@ -32,7 +32,7 @@ fn check(target: Target) -> CheckConfig {
     }
 }
 
-fn config(checks: Vec<CheckConfig>) -> Config {
+pub fn config(checks: Vec<CheckConfig>) -> Config {
     Config {
         name: "web".into(),
         checks,

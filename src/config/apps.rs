@@ -357,6 +357,7 @@ fn all_down(report: &mut Report, section: &Section<'_, App>) -> AllDown {
         field.reject(report, "is an empty list; to publish nothing, write \"empty\"");
     }
     match (field.word(report), field.spot()) {
+        (_, None) => AllDown::Best,
         (Some(AllDownWord::Keep), _) => AllDown::Keep,
         (Some(AllDownWord::All), _) => AllDown::All,
         (Some(AllDownWord::Empty), _) => AllDown::Empty,

@@ -84,6 +84,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::FailingName(_)
             | Name::DnsDiffers(_)
             | Name::LastFailure(_)
+            | Name::Finding(_)
             | Name::Strain(_)
             | Name::Release
             | Name::Content(_)

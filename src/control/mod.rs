@@ -23,6 +23,7 @@ use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::copies::CopyState;
 use crate::safety::site::SiteState;
+use crate::view::Verdict;
 
 pub use request::{
     FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level, target_text, targets,
@@ -177,6 +178,8 @@ replies! {
         pub publish: Option<bool>,
         /// Whether the address is in the published set, if that is known.
         pub shown: Option<bool>,
+        /// `null` if the address belongs to no server of the app.
+        pub verdict: Option<Word<Verdict>>,
         /// Set while its server fails some of its checks.
         pub strain: Option<Word<Strain>>,
         /// What `why` says, for programs.
@@ -412,6 +415,8 @@ replies! {
         pub certificate_days: Option<u64>,
         /// How the copy here compares with the others, unless it is current.
         pub copy: Option<Word<CopyState>>,
+        /// For how long at least this server has been unpublished.
+        pub unpublished_secs: Option<u64>,
         pub instances: Vec<Instance>,
         /// With `verbose` only.
         pub checks: Vec<Check>,
@@ -424,6 +429,10 @@ replies! {
         pub member: Word<State>,
         pub state: Word<AppState>,
         pub forced: bool,
+        /// Older versions send none.
+        pub verdict: Word<Verdict>,
+        /// It could take the answering node's visitors for a turn: now, or after its own maintenance.
+        pub relieves: bool,
         /// Set while it fails some of its checks.
         pub strain: Option<Word<Strain>>,
         /// The node whose `m.NODE` tag withdraws it.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::addresses::{Address, contains};
 use super::{Decision, Reason, steadiness};
-use crate::view::Instance;
+use crate::view::{Instance, Rank};
 
 /// An app's `publish_max` and `prefer`.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,8 +16,9 @@ pub struct Backup {
 impl Backup {
     /// Moves the surplus servers from the desired set to `decision.backups`.
     ///
-    /// `usable` are the addresses that the rules before min_up would publish. Their servers come first. Ties are broken by
-    /// `prefer`, then in favour of the `incumbents`, then by steadiness, then by name.
+    /// `usable` are the addresses that the rules before min_up would publish. Their servers come first, the well
+    /// before the impaired. Ties are broken by `prefer`, then in favour of the `incumbents`,
+    /// then by steadiness, then by name.
     pub(super) fn limit(
         &self,
         instances: &[Instance],
@@ -33,7 +34,20 @@ impl Backup {
             let is_usable = contains(usable, it.addr);
             // A switch between two broken servers helps nobody.
             let is_useless_switch = !is_usable && !is_incumbent;
-            (!is_usable, is_useless_switch, place, !is_incumbent, last_failure(&it.node), it.node.clone())
+            let rank = instances
+                .iter()
+                .find(|instance| instance.node == it.node)
+                .map(|instance| instance.verdict().rank());
+            let is_impaired = is_usable && rank == Some(Rank::Impaired);
+            (
+                !is_usable,
+                is_useless_switch,
+                is_impaired,
+                place,
+                !is_incumbent,
+                last_failure(&it.node),
+                it.node.clone(),
+            )
         };
         // Fallback addresses belong to no server.
         let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(rank).collect();

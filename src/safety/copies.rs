@@ -1,7 +1,7 @@
-//! The copy rule: a server that was away and has an old copy of a site reports the app as down.
+//! The copy rule: a server has an old copy of a site if a change came while it was away.
 //!
-//! Each server judges only itself, from the versions in the others' tags. So every other rule, and every older picored,
-//! sees an ordinary `down`. Contents have no order, and the servers' dates may differ, so a Lamport clock numbers them.
+//! Each server judges only itself, from the versions in the others' tags.
+//! Contents have no order, and the servers' dates may differ, so a Lamport clock numbers them.
 
 use core::fmt;
 use core::time::Duration;
@@ -89,9 +89,9 @@ names! {
         Overdue = "overdue",
         /// Its version has been unreadable for as long.
         Unreadable = "unreadable",
-        /// The server has missed a release, and reports the app as down.
+        /// The server has missed a release.
         KeptOut = "out",
-        /// It has missed a release, but no other server can serve.
+        /// How `KeptOut` is shown while the site needs the server.
         StandsIn = "stands-in",
     }
 }
@@ -145,6 +145,16 @@ pub fn newest(peers: &[Peer]) -> Version {
     peers.iter().map(|peer| peer.version).fold(Version::default(), Version::newest)
 }
 
+/// `None` if no server is surely ahead. A content that one server alone has found at its start may be an old backup.
+fn lead(own: Version, peers: &[Peer]) -> Option<Lead> {
+    let ahead = Vec::from_iter(peers.iter().map(|peer| peer.version).filter(|&other| own.is_behind(other)));
+    let newest = ahead.iter().copied().reduce(Version::newest)?;
+    let number = newest.content.map_or(0, |content| content.number);
+
+    let may_be_backup = ahead.len() == 1 && number % STEP != 0 && newest.release <= own.release;
+    (!may_be_backup).then_some((newest.release, number, ahead.len()))
+}
+
 /// What this server knows when it judges its copy.
 pub struct Facts<'a> {
     pub release: u64,
@@ -152,8 +162,10 @@ pub struct Facts<'a> {
     pub is_unreadable: bool,
     /// The tags of all running members have arrived.
     pub has_all_tags: bool,
-    /// Its checks fail, or the runner holds it out after an absence.
-    pub is_out: bool,
+    /// Its checks fail.
+    pub has_failed: bool,
+    /// The runner holds it out after an absence.
+    pub is_held_out: bool,
     /// Some running server has the turn.
     pub is_turn_taken: bool,
 }
@@ -166,9 +178,16 @@ pub struct OwnCopy {
     pub content: Option<Content>,
     /// This process has read the content.
     has_read: bool,
+    /// How far the others were ahead when this server last served.
+    pub known_lead: Option<Lead>,
+    /// The one before, and when it was replaced. A server may hear of a release before it hears that it was missed.
+    earlier_lead: Option<(Lead, Instant)>,
     absence: Option<Absence>,
     alarm_at: Option<Instant>,
 }
+
+/// The newest release, the number of the newest content, and how many servers are ahead.
+pub type Lead = (u64, u32, usize);
 
 /// It lasts until the server has heard what happened meanwhile.
 #[derive(Clone, Copy)]
@@ -190,11 +209,20 @@ impl OwnCopy {
         }
     }
 
-    pub fn saved(&self) -> Option<String> {
+    /// `is_in` says that the site needs this server.
+    pub fn shown(&self, is_in: bool) -> CopyState {
+        match self.state {
+            state if !state.has_missed_release() => state,
+            _ if is_in => CopyState::StandsIn,
+            _ => CopyState::KeptOut,
+        }
+    }
+
+    pub fn saved(&self, is_in: bool) -> Option<String> {
         match self.content {
-            Some(content) => Some(format!("{} {content}", self.state)),
+            Some(content) => Some(format!("{} {content}", self.shown(is_in))),
             None if self.state == CopyState::Current => None,
-            None => Some(self.state.to_string()),
+            None => Some(self.shown(is_in).to_string()),
         }
     }
 
@@ -269,6 +297,12 @@ impl OwnCopy {
             _ => CopyState::Overdue,
         };
 
+        if self.state == CopyState::Current {
+            (self.known_lead, self.earlier_lead) = (None, None);
+        } else if !self.state.has_missed_release() {
+            self.learn(now, lead(own, facts.peers).unwrap_or_default());
+        }
+
         if self.state == CopyState::Differs && !facts.is_turn_taken {
             self.alarm_at.get_or_insert(now + DIFFERENCE_MAX);
         } else {
@@ -285,6 +319,18 @@ impl OwnCopy {
         self.alarm_at
     }
 
+    fn learn(&mut self, now: Instant, lead: Lead) {
+        if Some(lead) > self.known_lead {
+            let earlier = self.known_lead.replace(lead).unwrap_or_default();
+            self.earlier_lead = Some((self.lead_before(now).unwrap_or(earlier), now));
+        }
+    }
+
+    /// What the server knew before, if it has only just learnt more.
+    fn lead_before(&self, now: Instant) -> Option<Lead> {
+        self.earlier_lead.filter(|(_, at)| now.since(*at) < LEARNING_TIME).map(|(lead, _)| lead)
+    }
+
     fn was_away(&mut self, now: Instant, own: Version, facts: &Facts<'_>) -> bool {
         let is_news = self.state == CopyState::Current;
 
@@ -292,7 +338,12 @@ impl OwnCopy {
         if is_news && facts.peers.iter().all(|peer| peer.has_turn || !own.is_behind(peer.version)) {
             self.absence = None;
         }
-        facts.is_out || self.absence(now).is_some_and(|absence| absence.is_certain || is_news)
+        let was_away = facts.has_failed
+            || facts.is_held_out
+            || self.absence(now).is_some_and(|absence| absence.is_certain || is_news);
+        let known = self.lead_before(now).filter(|_| facts.is_held_out).or(self.known_lead);
+        // The state file of version 0.5 does not say how much the server knew.
+        was_away && (is_news || known.is_some()) && lead(own, facts.peers) > known
     }
 
     fn absence(&self, now: Instant) -> Option<Absence> {

@@ -1,16 +1,18 @@
 //! Computes the desired set of one app: the verify and hold rules for each address, then min_up and backup for the whole set.
 //!
-//! Below `min_up` nothing is removed, not even the address of a node that left, unless `all_down` is `empty` or a list.
+//! Below `min_up` nothing is removed, not even the address of a node that left, unless `all_down` says otherwise.
 
 use core::time::Duration;
 
 use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
+use super::site::can_do_without;
 use super::verify::LastProbe;
 use super::{AllDown, AppPolicy, Decision, MinUp, Reason, copies};
 use crate::check::AppState;
 use crate::membership::State;
 use crate::time::{Instant, earliest, flap};
-use crate::view::Instance;
+pub use crate::view::Probe;
+use crate::view::{Instance, Rank};
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy)]
@@ -23,17 +25,10 @@ pub struct Facts<'a> {
     pub incumbents: &'a [Address],
     pub policy: &'a AppPolicy,
     pub node_down_after: Duration,
+    /// Otherwise a server that seems dead may only be on the other side of a split.
+    pub has_majority: bool,
     /// The result of probing a failed member's public endpoint.
     pub probe: &'a dyn Fn(&Instance) -> Probe,
-}
-
-/// Of several results for one node, the first in this order counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Probe {
-    Answered,
-    Pending,
-    /// No address answered, or the app has nothing to probe.
-    Failed,
 }
 
 impl Probe {
@@ -146,12 +141,8 @@ impl Facts<'_> {
     /// Flaps count only while enough other servers are published. Otherwise an unstable one is better than none.
     fn flaps_of(&self, instance: &Instance) -> u32 {
         let published = self.published.unwrap_or_default();
-        let is_spare = || {
-            let replaces =
-                |it: &Instance| self.is_good(it) && has_instance(published, it) && it.can_replace(instance);
-            self.count_good(published) >= self.policy.min_up.of(self.instances)
-                && self.instances.iter().any(replaces)
-        };
+        let stays = |other: &Instance| self.is_good(other) && has_instance(published, other);
+        let is_spare = || can_do_without(instance, self.instances, self.policy, &stays);
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
@@ -170,6 +161,7 @@ impl Facts<'_> {
     fn choose_failed(&self, instance: &Instance) -> Choice {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
         match (self.probe)(instance) {
+            Probe::Answered if instance.may_return => Choice::Publish,
             Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
             _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
             Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
@@ -202,7 +194,7 @@ impl Facts<'_> {
     /// answer without A records for the zone's negative TTL, often an hour.
     fn last_ipv4(&self, set: &[Address]) -> Vec<Address> {
         let has_ipv4 = |it: &Instance| it.addrs.iter().any(|addr| addr.is_ipv4() && contains(set, *addr));
-        let keeps = matches!(self.policy.all_down, AllDown::Keep | AllDown::All)
+        let keeps = matches!(self.policy.all_down, AllDown::Best | AllDown::Keep | AllDown::All)
             && self.policy.backup.is_none()
             && self.policy.min_up != MinUp::Count(0);
         if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.is_good(it)) {
@@ -235,6 +227,10 @@ impl Facts<'_> {
             AllDown::All if !undecided && !all.is_empty() => {
                 (Some(union(&all, self.published.unwrap_or_default())), Reason::MinUp { good, needed })
             }
+            AllDown::Best => match self.failing_for_dead().filter(|_| good == 0 && !undecided) {
+                Some(set) => (Some(set), Reason::OnlyFailing),
+                None => keep(set),
+            },
             AllDown::Keep | AllDown::All => keep(set),
             AllDown::Empty | AllDown::Fallback(_) if undecided => keep(&[]),
             AllDown::Empty => (Some(Vec::new()), Reason::MinUp { good, needed }),
@@ -243,6 +239,35 @@ impl Facts<'_> {
                 (Some(sorted(list.collect())), Reason::Fallback { good, needed })
             }
         }
+    }
+
+    /// The last step of the ranking: if no server does better, those that give errors replace the dead ones. Their
+    /// visitors may be served well, as after a new redirect. Returns `None` if that changes nothing.
+    fn failing_for_dead(&self) -> Option<Vec<Address>> {
+        let published = self.published?;
+        let rank = |instance: &Instance| instance.verdict().rank();
+        let is_in = |instance: &&Instance| has_instance(published, instance);
+        // A server that min_up has kept in its maintenance may still serve.
+        let has_excluded =
+            self.instances.iter().filter(is_in).any(|instance| rank(instance) == Rank::Excluded);
+        if has_excluded || self.instances.iter().map(rank).min() != Some(Rank::Failing) {
+            return None;
+        }
+
+        let mut failing =
+            Vec::from_iter(self.instances.iter().filter(|instance| rank(instance) == Rank::Failing));
+        if failing.iter().any(is_in) {
+            failing.retain(is_in);
+        }
+        let goes = |dead: &&Instance| {
+            (self.has_majority || dead.member.is_running())
+                && can_do_without(dead, self.instances, self.policy, &|other| failing.contains(&other))
+        };
+
+        let gone = sorted(self.instances.iter().filter(goes).flat_map(addresses::of).collect());
+        let added = sorted(failing.iter().copied().flat_map(addresses::of).collect());
+        let set = union(&added, &addresses::difference(published, &gone));
+        (set != published).then_some(set)
     }
 
     fn in_service(&self) -> Vec<Address> {

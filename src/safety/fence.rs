@@ -3,9 +3,9 @@
 //! `delivery/fence.rs` runs the handler.
 
 use super::addresses::Address;
+use super::site::takes_more_visitors;
 use super::{AppPolicy, Verify};
-use crate::check::{self, AppState, Strain};
-use crate::membership::State;
+use crate::check::{self, AppState};
 use crate::view::Instance;
 
 pub struct App<'a> {
@@ -27,19 +27,17 @@ impl App<'_> {
             |it: &&Instance| *it.node == *self.me && it.effective() == AppState::Down && !it.forced;
         let own = self.instances.iter().find(is_broken).filter(|_| self.may_act && self.answers_wrongly);
         let Some(own) = own else { return Vec::new() };
+        // A server that is forced up says nothing about its health.
         let can_substitute = |address: &&Address| {
             !own.addrs.contains(&address.addr)
                 && own.addrs.iter().any(|addr| addr.is_ipv4() == address.addr.is_ipv4())
-                && self.instances.iter().any(|it| it.node == address.node && is_healthy(it))
+                && self
+                    .instances
+                    .iter()
+                    .any(|it| it.node == address.node && takes_more_visitors(it) && !it.forced)
         };
         self.published.iter().filter(can_substitute).cloned().collect()
     }
-}
-
-/// A server that is forced up says nothing about its health, and an overloaded one can take no more visitors.
-fn is_healthy(instance: &Instance) -> bool {
-    let is_up_by_its_checks = !instance.forced && instance.strain != Some(Strain::Kept);
-    instance.member == State::Alive && instance.is_good() && is_up_by_its_checks
 }
 
 /// The ports at which this node is known to serve an app. The fence of another app leaves them open.

@@ -4,7 +4,7 @@
 //! - Which addresses are desired: [`publish`] calls [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`]
 //!   and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
-//! - How the site is as a whole, and whether it can spare this server: [`site`].
+//! - How the site is as a whole, and whether it can spare a server: [`site`]. Whether this one is in: [`standing`].
 //! - Whether this server refuses its visitors: [`fence`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, [`steadiness`] orders backups,
 //!   and [`addresses`] has the set operations.
@@ -23,6 +23,7 @@ mod reason;
 pub mod self_check;
 pub mod settle;
 pub mod site;
+pub mod standing;
 pub mod steadiness;
 pub mod stranger;
 pub mod verify;
@@ -119,6 +120,8 @@ pub enum MinUp {
 /// What to publish when fewer than `min_up` instances are up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDown {
+    /// The setting is not given. It is like `Keep`, but a server that answers replaces a dead one.
+    Best,
     Keep,
     All,
     Empty,

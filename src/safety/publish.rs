@@ -25,6 +25,7 @@ pub struct App<'a> {
     pub voters: &'a Voters,
     /// `withdraw_self` applies now.
     pub may_withdraw: bool,
+    pub has_majority: bool,
     /// What the app's first shared job may have published.
     pub incumbents: Option<Addresses>,
     /// The last desired set.
@@ -117,6 +118,7 @@ impl App<'_> {
             incumbents: self.incumbents.as_deref().unwrap_or_default(),
             policy: self.policy,
             node_down_after: self.config.node_down_after,
+            has_majority: self.has_majority,
             probe: &self.probe,
         };
         let mut decision = decide(&facts);

@@ -1,9 +1,9 @@
-//! Judges an app on all its servers together: how the site is, and how much it needs one server.
+//! Judges an app on all its servers together, from their verdicts: how the site is, and whether it can do without one.
 
-use super::{AppPolicy, Decision, Reason};
-use crate::check::{Demand, Strain};
+use super::AppPolicy;
 use crate::encoding::names::names;
-use crate::view::Instance;
+use crate::membership::State;
+use crate::view::{Instance, Rank, Verdict};
 
 names! {
     /// How a site is, for its visitors.
@@ -24,89 +24,128 @@ names! {
     }
 }
 
-/// The servers of an app that are meant to serve visitors.
 pub struct Site<'a> {
     instances: &'a [Instance],
-    servers: Vec<(&'a Instance, Service)>,
+    /// Those that are meant to serve visitors.
+    servers: Vec<&'a Instance>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Service {
-    Serves,
-    Unknown,
-    Fails,
+/// How much the site needs one server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Need {
+    pub site: SiteState,
+    /// Too few other servers are well.
+    pub is_short: bool,
+    pub strained: Strained,
+}
+
+/// How many of the servers are under strain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Strained {
+    #[default]
+    None,
+    Some,
+    Most,
 }
 
 impl<'a> Site<'a> {
-    pub fn new(instances: &'a [Instance], decision: &Decision) -> Self {
-        let servers = instances.iter().filter_map(|instance| Some((instance, service(instance, decision)?)));
-        Self { instances, servers: servers.collect() }
+    /// The `private` servers have no address that visitors reach.
+    pub fn new(instances: &'a [Instance], private: &[&Instance]) -> Self {
+        let is_meant =
+            |server: &&Instance| server.is_in_service() && !(server.is_good() && private.contains(server));
+        Self { instances, servers: instances.iter().filter(is_meant).collect() }
     }
 
     pub fn state(&self) -> SiteState {
-        if self.servers.iter().any(|(server, _)| server.is_good() && server.strain == Some(Strain::Kept)) {
+        let any = |test: &dyn Fn(&Instance) -> bool| self.servers.iter().any(|server| test(server));
+        let has_failure = any(&|server| !serves(server) && server.verdict() != Verdict::Pending);
+        // An impaired server comes in as soon as it hears that it is needed.
+        let may_serve = any(&|server| {
+            matches!(server.verdict(), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)
+        });
+
+        if any(&Instance::is_overloaded) {
             SiteState::Overloaded
-        } else if self.has(Service::Serves) {
-            if self.has(Service::Fails) { SiteState::Degraded } else { SiteState::Well }
-        } else if self.has(Service::Unknown) || self.instances.is_empty() || self.has_flaky_server() {
+        } else if any(&serves) {
+            if has_failure { SiteState::Degraded } else { SiteState::Well }
+        } else if may_serve || self.instances.is_empty() {
             SiteState::Unknown
-        } else if self.has(Service::Fails) {
+        } else if has_failure {
             SiteState::Down
         } else {
             SiteState::Maintenance
         }
     }
 
-    pub fn demand_for(&self, own: &Instance, policy: &AppPolicy) -> Demand {
-        Demand { is_needed: !self.can_spare(own, policy), is_overloaded: self.is_mostly_strained() }
+    /// A pending server is usually a restart of its picored, so it neither brings `server` in nor relieves it.
+    pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
+        let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
+        let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
+        let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);
+
+        let is_short = !can_do_without(server, self.instances, policy, &counts);
+        Need { site: self.state(), is_short, strained: self.strained() }
+    }
+
+    fn has(&self, instance: &Instance) -> bool {
+        self.servers.binary_search_by(|server| server.node.cmp(&instance.node)).is_ok()
     }
 
     /// Envoy's panic threshold is a half too. Envoy counts all unhealthy hosts, and then uses the dead ones again. Here
     /// only servers that still answer count.
-    fn is_mostly_strained(&self) -> bool {
-        let mut strained = 0;
-        let mut well = 0;
-        for (server, service) in &self.servers {
+    fn strained(&self) -> Strained {
+        let (mut strained, mut others) = (0, 0);
+        for server in &self.servers {
             if server.strain.is_some() && server.fault.is_none() {
                 strained += 1;
-            } else if *service == Service::Serves {
-                well += 1;
+            } else if serves(server) {
+                others += 1;
             }
         }
-        strained > well.max(1)
-    }
 
-    /// A server without a result counts, because it is usually a restart of its picored.
-    fn can_spare(&self, own: &Instance, policy: &AppPolicy) -> bool {
-        let mut others = self.servers.iter().filter(|(server, service)| {
-            server.node != own.node && *service != Service::Fails && server.strain != Some(Strain::Kept)
-        });
-        others.clone().count() >= policy.min_up.of(self.instances)
-            && others.any(|(server, _)| server.can_replace(own))
-    }
-
-    /// Such a server reports itself as up as soon as it hears that it is needed.
-    fn has_flaky_server(&self) -> bool {
-        self.servers.iter().any(|(server, _)| server.strain == Some(Strain::Flaky) && server.fault.is_none())
-    }
-
-    fn has(&self, wanted: Service) -> bool {
-        self.servers.iter().any(|(_, service)| *service == wanted)
+        match strained {
+            0 => Strained::None,
+            _ if strained > others.max(1) => Strained::Most,
+            _ => Strained::Some,
+        }
     }
 }
 
-/// `None` if the instance is not meant to serve. The reason that holds its address tells what the probes have found.
-fn service(instance: &Instance, decision: &Decision) -> Option<Service> {
-    let held = decision.held.iter().find(|(address, _)| address.node == instance.node);
-    match held.map(|(_, reason)| reason) {
-        _ if !instance.is_in_service() => None,
-        Some(Reason::PrivateAddress { .. }) => None,
-        Some(Reason::StillServes { .. } | Reason::Untried { .. } | Reason::Dropped { .. }) => {
-            Some(Service::Serves)
-        }
-        Some(Reason::JustFailed { .. } | Reason::NotTried { .. }) => Some(Service::Unknown),
-        _ if instance.is_good() => Some(Service::Serves),
-        _ if instance.awaits_check() && instance.fault.is_none() => Some(Service::Unknown),
-        _ => Some(Service::Fails),
+impl Need {
+    /// The site cannot do with its well servers, or is likely not to.
+    pub fn is_high(self) -> bool {
+        self.is_short || self.strained == Strained::Most
     }
+
+    /// The same, and visitors have felt it.
+    pub fn is_proven(self) -> bool {
+        self.is_short || (self.strained == Strained::Most && self.site == SiteState::Overloaded)
+    }
+}
+
+/// Whether `min_up` other servers count, and one of them is open to the visitors of `server`.
+pub fn can_do_without(
+    server: &Instance,
+    all: &[Instance],
+    policy: &AppPolicy,
+    counts: &dyn Fn(&Instance) -> bool,
+) -> bool {
+    let mut others = all.iter().filter(|other| other.node != server.node && counts(other));
+    others.clone().count() >= policy.min_up.of(all) && others.any(|other| other.can_replace(server))
+}
+
+/// Whether another server may send its visitors there on purpose, for a turn or by refusing them.
+pub fn takes_more_visitors(server: &Instance) -> bool {
+    server.member == State::Alive && server.is_good() && !server.is_overloaded()
+}
+
+/// The same for the turn of a server that may be under strain itself. That can leave its visitors to one that is no
+/// worse, because its command may be the repair.
+pub fn relieves(other: &Instance, is_strained: bool) -> bool {
+    takes_more_visitors(other)
+        || (is_strained && other.member == State::Alive && other.strain.is_some() && other.fault.is_none())
+}
+
+fn serves(server: &Instance) -> bool {
+    server.is_good() || server.verdict() == Verdict::Unchecked
 }

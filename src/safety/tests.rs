@@ -5,6 +5,7 @@ mod decide;
 mod fence;
 mod node_rules;
 mod site;
+mod standing;
 mod stranger;
 mod verify;
 
@@ -48,7 +49,16 @@ fn case<'a>(
 ) -> Facts<'a> {
     let node_down_after = Duration::from_secs(5);
     let incumbents = published.unwrap_or_default();
-    Facts { now: at(100), instances, published, incumbents, policy, node_down_after, probe: tried }
+    Facts {
+        now: at(100),
+        instances,
+        published,
+        incumbents,
+        policy,
+        node_down_after,
+        has_majority: true,
+        probe: tried,
+    }
 }
 
 /// The instant `secs` seconds after time zero.
@@ -74,6 +84,9 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         absences: Default::default(),
         last_failure: None,
         old_address: None,
+        finding: None,
+        probe: crate::view::Probe::Failed,
+        may_return: false,
         is_behind: false,
         strain: None,
         addrs: vec![ip(node)],

@@ -294,3 +294,48 @@ fn after_a_lost_state_file_only_equal_contents_or_the_operator_bring_a_server_ba
         world.expect_within(mins(1), "it returns", |world| is_published(world, "n1"));
     });
 }
+
+#[test]
+fn an_outage_after_half_a_release_keeps_nobody_out() {
+    in_both_ways(|mut world| {
+        update(&mut world, &["n1"]);
+        world.run_for(mins(1));
+        for health in [Health::Wrong, Health::Up] {
+            for name in world.names() {
+                world.set_health(&name, "web", health);
+            }
+            world.run_for(mins(1));
+        }
+        assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+    });
+}
+
+#[test]
+fn an_old_backup_pushes_nobody_out() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3, Way::Rsync);
+        for (name, content) in [("n3", "last year"), ("n1", "one"), ("n2", "one")] {
+            world.crash(name, Down::Machine);
+            world.node_mut(name).site_version = content;
+            world.run_for(mins(1));
+            world.start(name);
+            world.run_for(mins(3));
+        }
+        assert!(is_published(&world, "n1") && is_published(&world, "n2"), "{}", world.picture());
+    });
+}
+
+#[test]
+fn a_site_is_not_down_while_an_old_copy_steps_in() {
+    in_both_ways(|mut world| {
+        miss_release(&mut world, &["n1"], &["n2", "n3"]);
+        assert_stays_out(&mut world, "n1");
+        for name in ["n2", "n3"] {
+            world.set_health(name, "web", Health::Down);
+        }
+        world.run_for(mins(2));
+
+        assert_eq!(world.records("web"), ["n1"]);
+        assert!(world.outside.mails.iter().all(|mail| !mail.told.summary.contains("SITE DOWN")));
+    });
+}

@@ -171,11 +171,11 @@ fn a_forced_turn_leaves_the_last_server_up() {
 fn a_server_that_falls_behind_during_a_release_does_not_hold_it_up() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed, 3);
+        world.set_health("n3", "web", Health::Down);
+        world.run_for(mins(2));
         ask(&mut world, "n1", json!({"cmd": "release", "number": 1}));
-        for health in [Health::Down, Health::Up] {
-            world.set_health("n3", "web", health);
-            world.run_for(mins(2));
-        }
+        world.set_health("n3", "web", Health::Up);
+        world.run_for(mins(2));
         assert_eq!(world.records("web"), ["n1", "n2"]);
 
         assert!(gets_turn(&mut world, "n2", json!({"run": 1})));

@@ -252,9 +252,13 @@ impl World {
                 .map_or(records == good, |it| only_good && are_the_first(it));
         }
         match &self.settings.all_down {
-            AllDown::Keep | AllDown::All if self.settings.backup.as_ref().is_some_and(are_the_first) => true,
+            AllDown::Best | AllDown::Keep | AllDown::All
+                if self.settings.backup.as_ref().is_some_and(are_the_first) =>
+            {
+                true
+            }
             // Nothing can be kept if nothing was published, or if no node remembers it.
-            AllDown::Keep => {
+            AllDown::Best | AllDown::Keep => {
                 records.is_empty()
                     || good.iter().all(|name| records.contains(name))
                     || !self.nodes.iter().any(|node| node.is_running() && node.disk.knows_outside(app))

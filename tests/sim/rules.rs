@@ -253,7 +253,7 @@ impl Case<'_> {
     /// The min_up rule.
     fn enough_are_left(&self, world: &World) {
         let told_otherwise = match &self.settings.all_down {
-            AllDown::Keep => false,
+            AllDown::Best | AllDown::Keep => false,
             // Only instances that are in maintenance or have left may be removed.
             AllDown::All => self.told.guard == "min-up",
             AllDown::Empty => self.told.guard == "min-up",

@@ -95,6 +95,8 @@ pub struct Settings {
     pub dropped: Vec<String>,
     /// Apps that this node knows, but does not serve.
     pub unserved: Vec<String>,
+    /// Without a dot, the mails' subjects name the app.
+    pub dns_name: &'static str,
     pub quorum: bool,
     pub on_no_quorum: OnNoQuorum,
     /// The number of witnesses.
@@ -122,7 +124,7 @@ impl Default for Settings {
             timing: picored_timing(),
             apps: Vec::new(),
             min_up: MinUp::Count(1),
-            all_down: AllDown::Keep,
+            all_down: AllDown::Best,
             verify: true,
             protocol: Protocol::default(),
             outside: None,
@@ -150,6 +152,7 @@ impl Default for Settings {
             has_nodes: false,
             dropped: Vec::new(),
             unserved: Vec::new(),
+            dns_name: "www",
             quorum: true,
             on_no_quorum: OnNoQuorum::Freeze,
             witnesses: 0,
@@ -419,7 +422,7 @@ impl Settings {
             parallel: self.parallel,
             resync: self.resync,
             later_half_resync: self.resync * 3 / 2,
-            env: vec![("DNS_NAME".into(), "www.example.com".into())],
+            env: vec![("DNS_NAME".into(), self.dns_name.into())],
             own_env: Vec::new(),
             secrets: Vec::new(),
             env_file: None,

@@ -77,8 +77,9 @@ fn with_random_settings(mut world: World, recipe: &Recipe) -> World {
         [0.3, 0.9, 0.2, 0.5, 0.9, 0.2, 0.3, 0.2].map(|part| world.rng.chance(part));
     let min_up = [MinUp::Count(1), MinUp::Count(2), MinUp::Percent(50)][world.rng.below(3)];
     let list = AllDown::Fallback(vec!["192.0.2.99".parse().expect("an address")]);
-    let keep = || AllDown::Keep;
-    let all_down = [keep(), keep(), keep(), AllDown::All, AllDown::Empty, list][world.rng.below(6)].clone();
+    let unset = || AllDown::Best;
+    let all_down =
+        [unset(), unset(), AllDown::Keep, AllDown::All, AllDown::Empty, list][world.rng.below(6)].clone();
     world = world.with(|settings| {
         settings.key = key;
         settings.resync = resync;

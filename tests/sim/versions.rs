@@ -8,7 +8,8 @@ use picored::wire::stream::{Reader, seal};
 use crate::world::World;
 
 /// Swapped in both directions, so that relayed tags arrive as they were sent.
-const SWAPS: [[&str; 2]; 3] = [[picored::agent::VERSION, "0.3.0"], ["t.long", "t.LONG"], ["w.f.", "w.F."]];
+const SWAPS: [[&str; 2]; 4] =
+    [[picored::agent::VERSION, "0.3.0"], ["t.long", "t.LONG"], ["w.f.", "w.F."], ["w.q.", "w.Q."]];
 
 impl World {
     pub fn translate_packet(&self, from: usize, to: usize, bytes: &[u8]) -> Vec<u8> {

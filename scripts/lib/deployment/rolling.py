@@ -33,7 +33,12 @@ class Rolling:
 
         texts = at_once(lambda server: server.call("marked", "releases"), self.cluster.servers)
         self.journal = Journal.of(texts, self.statuses)
-        self.servers = sorted(self.cluster.servers, key=lambda server: self.rank(server.name))
+        self.servers = sorted(self.cluster.servers, key=lambda one: (self.rank(one.name), self.is_well(one.name)))
+
+    def is_well(self, name: str) -> bool:
+        """A well server gets no turn until an impaired one is repaired, if that is the only other."""
+        instances = [one for app in self.statuses[name]["apps"] for one in app["instances"] if one["node"] == name]
+        return all(one.get("verdict", "well") == "well" for one in instances)
 
     def rank(self, name: str) -> int:
         """No other server gets a turn while one has it, and one that is out takes nothing away."""
@@ -137,7 +142,9 @@ def served_only_by(status: Any, repaired: set[str]) -> list[str]:
     """The published apps that no other server has, or will have after its turn or its maintenance."""
 
     def may_serve(other: Any) -> bool:
-        return other["node"] in repaired or (other["member"] in ("alive", "suspect") and other["state"] != "down")
+        # Version 0.5 does not say.
+        relieves = other.get("relieves", other["member"] in ("alive", "suspect") and other["state"] != "down")
+        return other["node"] in repaired or bool(relieves)
 
     published = {handler["app"] for handler in status.get("handlers", [])}
     return [

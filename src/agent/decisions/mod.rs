@@ -1,7 +1,21 @@
 //! Collects the input of the safety rules, calls them, and logs what they decide.
 
+pub mod choice;
 mod node_rules;
 mod rollout;
 pub mod rule_state;
 pub mod sets;
 mod witness;
+
+use super::Identity;
+use super::inputs::evidence::Evidence;
+use super::operator::overrides::Overrides;
+use crate::delivery::Delivery;
+
+/// All that the decisions of a pass may read, beside each app's own state.
+pub struct Inputs<'a> {
+    pub evidence: Evidence<'a>,
+    pub identity: &'a Identity,
+    pub delivery: &'a Delivery,
+    pub overrides: &'a Overrides,
+}

@@ -6,28 +6,28 @@
 
 use std::rc::Rc;
 
+use super::Inputs;
+use crate::agent::OwnApp;
 use crate::agent::outputs::fingerprint;
-use crate::agent::{Agent, OwnApp};
 use crate::delivery::inputs::tag::jobs_of;
 use crate::delivery::{ROLLOUT_TIME, Record};
 use crate::membership::{Knowledge, Member, State};
 use crate::safety::Address;
 use crate::tags::Name;
-use crate::time::Instant;
 use crate::view::{self, Instance};
 
-impl Agent {
+impl Inputs<'_> {
     /// The instances of an app, including the published servers whose files have dropped it.
-    pub(super) fn instances_in_rollout(&mut self, now: Instant, index: usize) -> Vec<Instance> {
-        let own = &self.apps[index];
-        let app = own.name();
-        let published = own.shared_record(&self.delivery).map_or(&[][..], Record::addresses);
-        let mut instances =
-            view::instances_with(app, self.membership.members(), &|member| dropped(app, member, published));
+    pub(super) fn instances_in_rollout(&self, own: &mut OwnApp) -> Vec<Instance> {
+        let (now, app) = (self.evidence.now, own.name());
+        let published = own.shared_record(self.delivery).map_or(&[][..], Record::addresses);
+        let mut instances = view::instances_with(app, self.evidence.membership.members(), &|member| {
+            dropped(app, member, published)
+        });
         let is_forced = self.delivery.jobs_of(app).any(|(_, job)| job.is_forced(now));
 
-        let intended_at = &mut self.apps[index].drop_is_intended_at;
-        if !self.rules.config.has_nodes && may_be_intended(&instances) {
+        let intended_at = &mut own.drop_is_intended_at;
+        if !self.evidence.rules.config.has_nodes && may_be_intended(&instances) {
             intended_at.get_or_insert(now + ROLLOUT_TIME);
         } else {
             *intended_at = None;
@@ -43,14 +43,14 @@ impl Agent {
     /// member writes the app's DNS names with another handler.
     pub(super) fn member_with_other_file(&self, own: &OwnApp) -> Option<Rc<str>> {
         let app = own.name();
-        own.shared_record(&self.delivery)?;
+        own.shared_record(self.delivery)?;
 
-        for member in self.membership.members() {
+        for member in self.evidence.membership.members() {
             if !member.state.is_running() || member.name == self.identity.node || !lacks_app(member, app) {
                 continue;
             }
             let mut jobs = self.delivery.jobs_of(app);
-            if self.rules.config.has_nodes
+            if self.evidence.rules.config.has_nodes
                 || jobs.any(|(config, _)| fingerprint::has_names_of(member, config))
             {
                 return Some(member.name.clone());

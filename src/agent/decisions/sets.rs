@@ -1,55 +1,107 @@
-//! Collects the input of `safety::publish` for every app, and logs how its decisions change.
+//! The middle of a pass: collects the facts about an app's servers, judges the site, and decides what to publish.
 
+use super::Inputs;
+use crate::agent::OwnApp;
 use crate::agent::inputs::evidence::Evidence;
-use crate::agent::logging::event_text;
-use crate::agent::{Agent, OwnApp};
-use crate::check::{AppState, Demand};
+use crate::check::AppState;
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
-use crate::membership::Knowledge;
+use crate::membership::{Knowledge, State};
 use crate::safety::addresses::has_instance;
 use crate::safety::publish::{self, Histories, Scope};
-use crate::safety::site::{Site, SiteState};
-use crate::safety::{Reason, copies, fence};
+use crate::safety::site::{Need, Site, SiteState};
+use crate::safety::{Reason, Verify, copies, fence};
 use crate::time::{Instant, earliest};
-use crate::view::Instance;
+use crate::view::{self, Instance, Probe, Verdict};
 
-impl Agent {
-    pub(crate) fn decide_sets(&mut self, now: Instant) {
-        self.decisions.clear();
-        self.decisions.reserve_exact(self.apps.len());
-        for index in 0..self.apps.len() {
-            let mut histories = core::mem::take(&mut self.apps[index].removals);
-            let instances = self.instances_in_rollout(now, index);
-            let app = self.decide_app(now, &self.apps[index], instances, &mut histories);
-            self.apps[index].removals = histories;
-            self.log_faults(now, index, &app);
-            self.log_decision(now, index, &app);
-            self.decisions.push(app);
-        }
-        // Keep members that are still published, however long ago they failed.
-        let sets = self.apps.iter().filter_map(|own| own.published(&self.delivery)).collect::<Vec<_>>();
-        self.membership
-            .set_kept(sets.iter().flat_map(|set| set.iter()).map(|address| address.node.clone()).collect());
+/// An app's servers with all that is known of them, and what follows for the site.
+struct Judged {
+    instances: Vec<Instance>,
+    /// For this server.
+    need: Need,
+}
+
+impl Inputs<'_> {
+    pub fn decide(&self, own: &mut OwnApp) -> AppDecision {
+        let instances = self.collect(own);
+        let judged = self.judge(own, instances);
+
+        let mut histories = core::mem::take(&mut own.removals);
+        let decision = self.choose(own, judged, &mut histories);
+        own.removals = histories;
+        decision
     }
 
-    fn decide_app(
-        &self,
-        now: Instant,
-        own: &OwnApp,
-        mut instances: Vec<Instance>,
-        histories: &mut Histories,
-    ) -> AppDecision {
-        let name = &own.app.config().name;
+    /// Adds what this node has found to what the servers announce. After that, each has its verdict.
+    fn collect(&self, own: &mut OwnApp) -> Vec<Instance> {
+        let evidence @ Evidence { me, membership, rules, .. } = self.evidence;
+        let mut instances = self.instances_in_rollout(own);
+
         self.assume_addresses(own, &mut instances);
-        let evidence = self.evidence(now);
-        publish::mark_own_return(&own.policy, &self.identity.node, self.started, &mut instances);
-        own.observer.mark_unreachable(&self.membership, &self.identity.node, name, &mut instances);
-        copies::mark_behind(&self.membership, name, &mut instances);
+        publish::mark_own_return(&own.policy, me, rules.started, &mut instances);
+        own.observer.mark_unreachable(membership, me, own.name(), &mut instances);
+        copies::mark_behind(membership, own.name(), &mut instances);
         evidence.drop_old_addresses(own, &mut instances);
         evidence.mark_silent(own, &mut instances);
+        for instance in instances.iter_mut().filter(|instance| instance.may_still_serve()) {
+            instance.probe = self.probe_of(own, instance);
+        }
+
+        let failed = instances.iter().filter(|instance| instance.member == State::Dead);
+        let seen = failed.filter(|it| it.verdict() == Verdict::Unchecked || own.unchecked.contains(&it.node));
+        own.unchecked = seen.map(|instance| instance.node.clone()).collect();
+        instances
+    }
+
+    fn probe_of(&self, own: &OwnApp, instance: &Instance) -> Probe {
+        let published = own.published(self.delivery);
+        if !published.map_or(instance.app == AppState::Up, |set| has_instance(&set, instance)) {
+            return Probe::Failed;
+        }
+
+        let down_at = instance.since + self.evidence.rules.config.node_down_after;
+        match self.evidence.probe_result(own, instance) {
+            Probe::Failed if instance.member == State::Dead && self.evidence.now < down_at => Probe::Pending,
+            probe => probe,
+        }
+    }
+
+    fn judge(&self, own: &OwnApp, mut instances: Vec<Instance>) -> Judged {
+        let published = own.published(self.delivery).unwrap_or_default();
+        let is_published = |instance: &Instance| has_instance(&published, instance);
+        let site = Site::new(
+            &instances,
+            &view::unset(own.name(), &instances, self.evidence.membership, is_published),
+        );
+
+        let need = match instances.iter().find(|instance| instance.node == self.identity.node) {
+            Some(local) => site.need_for(local, &own.policy),
+            None => Need { site: site.state(), ..Need::default() },
+        };
+
+        // An open port is too little to add a server: it may be a stranger's by now.
+        let asks_for_page = matches!(own.policy.verify.as_deref(), Some(Verify::Http { .. }));
+        let may_return = |server: &Instance| {
+            let is_candidate = asks_for_page && own.unchecked.contains(&server.node) && !is_published(server);
+            is_candidate
+                && (need.site == SiteState::Overloaded || site.need_for(server, &own.policy).is_short)
+        };
+        for index in Vec::from_iter((0..instances.len()).filter(|&index| may_return(&instances[index]))) {
+            instances[index].may_return = true;
+        }
+        Judged { instances, need }
+    }
+
+    fn choose(
+        &self,
+        own: &OwnApp,
+        Judged { instances, need }: Judged,
+        histories: &mut Histories,
+    ) -> AppDecision {
+        let evidence @ Evidence { now, .. } = self.evidence;
+        let name = &own.app.config().name;
         let jobs: Vec<_> =
             self.delivery.jobs_of(name).map(|(config, job)| job_input(now, config, job)).collect();
-        let app = app_input(evidence, &self.delivery, own, &instances);
+        let app = app_input(evidence, self.delivery, own, &instances);
         let mut differing = app.decide_jobs(&jobs, histories);
         let mut overall = app.overall(&differing);
         differing.retain(|(_, decision)| *decision != overall);
@@ -57,10 +109,7 @@ impl Agent {
         drop(app);
         overall.until = earliest([overall.until, own.drop_is_intended_at.filter(|at| *at > now)]);
 
-        let site = Site::new(&instances, &overall);
-        let local = instances.iter().find(|instance| instance.node == self.identity.node);
-        let demand = local.map_or(Demand::default(), |local| site.demand_for(local, &own.policy));
-        let site = match (site.state(), &self.rules.may_act) {
+        let site = match (need.site, &self.evidence.rules.may_act) {
             // This node is cut off, so the others may well serve.
             (SiteState::Down, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. })) => {
                 SiteState::Unknown
@@ -71,15 +120,15 @@ impl Agent {
         let answers_wrongly = own.app.answers_wrongly();
         let fence = fence::App {
             me: &self.identity.node,
-            may_act: self.rules.may_act.is_ok(),
+            may_act: self.evidence.rules.may_act.is_ok(),
             answers_wrongly,
             instances: &instances,
-            published: own.shared_record(&self.delivery).map_or(&[], Record::addresses),
+            published: own.shared_record(self.delivery).map_or(&[], Record::addresses),
         };
-        let is_broken = answers_wrongly && own.app.state() == AppState::Down;
+        let is_broken = answers_wrongly && own.state() == AppState::Down;
         AppDecision {
             site,
-            demand,
+            need,
             substitutes: fence.substitutes(),
             serving_ports: if is_broken { Vec::new() } else { fence::ports(own.app.config(), &own.policy) },
             name: name.clone(),
@@ -87,12 +136,12 @@ impl Agent {
             other_file: self.member_with_other_file(own),
             has_jobs: !jobs.is_empty(),
             overall,
-            published: own.published(&self.delivery),
+            published: own.published(self.delivery),
             differing,
             instances,
-            why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now).into())),
+            why: own.app.has_instance().then(|| (self.identity.node.clone(), own.summary(now).into())),
             verified: Vec::new(),
-            cause: self.identity.cause(own, &self.operator.overrides).map(Into::into),
+            cause: self.identity.cause(own, self.overrides).map(Into::into),
             sites: Vec::new(),
             has_backups: own.policy.backup.is_some(),
         }
@@ -101,8 +150,13 @@ impl Agent {
     /// While a member's long tags are missing, so is its `p.APP`. Its published addresses must stay its own.
     fn assume_addresses(&self, own: &OwnApp, instances: &mut [Instance]) {
         for instance in instances.iter_mut().filter(|it| it.app == AppState::Unknown) {
-            if self.membership.member(&instance.node).is_some_and(|it| it.knowledge() == Knowledge::Partial) {
-                let published = own.published(&self.delivery).unwrap_or_default();
+            if self
+                .evidence
+                .membership
+                .member(&instance.node)
+                .is_some_and(|it| it.knowledge() == Knowledge::Partial)
+            {
+                let published = own.published(self.delivery).unwrap_or_default();
                 let addrs: Vec<_> =
                     published.iter().filter(|it| it.node == instance.node).map(|it| it.addr).collect();
                 if !addrs.is_empty() {
@@ -110,79 +164,6 @@ impl Agent {
                 }
             }
         }
-    }
-
-    /// Tells each local app how much its site needs it. A hold that would only keep visitors from it is cut short.
-    pub(crate) fn apply_demand(&mut self, now: Instant) {
-        let me = &self.identity.node;
-        for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
-            own.app.handle_demand(now, app.demand);
-
-            if !own.app.is_held() || self.rules.may_act.is_err() || !is_unpublished(app, me) {
-                continue;
-            }
-            if app.site == SiteState::Down && !app.overall.desires(me) {
-                own.app.end_hold(now);
-            } else if app.demand.is_high() {
-                own.app.shorten_hold(now);
-            }
-        }
-        self.drain_checks();
-    }
-
-    /// Logs once why another node's instance is removed although it is up.
-    fn log_faults(&mut self, now: Instant, index: usize, app: &AppDecision) {
-        let has_fault = |node: &str| app.instance(node).is_some_and(|instance| instance.fault.is_some());
-        let mut logged = core::mem::take(&mut self.apps[index].logged_faults);
-        logged.retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
-        logged.shrink_to_fit();
-        for instance in app.instances.iter().filter(|instance| instance.fault.is_some()) {
-            if instance.node != self.identity.node && !logged.contains(&instance.node) {
-                logged.push(instance.node.clone());
-                self.emit(event_text::of_fault(now, &app.name, instance));
-            }
-        }
-        self.apps[index].logged_faults = logged;
-    }
-
-    fn log_decision(&mut self, now: Instant, index: usize, app: &AppDecision) {
-        let (logged, new) = (&mut self.apps[index].logged, &app.overall);
-        let mut events = Vec::new();
-        // While this node may not act, its desired set has no effect.
-        if self.rules.may_act.is_ok() {
-            if core::mem::replace(&mut logged.guard, new.guard.clone()) != new.guard {
-                events.push(event_text::of_guard(now, &app.name, new.guard.as_ref()));
-            }
-            if let Some(desired) = &new.desired
-                && logged.desired.replace(desired.clone()) != new.desired
-            {
-                events.push(event_text::published(now, &app.name, desired));
-                self.dirty |= !app.has_jobs; // it now counts as published
-            }
-        }
-        for held in &new.held {
-            if let Reason::StillServes { node } = &held.1
-                && logged.held.iter().all(|(_, reason)| *reason != held.1)
-            {
-                events.push(event_text::still_serves(now, &app.name, node));
-                logged.held.push(held.clone());
-            }
-        }
-        logged.held.retain(|held| new.held.contains(held));
-        events.into_iter().for_each(|event| self.emit(event));
-    }
-
-    /// When the first hold ends.
-    pub(crate) fn hold_deadline(&self) -> Option<Instant> {
-        let of_jobs = self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until);
-        earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
-    }
-}
-
-fn is_unpublished(app: &AppDecision, node: &str) -> bool {
-    match (&app.published, app.instance(node)) {
-        (Some(published), Some(instance)) => !has_instance(published, instance),
-        _ => false,
     }
 }
 
@@ -203,8 +184,9 @@ pub fn app_input<'a>(
         membership,
         voters: &rules.voters,
         may_withdraw: rules.may_withdraw,
+        has_majority: rules.votes.has_majority(),
         incumbents: own.shared_record(delivery).and_then(Record::possibly_published),
-        last: own.logged.desired.clone(),
+        last: own.last_desired.clone(),
         probe: Box::new(move |instance| evidence.probe_result(own, instance)),
     }
 }

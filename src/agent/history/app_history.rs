@@ -27,7 +27,7 @@ impl AppHistory {
 
         // If failures in a row take the app down, that outage is dated back to the first of them.
         let awaits_verdict =
-            app.failing_since().is_some() && app.strain().is_none() && uncounted < STREAK_MAX;
+            app.failing_since().is_some() && !app.findings().is_strained && uncounted < STREAK_MAX;
 
         match find(&self.spans, node).map(|own| own.observation.state) {
             _ if app.is_forced() => self.sampler.skip(app.failed_time()),

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::open_span::{OpenSpan, find};
 use crate::agent::{Agent, OwnApp};
-use crate::check::{App, AppState, Strain};
+use crate::check::{App, AppState};
 use crate::delivery::{AppDecision, MAINT_ASSUMED, Place, Verified};
 use crate::history::span::{Authority, Observation, State};
 use crate::membership::State as Member;
@@ -12,7 +12,7 @@ use crate::safety::addresses::Address;
 use crate::safety::site::SiteState;
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::{Fault, Instance};
+use crate::view::{Fault, Instance, Verdict};
 
 /// What is known of one instance in this pass.
 struct Server<'a> {
@@ -171,7 +171,7 @@ impl Server<'_> {
             (Member::Suspect, AppState::Up) if was_just_removed => State::Failed,
             (Member::Suspect, _) => previous?.state,
 
-            _ if matches!(instance.strain, Some(Strain::Flaky | Strain::Kept)) => State::Flaky,
+            _ if instance.is_overloaded() || instance.verdict() == Verdict::Flaky => State::Flaky,
             (_, AppState::Down) => State::Down,
             (_, AppState::Up) => State::Up,
             (_, AppState::Unknown) if probe.is_some() => State::Down,
@@ -182,9 +182,9 @@ impl Server<'_> {
 
 /// An app that is announced as down may serve all or some of its visitors. Only its own node knows.
 fn state_of_own_down_app(app: &App) -> State {
-    if app.is_held() {
+    if app.findings().held.is_some() {
         State::Recovered
-    } else if app.strain().is_some() {
+    } else if app.findings().is_strained {
         State::Flaky
     } else {
         State::Down

@@ -144,7 +144,7 @@ impl Agent {
     fn own_summary(&self, now: Instant, occurrence: &Occurrence) -> Option<String> {
         let is_own = *occurrence.node == *self.identity.node;
         let name = occurrence.app.as_deref().filter(|_| is_own)?;
-        self.apps.iter().find(|own| own.name() == name).map(|own| own.app.summary(now))
+        self.apps.iter().find(|own| own.name() == name).map(|own| own.summary(now))
     }
 }
 

@@ -1,9 +1,9 @@
 //! What the agent learns: membership events, the results of checks and probes, and its own stalls.
 
 pub mod attempts;
-mod copies;
+pub mod copies;
 pub mod evidence;
-mod failures;
+pub mod failures;
 pub mod lateness;
 mod members;
 mod observations;

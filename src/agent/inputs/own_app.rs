@@ -3,19 +3,22 @@
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
+use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent, AppConfig};
 use crate::check::attempt::{Expiry, Outcome};
 use crate::check::version::Reading;
-use crate::check::{self, App, AppState, Strain, names};
+use crate::check::{self, App, AppState, Findings, Strain, names};
 use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
-use crate::safety::copies::OwnCopy;
+use crate::safety::copies::{CopyState, OwnCopy};
 use crate::safety::publish::Histories;
+use crate::safety::standing::{Facts, Situation, Standing};
 use crate::safety::steadiness::LastFailure;
 use crate::safety::{self};
 use crate::time::Instant;
+use crate::view::Verdict;
 use core::net::IpAddr;
 use std::rc::Rc;
 
@@ -30,17 +33,26 @@ pub struct OwnApp {
     pub removals: Histories,
     /// When the rollout rule stops keeping the servers that have dropped the app.
     pub drop_is_intended_at: Option<Instant>,
-    /// The decision as the log last reported it.
-    pub logged: safety::Decision,
-    /// The nodes whose fault the log has reported.
-    pub logged_faults: Vec<Rc<str>>,
-    /// The site's state as the log last reported it.
-    pub logged_site: safety::site::SiteState,
-    /// The same for the tests of its names.
+    pub standing: Standing,
+    pub situation: Situation,
+    /// Why it is out although its checks pass, or what is wrong although it is in.
+    standing_cause: Option<Box<str>>,
+    /// [`OwnApp::state`] at the last review, and since when.
+    reviewed: (AppState, Instant),
+    /// The last desired set of a pass in which this node could act.
+    pub last_desired: Option<safety::Addresses>,
+    /// Since when this server is known to be unpublished.
+    pub left_dns_at: Option<Instant>,
+    /// The failed members that have been seen serving since their failure.
+    pub unchecked: Vec<Rc<str>>,
+    pub logged: Logged,
+    /// The tests of its names, as the log last reported them.
     logged_names: names::Verdict,
     pub observer: Observer,
     pub last_failure: LastFailure,
     pub copy: OwnCopy,
+    /// `None` unless the copy rule is in use.
+    pub copy_advice: Option<&'static str>,
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
 }
@@ -50,6 +62,14 @@ impl OwnApp {
         let app = App::new(config.check, rng, now);
         let announced = Announced::of(&app);
         Self {
+            standing: Standing::default(),
+            situation: Situation::default(),
+            standing_cause: None,
+            reviewed: (app.state(), now),
+            last_desired: None,
+            left_dns_at: None,
+            unchecked: Vec::new(),
+            copy_advice: None,
             app,
             number,
             policy: config.policy,
@@ -58,8 +78,6 @@ impl OwnApp {
             removals: Default::default(),
             drop_is_intended_at: None,
             logged: Default::default(),
-            logged_faults: Vec::new(),
-            logged_site: Default::default(),
             logged_names: Default::default(),
             observer: Observer::default(),
             last_failure: LastFailure::default(),
@@ -73,11 +91,89 @@ impl OwnApp {
         &self.app.config().name
     }
 
+    /// Applies the ranking to the latest findings and the latest `situation`. Returns whether the tags change.
+    pub fn review(&mut self, now: Instant) -> bool {
+        let before = (self.state(), self.finding(), self.strain());
+        self.standing.update(now, facts(&self.app, &self.copy), self.situation);
+
+        let is_kept = self.standing.despite_failures.is_in();
+        if self.standing.ends_hold(self.app.findings(), self.situation) {
+            self.app.end_hold(now);
+        }
+        if is_kept {
+            self.app.forget_flaps();
+        }
+        self.app.set_in_demand(now, is_kept || self.situation.need.is_high());
+
+        // The share of failures keeps changing, and a tag should not.
+        if before.2 != Some(Strain::Kept) || self.strain() != before.2 || self.standing_cause.is_none() {
+            self.standing_cause = self.standing_text(now).map(Into::into);
+        }
+        if self.reviewed.0 != self.state() {
+            self.reviewed = (self.state(), now);
+        }
+        before != (self.state(), self.finding(), self.strain())
+    }
+
+    /// The value of `a.APP`.
+    pub fn state(&self) -> AppState {
+        if self.follows_checks() {
+            self.standing.state(self.facts(), self.app.state())
+        } else {
+            self.app.state()
+        }
+    }
+
+    pub fn since(&self) -> Instant {
+        self.reviewed.1
+    }
+
+    pub fn finding(&self) -> Option<Verdict> {
+        self.standing.finding(self.facts()).filter(|_| self.follows_checks())
+    }
+
+    pub fn strain(&self) -> Option<Strain> {
+        self.standing.strain(self.facts()).filter(|_| self.follows_checks())
+    }
+
+    pub fn copy_state(&self) -> CopyState {
+        self.copy.shown(self.standing.despite_copy.is_in())
+    }
+
+    /// Whether it would be up without an override and an old copy.
+    pub fn can_serve(&self) -> bool {
+        self.standing.can_serve(self.app.findings())
+    }
+
+    pub fn summary(&self, now: Instant) -> String {
+        self.standing_text(now).unwrap_or_else(|| self.app.summary(now))
+    }
+
+    /// A failure of the checks is a more urgent cause than the copy.
+    fn standing_text(&self, now: Instant) -> Option<String> {
+        let facts = self.facts();
+        if self.standing.is_out_for_copy(facts)
+            && facts.checks.state != AppState::Down
+            && self.follows_checks()
+        {
+            return Some(format!("its copy is behind; {}", self.copy_advice?));
+        }
+        self.standing.despite_failures.is_in().then(|| self.app.trouble_text(now)).flatten()
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        facts(&self.app, &self.copy)
+    }
+
+    fn follows_checks(&self) -> bool {
+        self.app.has_instance() && !self.app.is_forced() && self.app.state() != AppState::Maint
+    }
+
     /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
     pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
         let mut jobs = delivery.jobs_of(self.name()).peekable();
         if jobs.peek().is_none() {
-            return self.logged.desired.clone();
+            return self.last_desired.clone();
         }
         let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
         sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
@@ -93,7 +189,7 @@ impl OwnApp {
     pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
         let cause = match overrides.of_own(self.name()) {
             Some(entry) => &*entry.reason,
-            None => self.app.failure()?,
+            None => self.standing_cause.as_deref().or(self.app.failure())?,
         };
         Some(cause).filter(|cause| !cause.is_empty())
     }
@@ -105,8 +201,12 @@ impl OwnApp {
 
     /// Whether the local instance has no check result yet.
     pub fn awaits_checks(&self) -> bool {
-        self.app.has_instance() && self.app.state() == AppState::Unknown
+        self.app.has_instance() && self.state() == AppState::Unknown
     }
+}
+
+fn facts<'a>(app: &'a App, copy: &OwnCopy) -> Facts<'a> {
+    Facts { config: app.config(), checks: app.findings(), has_old_copy: copy.state.has_missed_release() }
 }
 
 /// The parts of an app's state whose change requires a new pass.
@@ -114,11 +214,9 @@ impl OwnApp {
 struct Announced {
     state: AppState,
     is_forced: bool,
-    is_held: bool,
-    is_healthy: bool,
+    findings: Findings,
     is_untried: bool,
     answers_wrongly: bool,
-    strain: Option<Strain>,
     certificate: Option<Expiry>,
     version: Reading,
     names: names::Verdict,
@@ -129,11 +227,9 @@ impl Announced {
         Self {
             state: app.state(),
             is_forced: app.is_forced(),
-            is_held: app.is_held(),
-            is_healthy: app.is_healthy(),
+            findings: app.findings(),
             is_untried: app.is_untried(),
             answers_wrongly: app.answers_wrongly(),
-            strain: app.strain(),
             certificate: app.certificate(),
             version: app.version(),
             names: app.names(),

@@ -1,5 +1,6 @@
 //! Sends events to the log, the list of recent events and the clients that follow them.
 
+pub mod decisions;
 pub mod event_text;
 pub mod events;
 pub mod names;
@@ -17,19 +18,6 @@ use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {
-    /// Logs each site whose state has changed. While this node starts, its members may be out of date.
-    pub(crate) fn log_sites(&mut self, now: Instant) {
-        if !self.rules.has_settled {
-            return;
-        }
-        for index in 0..self.decisions.len() {
-            let (app, logged) = (&self.decisions[index], &mut self.apps[index].logged_site);
-            if let Some(event) = site_text::of_change(now, &app.name, logged, app.site) {
-                self.emit(event);
-            }
-        }
-    }
-
     pub(crate) fn emit(&mut self, event: Event) {
         self.log(&event);
         if !self.operator.followers.is_empty() {

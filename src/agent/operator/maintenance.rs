@@ -217,21 +217,7 @@ impl Agent {
         let until = time.map(|time| (now + time, time));
         let at = self.wall.unix_secs(now);
         let (by, reason) = (by.into(), "".into());
-        Override {
-            node: None,
-            app: None,
-            state,
-            until,
-            at,
-            by,
-            reason,
-            turn: None,
-            has_command: false,
-            is_release: false,
-            is_needed: false,
-            was_down: false,
-            failed: false,
-        }
+        Override { node: None, app: None, state, until, at, by, reason, turn: None }
     }
 
     /// Adds the overrides and replaces the claim, if the list has room for them.

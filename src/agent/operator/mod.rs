@@ -14,6 +14,7 @@ mod status;
 mod sync;
 mod test_handler;
 mod turn_end;
+pub mod turn_state;
 
 use crate::agent::ClientId;
 use crate::agent::operator::overrides::Overrides;

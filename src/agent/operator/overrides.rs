@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use serde::Serialize;
 
+use super::turn_state::{Before, Stage, Turn, Work};
 use crate::agent::operator::claim::Claim;
 use crate::check::AppState;
 use crate::control::{FOR_MAX_SECS, Lapse};
@@ -32,16 +33,6 @@ pub struct Override {
     pub reason: Box<str>,
     /// Set for the maintenance of `maint on --wait`.
     pub turn: Option<Turn>,
-    /// The turn belongs to `maint run`.
-    pub has_command: bool,
-    /// That command changes the site, so no reboot mends its failure.
-    pub is_release: bool,
-    /// `--force` has taken the turn although no other server has the app. The app goes on following its checks.
-    pub is_needed: bool,
-    /// The app was down when the turn began, so the turn does not wait for it.
-    pub was_down: bool,
-    /// The turn's command has failed. That holds until a later one succeeds.
-    pub failed: bool,
 }
 
 /// Ties the turn to one `maint run`, which renews it. If that process dies, `lapse` says what follows.
@@ -54,9 +45,9 @@ pub struct Lease {
 }
 
 names! {
-    pub enum Turn {
+    /// A [`Stage`] in the state file, together with `failed`.
+    pub enum SavedStage {
         Taken = "taken",
-        /// picored has started anew since, or the command of `maint run` has succeeded. The maintenance ends when the app is up.
         Rebooted = "rebooted",
     }
 }
@@ -79,10 +70,27 @@ impl Override {
     pub fn fail(&mut self, now: Instant, reason: &str) {
         let time = Duration::from_secs(FOR_MAX_SECS);
         self.until = Some((now + time, time));
-        self.turn = Some(Turn::Taken);
-        self.failed = true;
+        self.change_stage(|_| Stage::Failed);
         self.reason = reason.into();
     }
+    pub fn change_stage(&mut self, change: fn(Stage) -> Stage) {
+        if let Some(turn) = &mut self.turn {
+            turn.stage = change(turn.stage);
+        }
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.turn.is_some_and(|turn| turn.stage.has_failed())
+    }
+
+    pub fn was(&self, before: Before) -> bool {
+        self.turn.is_some_and(|turn| turn.before == before)
+    }
+
+    fn is_for(&self, work: Work) -> bool {
+        self.turn.is_some_and(|turn| turn.work == work)
+    }
+
     fn is_over(&self, now: Instant) -> bool {
         self.until.is_some_and(|(at, _)| at <= now)
     }
@@ -150,7 +158,7 @@ impl Overrides {
     pub fn of_own(&self, app: &str) -> Option<&Override> {
         let about =
             |entry: &&Override| entry.node.is_none() && entry.app.as_deref().is_none_or(|about| about == app);
-        let entries = || self.entries.iter().filter(|entry| !entry.is_needed).filter(about);
+        let entries = || self.entries.iter().filter(|entry| !entry.was(Before::Needed)).filter(about);
         entries().find(|entry| entry.state == AppState::Maint).or_else(|| entries().next())
     }
 
@@ -192,12 +200,14 @@ impl Overrides {
             at: entry.at,
             by: entry.by.clone(),
             reason: entry.reason.clone(),
-            turn: entry.turn,
-            was_down: entry.was_down,
-            failed: entry.failed,
-            has_command: entry.has_command,
-            is_release: entry.is_release,
-            is_needed: entry.is_needed,
+            turn: entry.turn.map(|turn| {
+                if turn.stage.awaits_checks() { SavedStage::Rebooted } else { SavedStage::Taken }
+            }),
+            was_down: entry.was(Before::Down),
+            failed: entry.has_failed(),
+            has_command: entry.is_for(Work::Command) || entry.is_for(Work::Release),
+            is_release: entry.is_for(Work::Release),
+            is_needed: entry.was(Before::Needed),
         };
         let lease = self.lease.as_ref().filter(|_| self.is_restarting).map(|lease| SavedLease {
             run: lease.run,
@@ -219,13 +229,13 @@ impl Overrides {
         }
 
         match &self.lease {
-            _ if !entry.is_release => next.turn = Some(Turn::Rebooted),
+            _ if !entry.is_for(Work::Release) => next.change_stage(Stage::after_reboot),
             Some(Lease { lapse: Lapse::Fail, .. }) => {
                 next.fail(entry.until.unwrap_or_default().0, "its release was cut short")
             }
-            Some(Lease { lapse: Lapse::Return, .. }) => next.turn = Some(Turn::Rebooted),
-            _ if entry.failed => {}
-            _ => next.turn = Some(Turn::Rebooted),
+            Some(Lease { lapse: Lapse::Return, .. }) => next.change_stage(Stage::after_reboot),
+            _ if entry.has_failed() => {}
+            _ => next.change_stage(Stage::after_reboot),
         }
         next
     }
@@ -239,23 +249,10 @@ impl Overrides {
                 let left = date.left(until).min(time);
                 (now + left, time)
             });
-            let SavedOverride { node, app, at, by, reason, turn, was_down, failed, has_command, .. } = saved;
+            let turn = saved.turn();
+            let SavedOverride { node, app, at, by, reason, .. } = saved;
             let is_valid = state == AppState::Maint || node.is_none() && app.is_some();
-            is_valid.then_some(Override {
-                node,
-                app,
-                state,
-                until,
-                at,
-                by,
-                reason,
-                turn,
-                was_down,
-                failed,
-                has_command,
-                is_release: saved.is_release,
-                is_needed: saved.is_needed,
-            })
+            is_valid.then_some(Override { node, app, state, until, at, by, reason, turn })
         };
         let lease = saved.lease.map(|SavedLease { run, app, until, lapse }| Lease {
             run,
@@ -268,6 +265,19 @@ impl Overrides {
             overrides.insert(entry);
         }
         overrides
+    }
+}
+
+impl SavedOverride {
+    fn turn(&self) -> Option<Turn> {
+        let stage = if self.failed { Stage::Failed } else { Stage::Working };
+        let stage = if self.turn? == SavedStage::Rebooted { stage.after_reboot() } else { stage };
+        let before = match (self.is_needed, self.was_down) {
+            (true, _) => Before::Needed,
+            (false, true) => Before::Down,
+            (false, false) => Before::Well,
+        };
+        Some(Turn { work: Work::new(self.has_command, self.is_release), before, stage })
     }
 }
 
@@ -312,7 +322,7 @@ objects! {
         reason: Box<str>,
         /// What the next process assumes.
         #[serde(skip_serializing_if = "Option::is_none")]
-        turn: Option<Turn>,
+        turn: Option<SavedStage>,
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         was_down: bool,
         #[serde(skip_serializing_if = "core::ops::Not::not")]

@@ -6,6 +6,7 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
 use crate::agent::operator::keys::KeySource;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
+use crate::check::Strain;
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::inputs::env_file::Variables;
 use crate::history::Page;
@@ -127,6 +128,10 @@ impl Agent {
                     // Skip unchanged apps, because reconfiguring restarts `grace`.
                     if *own.app.config() != config.check {
                         own.app.reconfigure(config.check, &mut self.rng, now);
+                        // Other checks may end a flaky app's failures, but they end no overload.
+                        if own.standing.despite_failures.is_in() {
+                            own.app.resume(now, Strain::Kept);
+                        }
                     }
                     (own.policy, own.publish) = (config.policy, config.publish);
                     own

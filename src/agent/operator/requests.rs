@@ -109,7 +109,7 @@ impl Agent {
                 self.reply_when_stored(now, client, "noted".into());
             }
             Request::CaughtUp => {
-                let message = self.declare_caught_up(now)?;
+                let message = self.declare_caught_up()?;
                 self.reply_when_stored(now, client, message);
             }
             Request::Ping => self.reply(client, reply_line(&Done { message: "here".into() })),

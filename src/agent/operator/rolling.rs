@@ -6,19 +6,21 @@
 
 use core::time::Duration;
 
+use super::turn_state::{self, Before, Turn, Work};
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
-use crate::agent::operator::overrides::{Lease, Override, Turn};
+use crate::agent::operator::overrides::{Lease, Override};
 use crate::agent::{Agent, ClientId, OwnApp};
-use crate::check::Strain;
+use crate::check::AppState;
 use crate::control::{LEASE_SECS, Lapse, NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
 use crate::membership::{Member, State, Target};
-use crate::safety::{Reason, copies};
+use crate::safety::site::{can_do_without, relieves};
+use crate::safety::{MinUp, Reason, copies};
 use crate::tags::Name;
 use crate::text::duration;
 use crate::time::Instant;
@@ -104,8 +106,8 @@ impl Agent {
             !asked.skips(&member.name)
                 || (member.state.is_running() && self.has_turn(now, member) && !has_failed_turn(member))
         });
-        // An old copy may be waiting for a later turn of the same release.
-        out.retain(|(member, why)| !matches!(why, Out::Down(app) if copies::is_kept_out(member, app)));
+        // An old copy or a strained server may be waiting for a later turn of the same release.
+        out.retain(|(member, why)| !matches!(why, Out::Down(app) if may_await_repair(member, app)));
         let is_recent = |member| self.out_since(member).is_none_or(|since| now.since(since) < OUT_MAX);
         let blocks = |member| self.has_turn(now, member) || (!is_out && is_recent(member));
         if let Some((member, why)) = out.iter().find(|(it, _)| it.name != self.identity.node && blocks(it)) {
@@ -137,7 +139,8 @@ impl Agent {
     /// Two commands on one server never share its turn.
     fn other_command(&self, run: Option<u64>) -> Option<&'static str> {
         let overrides = &self.operator.overrides;
-        let is_in_use = |entry: &Override| entry.turn == Some(Turn::Taken) && !entry.failed;
+        let is_in_use =
+            |entry: &Override| entry.turn.is_some_and(|turn| turn.stage == turn_state::Stage::Working);
         match &overrides.lease {
             Some(lease) if Some(lease.run) == run => None,
             Some(_) => Some("another command has this server's turn"),
@@ -152,8 +155,10 @@ impl Agent {
     pub(super) fn why_needed(&self, app: Option<&str>) -> Option<String> {
         let published = self.published_apps();
         let could_serve = |own: &OwnApp| {
-            let is_unfit = self.turn_of(Some(own.name())).is_some_and(|entry| entry.failed || entry.was_down);
-            own.app.is_healthy() && published.contains(&own.name()) && !is_unfit
+            let is_unfit = self
+                .turn_of(Some(own.name()))
+                .is_some_and(|entry| entry.has_failed() || entry.was(Before::Down));
+            own.can_serve() && published.contains(&own.name()) && !is_unfit
         };
         self.served(app)
             .filter(|(own, _)| could_serve(own))
@@ -165,32 +170,52 @@ impl Agent {
     }
 
     fn too_few_others(&self, own: &OwnApp, app: &AppDecision) -> Option<String> {
-        let is_other = |it: &&Instance| it.node != self.identity.node && it.member != State::Left;
-        let others: Vec<Instance> = app.instances.iter().filter(is_other).cloned().collect();
-        let stays = |it: &&Instance| {
-            it.is_good()
-                && it.member == State::Alive
-                // It cannot cope with this server's visitors.
-                && (it.strain != Some(Strain::Kept) || own.app.strain().is_some())
-                && app.overall.held.iter().all(|(held, _)| held.node != it.node)
+        let local = app.instance(&self.identity.node).filter(|_| own.policy.min_up != MinUp::Count(0))?;
+        let others: Vec<Instance> =
+            app.instances.iter().filter(|other| other.node != local.node).cloned().collect();
+
+        let was_strained = self.turn_of(Some(&app.name)).is_some_and(|entry| entry.was(Before::Strained));
+        let counts = |other: &Instance| {
+            relieves(other, was_strained || own.strain().is_some())
+                && app.overall.held.iter().all(|(held, _)| held.node != other.node)
         };
-        let (good, needed) = (others.iter().filter(stays).count(), own.policy.min_up.of(&others));
-        (good < needed).then(|| format!("{} is up on {good} other servers, and min_up is {needed}", app.name))
+        if can_do_without(local, &others, &own.policy, &counts) {
+            return None;
+        }
+
+        let (good, needed) =
+            (others.iter().filter(|other| counts(other)).count(), own.policy.min_up.of(&others));
+        Some(if good < needed {
+            format!("{} is up on {good} other servers, and min_up is {needed}", app.name)
+        } else {
+            format!("{} is up on no other server with an IPv4 address", app.name)
+        })
+    }
+
+    /// A repair answers for what the earlier turn has broken.
+    fn before_turn(&self, own: &OwnApp, is_forced: bool) -> Before {
+        let was_down =
+            self.turn_of(Some(own.name())).map_or(!own.can_serve(), |earlier| earlier.was(Before::Down));
+        if was_down {
+            Before::Down
+        } else if is_forced && self.why_needed(Some(own.name())).is_some() {
+            Before::Needed
+        } else if own.strain().is_some() {
+            Before::Strained
+        } else {
+            Before::Well
+        }
     }
 
     /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn
     /// until the last one ends.
     fn begin_turn(&mut self, now: Instant, asked: &TurnRequest) -> Result<String> {
-        let entry = Override {
-            turn: Some(Turn::Taken),
-            has_command: asked.run.is_some(),
-            is_release: asked.release,
-            ..self.new_maint(now, &asked.maint)
-        };
+        let work = Work::new(asked.run.is_some(), asked.release);
+        let turn = Turn { work, before: Before::Well, stage: turn_state::Stage::Working };
+        let entry = Override { turn: Some(turn), ..self.new_maint(now, &asked.maint) };
         let of_app = |(own, app): (&OwnApp, &AppDecision)| Override {
             app: Some(app.name.clone()),
-            is_needed: asked.force && self.why_needed(Some(&app.name)).is_some(),
-            was_down: !own.app.is_healthy(),
+            turn: Some(Turn { before: self.before_turn(own, asked.force), ..turn }),
             ..entry.clone()
         };
         let mut entries: Vec<Override> = self.served(asked.maint.scope.app).map(of_app).collect();
@@ -198,12 +223,8 @@ impl Agent {
             entries.push(entry);
         }
 
-        // A repair answers for what the earlier turn has broken.
-        entries.retain_mut(|entry| {
-            let Some(earlier) = self.turn_of(entry.app.as_deref()) else { return true };
-            entry.was_down = earlier.was_down;
-            !earlier.failed
-        });
+        // A failure holds until the new command succeeds.
+        entries.retain(|entry| !self.turn_of(entry.app.as_deref()).is_some_and(Override::has_failed));
         self.set_overrides(&entries, None)?;
         self.operator.overrides.lease = asked.run.map(|run| Lease {
             run,
@@ -242,6 +263,17 @@ impl Agent {
 /// If the member has the turn: until when, in seconds since 1970.
 pub(super) fn turn_ends(member: &Member) -> Option<u64> {
     member.tags().get(Name::Until)?.parse().ok()
+}
+
+fn may_await_repair(member: &Member, app: &str) -> bool {
+    copies::is_kept_out(member, app) || member.tags().has(Name::Strain(app))
+}
+
+/// Whether it is worth waiting for `other` to take the visitors of this server, `local`.
+pub(super) fn may_relieve(own: &OwnApp, local: Option<&Instance>, other: &Instance) -> bool {
+    let will_be_back = other.member.is_running() && other.app != AppState::Down && !other.is_overloaded();
+    local.is_some_and(|local| local.node != other.node && other.can_replace(local))
+        && (will_be_back || relieves(other, own.strain().is_some()))
 }
 
 fn has_failed_turn(member: &Member) -> bool {

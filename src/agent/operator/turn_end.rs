@@ -1,8 +1,9 @@
 //! How a turn goes on and ends. `rolling.rs` gives it, and `tools/commands/maint_run/machine.rs` leads through it.
 
+use super::turn_state::{Before, Stage};
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
-use crate::agent::operator::overrides::{Lease, Override, Turn};
+use crate::agent::operator::overrides::{Lease, Override};
 use crate::control::{Lapse, TurnKept};
 use crate::time::Instant;
 
@@ -22,7 +23,7 @@ impl Agent {
             is_held = true;
             // `maint run` is still at work, so a new start of the daemon was no reboot.
             if lease.lapse != Lapse::Nothing {
-                entry.turn = Some(Turn::Taken);
+                entry.change_stage(Stage::without_reboot);
             }
         }
 
@@ -44,12 +45,13 @@ impl Agent {
 
     /// After the reboot or the command, ends the maintenance of each app whose checks pass, or did not pass before either.
     pub(crate) fn end_turns(&mut self, now: Instant) {
-        let is_up = |name: &str| self.apps.iter().any(|own| own.name() == name && own.app.is_healthy());
+        let is_up = |name: &str| self.apps.iter().any(|own| own.name() == name && own.can_serve());
         let is_back = |it: &Override| {
-            it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
+            it.turn.is_some_and(|turn| turn.stage.awaits_checks())
+                && (it.was(Before::Down) || it.app.as_deref().is_none_or(is_up))
         };
         for entry in self.operator.overrides.remove(&is_back) {
-            let why = if entry.was_down { "the turn is over" } else { "it is up again" };
+            let why = if entry.was(Before::Down) { "the turn is over" } else { "it is up again" };
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
         }
@@ -61,12 +63,16 @@ impl Agent {
         }
 
         for mut entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app)) {
+            for own in
+                self.apps.iter_mut().filter(|own| failure.is_none() && entry.is_turn_of(Some(own.name())))
+            {
+                own.app.forget_failures(now, !entry.was(Before::Down));
+            }
             if let Some(failure) = failure {
                 entry.fail(now, failure);
                 self.emit(event_text::maint_on(now, &entry, &self.identity.node));
             } else {
-                entry.failed = false;
-                entry.turn = Some(Turn::Rebooted);
+                entry.change_stage(|_| Stage::Checking);
             }
             self.operator.overrides.insert(entry);
         }
@@ -76,7 +82,7 @@ impl Agent {
 
     /// A repair that is called off leaves the failure as it was.
     pub(super) fn cancel_turn(&mut self, now: Instant, app: Option<&str>) {
-        for entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app) && !entry.failed) {
+        for entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app) && !entry.has_failed()) {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it was cancelled"));
         }
         self.store.note_change();

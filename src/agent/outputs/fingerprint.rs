@@ -95,7 +95,8 @@ fn policy(policy: &AppPolicy) -> String {
         MinUp::Percent(percent) => format!("{percent}%"),
     };
     let all_down = match &policy.all_down {
-        AllDown::Keep => "keep".into(),
+        // Older versions know no difference.
+        AllDown::Best | AllDown::Keep => "keep".into(),
         AllDown::All => "all".into(),
         AllDown::Empty => "empty".into(),
         AllDown::Fallback(addrs) => addrs.iter().map(|addr| format!("{addr} ")).collect::<String>(),

@@ -18,7 +18,8 @@ use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
 use crate::membership::PacketLoss;
-use crate::safety::copies::OwnCopy;
+use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
+use crate::safety::standing::Damping;
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
 
@@ -73,6 +74,9 @@ objects! {
         /// The state and the content of each app's copy.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub copies: Vec<(Box<str>, Box<str>)>,
+        /// See [`OwnCopy::known_lead`].
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub leads: Vec<(Box<str>, Lead)>,
     }
 }
 
@@ -107,6 +111,8 @@ struct Saving<'a> {
     release: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     copies: Vec<(&'a str, String)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    leads: Vec<(&'a str, Lead)>,
 }
 
 impl Saved {
@@ -226,6 +232,11 @@ impl Agent {
             own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
             if let Some((_, copy)) = saved.copies.iter().find(|(app, _)| **app == *own.name()) {
                 own.copy = OwnCopy::restore(copy);
+                own.copy.known_lead =
+                    saved.leads.iter().find(|(app, _)| **app == *own.name()).map(|(_, lead)| *lead);
+                if own.copy.state == CopyState::StandsIn {
+                    own.standing.despite_copy = Damping::resumed(now + LEARNING_TIME);
+                }
             }
         }
         self.store.strains = saved.strains;
@@ -254,8 +265,7 @@ impl Agent {
         let strains = core::mem::take(&mut self.store.strains);
         if !before.is_empty() && *before != *boot {
             self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
-            self.note_absence();
-            self.note_absence_for_copies(now);
+            self.note_absence(now);
             self.history.has_rebooted = true;
             self.delivery.handle_reboot(self.membership.members().len() == 1);
         } else {
@@ -271,6 +281,9 @@ impl Agent {
             let saved = strains.iter().find(|(app, _)| **app == *own.name());
             if let Some(strain) = saved.and_then(|(_, strain)| Strain::parse(strain)) {
                 own.app.resume(now, strain);
+                if strain == Strain::Kept {
+                    own.standing.despite_failures = Damping::resumed(now + own.app.config().calm_time());
+                }
             }
         }
     }
@@ -293,15 +306,16 @@ impl Agent {
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
             last_failures: self.apps.iter().filter_map(numbered).collect(),
-            strains: self
-                .apps
-                .iter()
-                .filter_map(|own| Some((own.name(), own.app.strain()?.as_str())))
-                .collect(),
+            strains: self.apps.iter().filter_map(|own| Some((own.name(), own.strain()?.as_str()))).collect(),
             packet_loss: self.membership.packet_loss().tag(),
             own_addresses: self.identity.addresses.saved(),
             release: Some(self.identity.release).filter(|&number| number > 0),
-            copies: self.apps.iter().filter_map(|own| Some((own.name(), own.copy.saved()?))).collect(),
+            copies: self
+                .apps
+                .iter()
+                .filter_map(|own| Some((own.name(), own.copy.saved(own.standing.despite_copy.is_in())?)))
+                .collect(),
+            leads: self.apps.iter().filter_map(|own| Some((own.name(), own.copy.known_lead?))).collect(),
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

@@ -52,9 +52,10 @@ pub fn own(
     let mut tags = node.own();
     tags.reserve_exact(2 * apps.len() + 4);
     for own in apps.iter().filter(|own| own.app.has_instance()) {
-        let state = if withdrawn { AppState::Maint } else { own.app.state() };
+        let state = if withdrawn { AppState::Maint } else { own.state() };
         let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
-        let word = if own.app.is_untried() && !withdrawn { view::UNTRIED } else { state.as_str() };
+        let word =
+            if own.app.is_untried() && state == AppState::Unknown { view::UNTRIED } else { state.as_str() };
         let word = if state != AppState::Maint && identity.has_lost_all(own) {
             AppState::Down.as_str()
         } else {
@@ -88,7 +89,8 @@ pub fn own(
         hints.push(Name::LastFailure(own.name()).with(&number));
     }
     for own in apps.iter().filter(|_| !withdrawn) {
-        hints.extend(own.app.strain().map(|strain| Name::Strain(own.name()).with(strain.as_str())));
+        hints.extend(own.finding().map(|finding| Name::Finding(own.name()).with(finding.as_str())));
+        hints.extend(own.strain().map(|strain| Name::Strain(own.name()).with(strain.as_str())));
     }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
@@ -135,8 +137,8 @@ fn add_copies(hints: &mut Vec<Entry>, release: u64, apps: &[OwnApp]) {
         if let Some(content) = own.copy.content {
             hints.push(Name::Content(own.name()).with(&content.to_string()));
         }
-        if own.copy.state != CopyState::Current {
-            hints.push(Name::Copy(own.name()).with(own.copy.state.as_str()));
+        if own.copy_state() != CopyState::Current {
+            hints.push(Name::Copy(own.name()).with(own.copy_state().as_str()));
         }
     }
 }

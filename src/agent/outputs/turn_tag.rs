@@ -1,7 +1,8 @@
 //! Announces the turn of `maint run`, so that alerts can tell it from other maintenance.
 
 use crate::agent::OwnApp;
-use crate::agent::operator::overrides::{Override, Overrides, Turn};
+use crate::agent::operator::overrides::{Override, Overrides};
+use crate::agent::operator::turn_state::Work;
 use crate::check::AppState;
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
 use crate::tags::Entry;
@@ -26,10 +27,10 @@ pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
 
 fn stage_of(entry: &Override) -> Option<Stage> {
     match entry.turn? {
-        _ if entry.failed => Some(Stage::Failed),
-        _ if !entry.has_command => None,
-        Turn::Taken => Some(Stage::Working),
-        Turn::Rebooted => Some(Stage::Checking),
+        turn if turn.stage.has_failed() => Some(Stage::Failed),
+        turn if turn.work == Work::Manual => None,
+        turn if turn.stage.awaits_checks() => Some(Stage::Checking),
+        _ => Some(Stage::Working),
     }
 }
 

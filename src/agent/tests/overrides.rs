@@ -8,21 +8,7 @@ use crate::time::Date;
 fn entry(node: Option<&str>, app: Option<&str>, state: AppState, for_secs: Option<u64>) -> Override {
     let until = for_secs.map(|time| (Instant::ZERO + secs(time), secs(time)));
     let [node, app] = [node, app].map(|name| name.map(Into::into));
-    Override {
-        node,
-        app,
-        state,
-        until,
-        at: 1_000,
-        by: "anna".into(),
-        reason: "disk".into(),
-        turn: None,
-        was_down: false,
-        failed: false,
-        has_command: false,
-        is_release: false,
-        is_needed: false,
-    }
+    Override { node, app, state, until, at: 1_000, by: "anna".into(), reason: "disk".into(), turn: None }
 }
 
 fn all(entries: &[Override]) -> Overrides {

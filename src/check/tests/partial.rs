@@ -4,7 +4,6 @@ use super::super::attempt::HttpTarget;
 use super::*;
 
 const DAY: Duration = secs(86_400);
-const OVERLOAD: Demand = Demand { is_needed: false, is_overloaded: true };
 
 /// An app with the default HTTP check.
 struct Server {
@@ -162,49 +161,13 @@ fn flaky_can_be_turned_off() {
 }
 
 #[test]
-fn a_flaky_last_server_is_up_even_if_it_never_reaches_rise() {
-    let mut server = Server::new(1, |config| {
-        config.checks[0].rise = 1000;
-        config.checks[0].fall = 1000;
-    });
-    server.app.handle_demand(server.now, Demand { is_needed: true, is_overloaded: false });
-    server.failure_share = 0.5;
-    server.run_for(secs(600));
-    assert_eq!((server.app.state(), server.app.strain()), (AppState::Up, Some(Strain::Kept)));
-}
-
-#[test]
 fn a_slow_app_goes_down_as_soon_as_one_that_hangs() {
     let times = [secs(7), DAY].map(|delay| {
         let mut server = Server::new(1, |_| ());
         server.delay = delay;
-        (server.time_until(DAY, is_down), server.app.strain())
+        (server.time_until(DAY, is_down), server.app.findings().is_slow)
     });
-    assert_eq!(times, [(Some(secs(35)), Some(Strain::Suspected)), (Some(secs(35)), None)]);
-}
-
-#[test]
-fn an_overload_keeps_a_slow_app_until_it_hangs_unless_that_is_off() {
-    for is_on in [true, false] {
-        let mut server = Server::new(1, |config| config.keeps_overloaded = is_on);
-        server.app.handle_demand(server.now, OVERLOAD);
-        server.delay = secs(7);
-        assert_eq!(server.time_until(DAY, is_down).is_none(), is_on);
-
-        server.delay = DAY;
-        assert!(server.time_until(secs(70), is_down).is_some());
-    }
-}
-
-#[test]
-fn other_checks_do_not_end_an_overload() {
-    let mut server = Server::new(1, |_| ());
-    server.app.handle_demand(server.now, OVERLOAD);
-    server.delay = secs(7);
-    server.run_for(secs(100));
-
-    server.app.reconfigure(config(vec![tcp(443)]), &mut server.rng, server.now);
-    assert_eq!((server.app.state(), server.app.strain()), (AppState::Up, Some(Strain::Kept)));
+    assert_eq!(times, [(Some(secs(35)), true), (Some(secs(35)), false)]);
 }
 
 #[test]
@@ -215,4 +178,19 @@ fn the_summary_of_a_flaky_app_shows_that_a_repair_has_worked() {
     server.failure_share = 0.0;
     server.run_for(secs(90));
     assert!(is_down(&server.app) && server.app.summary(server.now).starts_with("no failure for 1m"));
+}
+
+#[test]
+fn a_flaky_app_returns_although_it_fails_a_check_every_few_minutes() {
+    let mut server = Server::new(1, |_| ());
+    server.failure_share = 0.3;
+    server.run_for(secs(600));
+
+    for _ in 0..4 {
+        server.failure_share = 1.0;
+        server.time_until(DAY, |app| app.checks().any(|check| check.fails() > 0));
+        server.failure_share = 0.0;
+        server.run_for(secs(200));
+    }
+    assert!(!is_down(&server.app));
 }

@@ -183,9 +183,14 @@ impl Backlog {
         }
     }
 
-    /// Another node is the runner, and makes its own reminders and corrections.
-    pub fn drop_repeats(&mut self) {
-        self.queue.retain(|queued| queued.due == Due::UnlessSent || !queued.is_left_to_runner());
+    /// Another node is the runner. It makes its own reminders and corrections, and knows which apps it saw start.
+    pub fn drop_runners_own(&mut self) {
+        let is_own = |position: usize| {
+            let queued = self.entry(position);
+            queued.due == Due::Always || (queued.event.is_first_result() && self.previous(position).is_none())
+        };
+        let mut own = Vec::from_iter((0..self.queue.len()).map(is_own)).into_iter();
+        self.queue.retain(|queued| own.next() == Some(false) || !queued.is_left_to_runner());
     }
 
     pub fn drop_all(&mut self) {
@@ -321,6 +326,7 @@ impl Queued {
     /// When the outage has lasted long enough for an alarm.
     fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
         let is_inhibited = self.event.kind == EventKind::AppDown
+            && !self.event.is_failed_turn()
             && config.group.is_some()
             && world.app(self.event.app_name()).is_some_and(|app| app.site == SiteState::Overloaded);
 

@@ -27,7 +27,7 @@ mod sending;
 
 use std::rc::Rc;
 
-use super::inputs::config::Config;
+use super::inputs::config::{Config, Place};
 use super::inputs::env_file::Variables;
 use super::inputs::event_kind::EventKind;
 use super::inputs::occurrence::Occurrence;
@@ -42,6 +42,7 @@ use super::runs::run::Run;
 use super::runs::run_state::RunState;
 use super::saved::SavedQueue;
 use crate::limits::{HANDLER_QUEUE_MAX, SENT_ALERTS_MAX};
+use crate::membership::Member;
 use crate::tags::Name;
 use crate::time::Instant;
 pub use audiences::Audiences;
@@ -112,14 +113,20 @@ impl EventQueue {
         let was_responsible = self.delivers_all(config);
 
         self.update_availability(turn, handler);
-        let runner = self.state.runner(config, turn.world, self.tag());
+        // A server knows nothing of its own outage, so it leaves the alerts to the others until that is told.
+        let is_untold = |member: &Member| {
+            let mut events = self.backlog.events().filter(|_| config.place == Place::OnePerSide);
+            events.any(|event| {
+                event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
+            })
+        };
+        let runner = self.state.runner_without(config, turn.world, self.tag(), &is_untold);
         self.update_role(turn, handler, runner);
 
         let findings = findings?;
         for event in findings.events {
             // An app's first result is news only to a runner that saw the app start.
-            let is_first_result = event.kind == EventKind::AppUp && event.outage.is_none();
-            if was_responsible || !is_first_result {
+            if was_responsible || !event.is_first_result() {
                 self.enqueue(turn, config, event.clone(), Due::UnlessSent);
             }
         }

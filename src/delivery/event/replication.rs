@@ -86,7 +86,7 @@ impl EventQueue {
         for recovery in self.backlog.lost_recoveries(turn.world, outages) {
             self.enqueue(turn, config, recovery, Due::UnlessSent);
         }
-        self.backlog.drop_repeats();
+        self.backlog.drop_runners_own();
 
         self.idle_runner = runner.and_then(|runner| self.watch_runner(turn, handler, runner));
         let Some(idle) = self.idle_runner else { return };

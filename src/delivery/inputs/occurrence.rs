@@ -105,6 +105,11 @@ impl Occurrence {
         self.kind.is_alarm()
     }
 
+    /// An app is up, and was not known to be down.
+    pub fn is_first_result(&self) -> bool {
+        self.kind == EventKind::AppUp && self.outage.is_none()
+    }
+
     pub fn is_reminder(&self) -> bool {
         self.outage.as_ref().is_some_and(|outage| outage.is_reminder)
     }

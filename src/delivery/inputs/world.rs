@@ -3,10 +3,9 @@
 use std::rc::Rc;
 
 use super::config::Place;
-use crate::check::Demand;
 use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
-use crate::safety::site::SiteState;
+use crate::safety::site::{Need, SiteState};
 use crate::safety::{Decision, Reason};
 use crate::text::alike;
 use crate::time::Instant;
@@ -43,7 +42,7 @@ pub struct AppDecision {
     pub instances: Vec<Instance>,
     pub site: SiteState,
     /// How much the site needs this server.
-    pub demand: Demand,
+    pub need: Need,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
     /// A running member whose file should have this app, and has not.

@@ -1,25 +1,31 @@
-//! The state of a site, and its demand for a server.
+//! The state of a site, and its need for a server.
 
 use super::*;
-use crate::check::{Demand, Strain};
-use crate::safety::site::{Site, SiteState};
+use crate::check::Strain;
+use crate::safety::site::{Need, Site, SiteState, Strained, can_do_without, relieves};
+use crate::view::Verdict;
 
-/// Judges published servers, each described by one word. The demand is for the first.
-fn judge(servers: &str) -> (SiteState, Demand) {
+/// Each server is described by one word.
+fn servers(words: &str) -> Vec<Instance> {
     let mut instances = Vec::new();
-    for (word, node) in servers.split(' ').zip(1..) {
-        let (member, app) = match word {
-            "dead" => (State::Dead, AppState::Up),
-            "suspected" | "kept" => (State::Alive, AppState::Up),
-            "flaky" => (State::Alive, AppState::Down),
-            state => (State::Alive, AppState::parse(state).unwrap()),
+    for (word, node) in words.split(' ').zip(1..) {
+        let (member, app, finding) = match word {
+            "dead" => (State::Dead, AppState::Up, None),
+            "suspected" => (State::Alive, AppState::Up, None),
+            "kept" => (State::Alive, AppState::Up, Some(Verdict::Strained)),
+            "flaky" | "failing" => (State::Alive, AppState::Down, Verdict::parse(word)),
+            state => (State::Alive, AppState::parse(state).unwrap(), None),
         };
-        instances.push(Instance { strain: Strain::parse(word), ..instance(node, member, app) });
+        instances.push(Instance { strain: Strain::parse(word), finding, ..instance(node, member, app) });
     }
+    instances
+}
 
-    let published: Vec<Address> = instances.iter().flat_map(addresses::of).collect();
-    let site = Site::new(&instances, &decide(&instances, Some(&published), &keep_one()));
-    (site.state(), site.demand_for(&instances[0], &keep_one()))
+/// The need is for the first server.
+fn judge(words: &str) -> (SiteState, Need) {
+    let instances = servers(words);
+    let site = Site::new(&instances, &[]);
+    (site.state(), site.need_for(&instances[0], &keep_one()))
 }
 
 #[test]
@@ -41,16 +47,45 @@ fn the_state_follows_from_the_servers_in_service() {
 #[test]
 fn an_overload_takes_two_servers_and_most_of_those_that_answer() {
     for servers in ["up flaky suspected", "kept kept dead down down"] {
-        assert!(judge(servers).1.is_overloaded, "{servers}");
+        assert_eq!(judge(servers).1.strained, Strained::Most, "{servers}");
     }
     for servers in ["flaky up", "suspected dead", "flaky flaky up up", "up down down"] {
-        assert!(!judge(servers).1.is_overloaded, "{servers}");
+        assert_ne!(judge(servers).1.strained, Strained::Most, "{servers}");
     }
 }
 
 #[test]
 fn a_server_is_needed_unless_another_is_well_or_may_be() {
-    assert!(judge("flaky kept dead down maint").1.is_needed);
-    assert!(!judge("flaky up").1.is_needed);
-    assert!(!judge("flaky unknown").1.is_needed);
+    assert!(judge("flaky kept dead down maint").1.is_short);
+    assert!(!judge("flaky up").1.is_short);
+    assert!(!judge("flaky unknown").1.is_short);
+}
+
+#[test]
+fn a_server_with_only_ipv6_cannot_replace_one_with_ipv4() {
+    let mut all = servers("up up");
+    all[1].addrs = vec!["2001:db8::2".parse().unwrap()];
+    assert!(!can_do_without(&all[0], &all, &keep_one(), &Instance::is_good));
+    assert!(can_do_without(&all[1], &all, &keep_one(), &Instance::is_good));
+}
+
+#[test]
+fn a_strained_server_relieves_only_another_strained_one() {
+    for (word, expected) in [("up", [true, true]), ("kept", [false, true]), ("failing", [false, false])] {
+        assert_eq!([false, true].map(|is_strained| relieves(&servers(word)[0], is_strained)), expected);
+    }
+}
+
+#[test]
+fn failing_servers_replace_dead_ones_unless_all_down_is_set() {
+    for (words, all_down, desired) in [
+        ("dead failing down", AllDown::Best, [2]),
+        ("dead failing down", AllDown::Keep, [1]),
+        ("failing failing", AllDown::Best, [1]),
+        ("dead down", AllDown::Best, [1]),
+        ("maint failing", AllDown::Best, [1]),
+    ] {
+        let decision = decide(&servers(words), Some(&set(&[1])), &policy(MinUp::Count(1), all_down));
+        assert_eq!(decision.desired, Some(set(&desired)), "{words}");
+    }
 }

@@ -149,6 +149,7 @@ mod tests {
         let address = WhyAddress {
             flags: Vec::new(),
             strain: None,
+            verdict: None,
             address: "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
             node: "amsterdam-with-a-long-name-1\x1b".into(),
             publish: Some(true),

@@ -14,6 +14,7 @@ use crate::membership::JoinEntry;
 use crate::safety::Reason;
 use crate::safety::site::SiteState;
 use crate::text::{alike, duration, visible};
+use crate::view::Verdict;
 
 /// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;
@@ -166,7 +167,8 @@ impl fmt::Display for Problem<'_> {
             Self::Override(entry) => of_override(f, entry),
             Self::AllAppsDown => f.write_str("all apps of this node are down"),
             Self::Down { app, instance, checks } => {
-                write!(f, "{app} is down at {}", instance.node)?;
+                let state = if instance.verdict == Verdict::OldCopy { "has an old copy" } else { "is down" };
+                write!(f, "{app} {state} at {}", instance.node)?;
                 // A check's output does not explain a forced state.
                 if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }
             }

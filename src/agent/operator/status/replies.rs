@@ -5,6 +5,8 @@ use core::time::Duration;
 use super::view::View;
 use crate::agent::operator::maintenance::maint_elsewhere;
 use crate::agent::operator::overrides::Override;
+use crate::agent::operator::rolling::may_relieve;
+use crate::agent::operator::turn_state::Before;
 use crate::agent::{OwnApp, VERSION};
 use crate::check::schedule::Schedule;
 use crate::control;
@@ -97,8 +99,8 @@ impl View<'_> {
             by: entry.by.to_string(),
             reason: entry.reason.to_string(),
             turn: entry.turn.is_some(),
-            was_down: entry.was_down,
-            failed: entry.failed,
+            was_down: entry.was(Before::Down),
+            failed: entry.has_failed(),
         };
         self.operator.overrides.list().map(shown).collect()
     }
@@ -111,6 +113,8 @@ impl View<'_> {
             member: instance.member.into(),
             state: instance.app.into(),
             forced: instance.forced,
+            verdict: instance.verdict().into(),
+            relieves: may_relieve(own, decision.instance(&self.identity.node), instance),
             strain: instance.strain.map(Into::into),
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
@@ -121,16 +125,17 @@ impl View<'_> {
         control::App {
             name: decision.name.to_string(),
             site: decision.site.into(),
-            state: if has_instance { own.app.state().into() } else { control::NOT_SERVED },
+            state: if has_instance { own.state().into() } else { control::NOT_SERVED },
             forced: own.app.is_forced(),
             forced_for_secs: own.app.forced_until().map(|until| until.since(self.now).as_secs()),
-            since: self.wall.unix_secs(own.app.since()),
-            since_secs: self.now.since(own.app.since()).as_secs(),
-            summary: if has_instance { own.app.summary(self.now) } else { "no checks here".into() },
+            since: self.wall.unix_secs(own.since()),
+            since_secs: self.now.since(own.since()).as_secs(),
+            summary: if has_instance { own.summary(self.now) } else { "no checks here".into() },
             publish: publish.map(|publish| publish.iter().map(|address| address.addr.to_string()).collect()),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
             certificate_days: own.app.certificate().map(|it| it.at.saturating_sub(unix_now) / 86_400),
-            copy: (own.copy.state != CopyState::Current).then(|| own.copy.state.into()),
+            copy: (own.copy_state() != CopyState::Current).then(|| own.copy_state().into()),
+            unpublished_secs: own.left_dns_at.map(|at| self.now.since(at).as_secs()),
             instances: instances.collect(),
             checks: checks.map(|check| check_status(self.now, check)).collect(),
         }

@@ -1,7 +1,7 @@
 //! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
 
 use super::view::View;
-use crate::check::{AppState, Strain};
+use crate::check::AppState;
 use crate::control;
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::why_failed;
@@ -9,7 +9,7 @@ use crate::delivery::{AppDecision, Config};
 use crate::membership::{Member, PacketLoss};
 use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
-use crate::view::Fault;
+use crate::view::{Fault, Verdict};
 
 impl<'a> View<'a> {
     pub fn server(&self, member: &Member) -> control::Server {
@@ -39,8 +39,9 @@ impl<'a> View<'a> {
             (AppState::Up, Some(Fault::Silent)) => "silent",
             (AppState::Up, Some(Fault::Unreachable)) => "unreachable",
             (AppState::Up, _) if self.hold(app, instance).is_some() => "up but held out",
-            (AppState::Up, _) if instance.strain == Some(Strain::Kept) => "kept",
-            (AppState::Down, _) if instance.strain == Some(Strain::Flaky) => "flaky",
+            (AppState::Up, _) if instance.is_overloaded() => "kept",
+            (AppState::Down, _) if instance.verdict() == Verdict::Flaky => "flaky",
+            (AppState::Down, _) if instance.verdict() == Verdict::OldCopy => "out",
             (AppState::Maint, _) => "in maintenance",
             (state, _) => state.as_str(),
         };

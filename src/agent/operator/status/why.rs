@@ -18,7 +18,7 @@ use crate::safety::outside::Reports;
 use crate::tags::Name;
 use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
-use crate::view::Instance;
+use crate::view::{Instance, Verdict};
 
 /// The most addresses in a shortened reply. With the longest names and reasons they fill half of `REPLY_MAX`.
 const ADDRESSES_MAX: usize = 500;
@@ -144,6 +144,7 @@ impl View<'_> {
             node: entry.node.to_string(),
             publish,
             shown: same(by_handler.iter().map(|(_, shown)| *shown)),
+            verdict: instance.map(|instance| instance.verdict().into()),
             strain: instance.and_then(|instance| instance.strain).map(Into::into),
             flags: flags.into_iter().map(Into::into).collect(),
             why: state + &remarks,
@@ -222,12 +223,14 @@ impl View<'_> {
             AppState::Unknown if instance.untried => untried_text(cause().as_deref()),
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => self.up_with_other_copy(&decision.name, instance).unwrap_or("up".into()),
-            AppState::Down if is_own => format!("down: {}", own.app.summary(self.now)),
+            AppState::Down if instance.verdict() == Verdict::OldCopy => {
+                format!("out: {}", visible(cause().as_deref().unwrap_or("its copy is behind")))
+            }
+            AppState::Down if is_own => format!("down: {}", own.summary(self.now)),
             AppState::Down => format!("down: {}", visible(cause().as_deref().unwrap_or("its checks fail"))),
         };
         let app = app + &strain_text(instance, cause().as_deref());
-        let is_well =
-            instance.app == AppState::Up && !instance.forced && instance.strain != Some(Strain::Kept);
+        let is_well = instance.app == AppState::Up && !instance.forced && !instance.is_overloaded();
         match instance.member {
             _ if instance.is_silent() => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
             State::Dead => {
@@ -271,7 +274,7 @@ fn strain_text(instance: &Instance, cause: Option<&str>) -> String {
             let cause = visible(cause.unwrap_or("fails some of its checks"));
             format!(", kept because the site is overloaded ({cause})")
         }
-        (AppState::Down, Some(Strain::Flaky)) => "; it returns after 5 min without a failure".into(),
+        (AppState::Down, Some(Strain::Flaky)) => "; it returns after 5 min without repeated failures".into(),
         _ => String::new(),
     }
 }
@@ -328,6 +331,7 @@ mod tests {
             publish: Some(true),
             shown: Some(n != 3_000),
             strain: None,
+            verdict: None,
             flags: vec![Flag::Pending.into()],
             why: "y".repeat(300),
         };

@@ -1,5 +1,6 @@
 //! The lines below the sentences: each outage's times and whole cause, the DNS handlers' output, and what is published.
 
+use core::net::IpAddr;
 use core::time::Duration;
 
 use super::Message;
@@ -23,7 +24,7 @@ impl Message<'_> {
         }
         for app in self.publication.apps(self.config) {
             if shown.iter().any(|item| item.event.app.as_ref().is_none_or(|name| *name == app.name)) {
-                self.add_handler_output(&mut groups, &app.name);
+                self.add_handler_output(&mut groups, app, shown);
             }
         }
         let mut lines: Vec<String> = groups.iter().map(alike::line).collect();
@@ -64,9 +65,13 @@ impl Message<'_> {
         self.add_line(groups, &key, app, &format!("{}, {period} UTC: {}", visible(&subject), outage.why));
     }
 
-    fn add_handler_output(&self, groups: &mut Vec<alike::Group>, app: &str) {
+    fn add_handler_output(&self, groups: &mut Vec<alike::Group>, site: &AppDecision, shown: &[&Item]) {
+        let app = &site.name;
         for (handler, job) in self.publication.jobs_of(app) {
             let Some(said) = job.said().filter(|said| !said.words().is_empty()) else { continue };
+            if said.ok && is_about_other_servers(said.words(), site, shown) {
+                continue;
+            }
             let verb = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
 
             let key = format!("{} {}", said.ok, self.pattern(app, said.words()));
@@ -132,6 +137,17 @@ impl Message<'_> {
             None => node.into(),
         }
     }
+}
+
+/// Whether a handler's words have addresses of the site's servers, but of none that the message is about.
+fn is_about_other_servers(words: &str, site: &AppDecision, shown: &[&Item]) -> bool {
+    let addrs: Vec<IpAddr> = words.split([' ', ',', ';']).filter_map(|word| word.parse().ok()).collect();
+    let mut named = site
+        .instances
+        .iter()
+        .filter(|server| server.addrs.iter().any(|addr| addrs.contains(addr)))
+        .peekable();
+    named.peek().is_some() && !named.any(|server| shown.iter().any(|item| item.event.node == server.node))
 }
 
 /// Such as `2026-07-14 09:26:53`.

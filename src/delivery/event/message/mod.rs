@@ -17,10 +17,13 @@ use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::{AlertLog, SentAlert};
 use crate::safety::copies;
 use crate::text::{alike, shortened, visible};
+use crate::view::Rank;
 use sites::Headline;
 
 /// With "picored: " before it, a summary has at most 72 characters.
 const SUMMARY_MAX: usize = 63;
+/// A longer domain would push the news out of it.
+const DOMAIN_MAX: usize = 32;
 /// The sentence in a line of `PICORED_SUBJECTS`.
 const INCIDENT_TITLE_MAX: usize = 300;
 
@@ -34,14 +37,18 @@ pub struct Message<'a> {
     batch: &'a Batch,
     /// The last wanted event of each subject, the most urgent first.
     latest: Vec<&'a Item>,
+    /// The sentences are for the subject line.
+    is_subject: bool,
 }
 
 /// How much a sentence says. The summary takes the first that fits.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Detail {
     All,
     Cause,
     Fact,
+    /// It leaves out a removal that went well.
+    Least,
 }
 
 /// The fields are compared in this order.
@@ -67,7 +74,7 @@ impl<'a> Message<'a> {
         }
 
         let Findings { outages, publication, .. } = findings;
-        Self { config, world: publication.world, publication, outages, log, batch, latest }
+        Self { config, world: publication.world, publication, outages, log, batch, latest, is_subject: false }
     }
 
     /// The event that the usual variables describe.
@@ -88,7 +95,7 @@ impl<'a> Message<'a> {
             ("PICORED_OVER", flag(*is_over)),
             ("PICORED_PUBLISHED", self.published_by_app()),
             ("PICORED_SUBJECTS", self.incidents()),
-            ("PICORED_SUMMARY", if is_grouped { self.summary() } else { String::new() }),
+            ("PICORED_SUMMARY", if is_grouped { self.subject() } else { String::new() }),
             ("PICORED_TEXT", if is_grouped { self.text() } else { String::new() }),
         ];
         variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
@@ -138,6 +145,10 @@ impl<'a> Message<'a> {
         closed
     }
 
+    fn subject(&self) -> String {
+        Self { is_subject: true, latest: self.latest.clone(), ..*self }.summary()
+    }
+
     /// The first sentence, with as much detail as fits into a subject line.
     fn summary(&self) -> String {
         let headlines = self.headlines();
@@ -145,7 +156,7 @@ impl<'a> Message<'a> {
         other_news.retain(|item| !headlines.iter().any(|headline| headline.explains(&item.event)));
 
         let mut summary = String::new();
-        for detail in [Detail::All, Detail::Cause, Detail::Fact] {
+        for detail in [Detail::All, Detail::Cause, Detail::Fact, Detail::Least] {
             let sentences = self.opening(&headlines, &other_news, detail);
             let Some((first, others)) = sentences.split_first() else { break };
 
@@ -155,6 +166,8 @@ impl<'a> Message<'a> {
             }
             if self.is_all_well() {
                 ending += "; all is well";
+            } else if headlines.is_empty() && self.leaves_one_server() {
+                ending += "; 1 server left";
             }
 
             let room = SUMMARY_MAX - ending.len();
@@ -164,6 +177,31 @@ impl<'a> Message<'a> {
             }
         }
         summary
+    }
+
+    /// A subject has the site's domain, because the app is `web` in every cluster.
+    fn title(&self, app: &str) -> String {
+        let handlers =
+            self.publication.jobs_of(app).filter(|(handler, _)| self.is_subject && handler.apps.len() == 1);
+        let names = handlers.flat_map(|(handler, _)| &handler.env).find(|(key, _)| **key == *"DNS_NAME");
+        let first =
+            names.and_then(|(_, names)| names.split_ascii_whitespace().find(|name| name.contains('.')));
+        let domain = first.map(|name| name.trim_start_matches("www.").trim_end_matches('.'));
+        visible(&domain.map_or(app.into(), |domain| shortened(domain, DOMAIN_MAX))).into()
+    }
+
+    /// Whether the message tells of a failure after which a site has no spare server.
+    fn leaves_one_server(&self) -> bool {
+        let failures = self.latest.iter().filter(|item| item.is_firing() && !item.event.is_planned());
+        let mut servers = failures.flat_map(|item| self.publication.servers(self.config, &item.event));
+        servers.any(|server| {
+            let serving = server
+                .app
+                .instances
+                .iter()
+                .filter(|other| other.is_good() || other.verdict().rank() <= Rank::Unknown);
+            server.is_removed() && serving.count() == 1
+        })
     }
 
     fn text(&self) -> String {

@@ -1,7 +1,6 @@
 //! The sentences about servers, such as `web: par1 is down (HTTP 502) and was removed; 2 of 3 servers serve`.
 
 use super::{Detail, Message};
-use crate::check::Strain;
 use crate::check::cause::Cause;
 use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
@@ -11,7 +10,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::runs::run::join;
 use crate::text::{alike, shortened, visible};
-use crate::view;
+use crate::view::{self, Verdict};
 
 /// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
 const CAUSE_MAX: usize = 90;
@@ -26,6 +25,9 @@ impl Message<'_> {
         let mut groups = Vec::new();
         for item in items.iter().filter(|item| !item.event.kind.is_about_site()) {
             self.add_sentences(&mut groups, item, detail);
+        }
+        for app in groups.iter_mut().flat_map(|group| &mut group.names) {
+            *app = self.title(app);
         }
         groups.into_iter().map(|group| visible(&with_apps(group, detail)).into()).collect()
     }
@@ -105,7 +107,12 @@ impl Message<'_> {
             EventKind::AppDown if event.is_failed_turn() && !event.is_reminder() => {
                 format!("{node} has failed its turn{because}")
             }
-            EventKind::AppDown if self.is_flaky(event) => format!("{node} {is} unreliable{so_far}{because}"),
+            EventKind::AppDown if self.verdict(event) == Some(Verdict::OldCopy) => {
+                format!("{node} has an old copy{so_far}{because}")
+            }
+            EventKind::AppDown if self.verdict(event) == Some(Verdict::Flaky) => {
+                format!("{node} {is} unreliable{so_far}{because}")
+            }
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
@@ -140,9 +147,8 @@ impl Message<'_> {
         }
     }
 
-    fn is_flaky(&self, event: &Occurrence) -> bool {
-        let server = self.world.app(event.app_name()).and_then(|app| app.instance(&event.node));
-        server.is_some_and(|server| server.strain == Some(Strain::Flaky))
+    fn verdict(&self, event: &Occurrence) -> Option<Verdict> {
+        Some(self.world.app(event.app_name())?.instance(&event.node)?.verdict())
     }
 
     /// Such as `par1 was down for 3 min (HTTP 502)`.
@@ -184,7 +190,7 @@ impl Message<'_> {
 impl Detail {
     /// `text` in brackets, unless only the fact is wanted.
     fn aside(self, text: &str) -> String {
-        if self == Self::Fact { String::new() } else { format!(" ({text})") }
+        if self >= Self::Fact { String::new() } else { format!(" ({text})") }
     }
 }
 
@@ -213,7 +219,7 @@ fn removal(server: &Server<'_>, detail: Detail) -> String {
     if server.lags() && !server.is_expected() {
         return format!(" and is STILL PUBLISHED{}", obstacle(server, detail));
     }
-    if server.lags() || !server.is_removed() {
+    if server.lags() || !server.is_removed() || detail == Detail::Least {
         return String::new();
     }
 

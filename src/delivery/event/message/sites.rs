@@ -8,7 +8,7 @@ use crate::delivery::event::batch::Item;
 use crate::delivery::event::filter;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::text::{alike, visible};
+use crate::text::alike;
 
 /// The sites that share one sentence.
 pub(super) struct Headline<'a> {
@@ -81,8 +81,9 @@ impl<'a> Message<'a> {
 
     pub(super) fn headline_sentence(&self, headline: &Headline<'_>, detail: Detail) -> String {
         let label = headline.label();
-        let names = headline.names();
-        if detail == Detail::Fact {
+        let names =
+            alike::few(&Vec::from_iter(headline.events.iter().map(|event| self.title(event.app_name()))));
+        if detail >= Detail::Fact {
             return format!("{label}: {names}");
         }
 
@@ -130,11 +131,6 @@ impl Headline<'_> {
         };
 
         if self.news <= News::StillDown { label.to_ascii_uppercase() } else { label }
-    }
-
-    fn names(&self) -> String {
-        let names: Vec<String> = self.events.iter().map(|event| visible(event.app_name()).into()).collect();
-        alike::few(&names)
     }
 
     fn common_cause(&self) -> Option<String> {

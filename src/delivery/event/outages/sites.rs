@@ -2,7 +2,7 @@
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
-use crate::check::{AppState, Strain};
+use crate::check::AppState;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::{AppDecision, World};
@@ -80,8 +80,7 @@ fn why_server_is_down(world: &World<'_>, app: &AppDecision, server: &Instance) -
 
 /// Names one server as an example: `par1 fails 30 % of its checks: HTTP 502`.
 fn why_overloaded(world: &World<'_>, app: &AppDecision) -> Option<String> {
-    let server =
-        app.instances.iter().find(|server| server.is_good() && server.strain == Some(Strain::Kept))?;
+    let server = app.instances.iter().find(|server| server.is_overloaded())?;
     let cause = announced_cause(world, world.member(&server.node)?, &app.name)?;
     Some(format!("{} {cause}", server.node))
 }

@@ -67,6 +67,19 @@ impl Server<'_> {
         Ok(apps.into_iter().map(|app| app.name).collect())
     }
 
+    /// The apps that were out before the turn, each with the time since DNS had this server.
+    pub fn apps_that_left(&self, working: &[String]) -> Result<Vec<(String, Duration)>, Failure> {
+        let Status { node, mut apps, .. } = self.status()?;
+        apps.retain(|app| {
+            let is_out = app.instances.iter().any(|instance| instance.node == node && !instance.published);
+            is_out && app.publish.is_some() && self.has(&app.name) && !working.contains(&app.name)
+        });
+        Ok(apps
+            .into_iter()
+            .map(|app| (app.name, Duration::from_secs(app.unpublished_secs.unwrap_or(0))))
+            .collect())
+    }
+
     /// With `--force`, it may be out for none of the apps.
     pub fn is_out(&self, apps: &[String]) -> Result<bool, Failure> {
         Ok(self.status()?.apps.iter().any(|app| apps.contains(&app.name) && app.state == AppState::Maint))

@@ -44,6 +44,7 @@ pub fn run(
         caller,
         apps: Vec::new(),
         zones: None,
+        last_visitors: Duration::ZERO,
         command: None,
         has_lease: false,
         last_obstacle: String::new(),
@@ -66,6 +67,8 @@ struct Worker<'a> {
     apps: Vec<String>,
     /// `None` with `--drain`, or if no visitor leaves.
     zones: Option<dns::drain::Drain<'a>>,
+    /// For how long visitors may still come to the apps that were out before the turn.
+    last_visitors: Duration,
     command: Option<Running>,
     has_lease: bool,
     /// The last one that was printed.
@@ -142,8 +145,19 @@ impl Worker<'_> {
             if !self.server.is_out(&self.apps)? {
                 self.zones = None;
             }
+            if self.options.drain.is_none() {
+                self.last_visitors = self.time_for_last_visitors()?;
+            }
         }
         Ok(obstacle)
+    }
+
+    /// An unknown TTL must not hold up a repair.
+    fn time_for_last_visitors(&self) -> Result<Duration, Failure> {
+        let (apps, ages): (Vec<_>, Vec<_>) = self.server.apps_that_left(&self.apps)?.into_iter().unzip();
+        let Some(age) = ages.into_iter().min() else { return Ok(Duration::ZERO) };
+        let ttl = dns::drain::Drain::new(self.config, &apps).map(|zones| zones.ttl() + MARGIN);
+        Ok(ttl.unwrap_or_default().saturating_sub(age))
     }
 
     fn choose_apps(&mut self) -> Result<(), Failure> {
@@ -290,7 +304,12 @@ impl Worker<'_> {
         Times {
             wait: self.options.wait,
             spread: zones.map(|zones| zones.spread_max()).unwrap_or_default(),
-            drain: self.options.drain.or(zones.map(|zones| zones.ttl() + MARGIN)).unwrap_or_default(),
+            drain: self
+                .options
+                .drain
+                .or(zones.map(|zones| zones.ttl() + MARGIN))
+                .unwrap_or_default()
+                .max(self.last_visitors),
             checks: checks_time(self.config),
         }
     }

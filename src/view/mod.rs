@@ -1,5 +1,9 @@
 //! Reads an app's instances, with their states and addresses, from the members' tags.
 
+mod verdict;
+
+pub use verdict::{Rank, Verdict};
+
 use core::net::IpAddr;
 use std::rc::Rc;
 
@@ -39,6 +43,21 @@ pub struct Instance {
     pub is_behind: bool,
     /// Set by the safety rules, not read from its tags.
     pub fault: Option<Fault>,
+    /// See [`Verdict::announced`].
+    pub finding: Option<Verdict>,
+    /// What the verify rule has found, while the server is published and its node does not check it.
+    pub probe: Probe,
+    /// It has served without its picored, and the site needs it, so an answer publishes it again.
+    pub may_return: bool,
+}
+
+/// Of several results for one node, the first in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Probe {
+    Answered,
+    Pending,
+    /// No address answered, or the app has nothing to probe.
+    Failed,
 }
 
 /// What other nodes have found wrong with an instance that announces itself as up.
@@ -60,6 +79,9 @@ impl Instance {
             forced: false,
             untried: true,
             has_dropped: true,
+            finding: None,
+            probe: Probe::Failed,
+            may_return: false,
             is_behind: false,
             strain: None,
             withdrawn_by: None,
@@ -200,6 +222,9 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
         last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
         addrs,
         old_address: has_moved.then_some(gossip),
+        finding: Verdict::announced(tags, app),
+        probe: Probe::Failed,
+        may_return: false,
         is_behind: false,
         fault: None,
     })

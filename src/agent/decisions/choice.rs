@@ -1,0 +1,30 @@
+//! Draws this server's conclusions from an app's decision.
+
+use crate::agent::OwnApp;
+use crate::agent::inputs::evidence::Evidence;
+use crate::agent::inputs::failures;
+use crate::delivery::AppDecision;
+use crate::safety::addresses::has_instance;
+use crate::safety::site::Need;
+use crate::safety::standing::Situation;
+
+/// Returns whether that changes the facts, so that the decision is out of date.
+pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> bool {
+    let Evidence { now, me, rules, .. } = evidence;
+    let may_act = rules.may_act.is_ok();
+    let mut has_changed = failures::number(evidence, own, app);
+
+    if may_act && app.overall.desired.is_some() && own.last_desired != app.overall.desired {
+        own.last_desired.clone_from(&app.overall.desired);
+        // Without a handler, it now counts as published.
+        has_changed |= !app.has_jobs;
+    }
+
+    let is_unpublished =
+        app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !has_instance(set, local));
+    own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
+
+    let need = Need { site: app.site, ..app.need };
+    own.situation = Situation { need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
+    own.review(now) || has_changed
+}

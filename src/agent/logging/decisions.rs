@@ -1,0 +1,71 @@
+//! Logs how an app's decision changes. No rule reads this memory.
+
+use std::rc::Rc;
+
+use super::events::Event;
+use super::{event_text, site_text};
+use crate::delivery::AppDecision;
+use crate::membership::Membership;
+use crate::safety::site::SiteState;
+use crate::safety::{Addresses, Reason};
+use crate::time::Instant;
+
+/// What the log has last said.
+#[derive(Default)]
+pub struct Logged {
+    guard: Option<Reason>,
+    desired: Option<Addresses>,
+    site: SiteState,
+    faulty: Vec<Rc<str>>,
+    still_serving: Vec<Rc<str>>,
+}
+
+impl Logged {
+    /// Says once why another server is removed although it is up, or stays although its node has failed.
+    pub fn of_servers(
+        &mut self,
+        now: Instant,
+        me: &str,
+        membership: &Membership,
+        app: &AppDecision,
+    ) -> Vec<Event> {
+        let mut events = Vec::new();
+
+        let has_fault = |node: &str| app.instance(node).is_some_and(|instance| instance.fault.is_some());
+        self.faulty.retain(|node| has_fault(node) || membership.watch_of(node).is_some());
+        self.faulty.shrink_to_fit();
+        for instance in app.instances.iter().filter(|instance| instance.fault.is_some()) {
+            if *instance.node != *me && !self.faulty.contains(&instance.node) {
+                self.faulty.push(instance.node.clone());
+                events.push(event_text::of_fault(now, &app.name, instance));
+            }
+        }
+
+        let before = core::mem::take(&mut self.still_serving);
+        for (_, reason) in &app.overall.held {
+            let Reason::StillServes { node } = reason else { continue };
+            if !before.contains(node) && !self.still_serving.contains(node) {
+                events.push(event_text::still_serves(now, &app.name, node));
+            }
+            self.still_serving.push(node.clone());
+        }
+        events
+    }
+
+    pub fn of_set(&mut self, now: Instant, app: &AppDecision) -> Vec<Event> {
+        let (mut events, new) = (Vec::new(), &app.overall);
+        if core::mem::replace(&mut self.guard, new.guard.clone()) != new.guard {
+            events.push(event_text::of_guard(now, &app.name, new.guard.as_ref()));
+        }
+        if let Some(desired) = &new.desired
+            && self.desired.replace(desired.clone()) != new.desired
+        {
+            events.push(event_text::published(now, &app.name, desired));
+        }
+        events
+    }
+
+    pub fn of_site(&mut self, now: Instant, app: &AppDecision) -> Option<Event> {
+        site_text::of_change(now, &app.name, &mut self.site, app.site)
+    }
+}
