@@ -17,6 +17,8 @@ pub struct Traffic {
     backlog: Duration,
     /// The answers of the last TTL, one for each second. Each has an equal share of the visitors.
     caches: VecDeque<Vec<usize>>,
+    /// The servers that plain round-robin has.
+    pub plain: Vec<usize>,
     plain_queues: Vec<Queue>,
     requests: f64,
     lost: f64,
@@ -35,7 +37,8 @@ impl Traffic {
     pub fn new(world: &World, ttl: Duration, backlog: Duration) -> Self {
         let caches = vec![published(world); ttl.as_secs() as usize].into();
         let plain_queues = vec![Queue::default(); world.nodes.len()];
-        Self { backlog, caches, plain_queues, requests: 0.0, lost: 0.0, plain_lost: 0.0 }
+        let plain = Vec::from_iter(0..world.nodes.len());
+        Self { backlog, caches, plain, plain_queues, requests: 0.0, lost: 0.0, plain_lost: 0.0 }
     }
 
     /// `load` is the share of the capacity of all servers, dead ones too.
@@ -65,16 +68,17 @@ impl Traffic {
         }
 
         let mut plain_arrivals = vec![0.0; world.nodes.len()];
-        let all = Vec::from_iter(0..world.nodes.len());
-        spread(requests, &all, &mut plain_arrivals, |index| is_port_closed(&world.nodes[index]));
+        spread(requests, &self.plain, &mut plain_arrivals, |index| is_port_closed(&world.nodes[index]));
 
         self.requests += requests;
         self.lost += requests;
         self.plain_lost += requests;
         for (index, node) in world.nodes.iter_mut().enumerate() {
+            let is_reached = node.powered && !world.visitors.cut_off.contains(&index);
             let success =
-                if node.powered && node.health[0] == Health::Up { 1.0 - node.failure_share } else { 0.0 };
+                if is_reached && node.health[0] == Health::Up { 1.0 - node.failure_share } else { 0.0 };
             self.lost -= success * node.queue.admit(arrivals[index], self.backlog);
+            node.was_impaired |= node.is_impaired();
             self.plain_lost -= success * self.plain_queues[index].admit(plain_arrivals[index], self.backlog);
         }
     }
@@ -110,4 +114,15 @@ fn is_port_closed(node: &Node) -> bool {
 
 fn published(world: &World) -> Vec<usize> {
     world.records("web").iter().map(|name| world.index(name)).collect()
+}
+
+impl Node {
+    /// The share of requests that fail although the app is healthy.
+    pub fn failing_share(&self) -> f64 {
+        1.0 - (1.0 - self.failure_share) * (1.0 - self.queue.overflow)
+    }
+
+    pub fn is_impaired(&self) -> bool {
+        self.failing_share() > 0.0 || self.slowness + self.queue.wait > secs(4)
+    }
 }

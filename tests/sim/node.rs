@@ -181,10 +181,14 @@ pub struct Node {
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     pub door: Door,
+    /// It has failed a share of its requests, or answered late.
+    pub was_impaired: bool,
     /// When its own `settings` were last changed.
     pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
     pub failure_share: f64,
+    /// How long they take for an answer, without any load.
+    pub slowness: Duration,
     /// The content of the apps' version file.
     pub site_version: &'static str,
     pub queue: Queue,
@@ -290,8 +294,10 @@ impl Node {
             stale_addr: None,
             sends_from: None,
             cannot_fork: false,
+            was_impaired: false,
             edited_at: Instant::ZERO,
             failure_share: 0.0,
+            slowness: Duration::ZERO,
             site_version: "one",
             queue: Queue::default(),
             door: Door::default(),

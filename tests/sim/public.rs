@@ -47,13 +47,13 @@ impl World {
     /// The delay and the outcome of a request to which an idle, sound server would give `answer`.
     fn under_load(&mut self, index: usize, answer: Outcome) -> (Duration, Outcome) {
         let node = &self.nodes[index];
-        let failure = 1.0 - (1.0 - node.failure_share) * (1.0 - node.queue.overflow);
+        let failure = node.failing_share();
         if !answer.passed() {
             (Duration::ZERO, answer)
         } else if failure > 0.0 && self.rng.chance(failure) {
             (Duration::ZERO, Outcome::ServerError("http 502".into()))
         } else {
-            (node.queue.wait, answer)
+            (node.queue.wait + node.slowness, answer)
         }
     }
 

@@ -10,10 +10,10 @@ use picored::safety::{AllDown, OnNoQuorum};
 
 use crate::electorate::Share;
 use crate::engine::TRY_TIMEOUT;
-use crate::node::{Node, Tried};
+use crate::node::{Health, Node, Tried};
 use crate::observe::{Seen, names_of};
 use crate::outside::Start;
-use crate::settings::{Settings, witness_address};
+use crate::settings::{Protocol, Settings, witness_address};
 use crate::told::{Shown, Told};
 use crate::world::World;
 use crate::{invariants, secs};
@@ -210,13 +210,16 @@ impl Case<'_> {
     fn is_no_worse_than_the_healthy(&self, world: &World, shown: &Shown) -> bool {
         let probe = |shown: &Shown| self.tried(world, *shown.addrs.first()?);
         let Some(own) = probe(shown) else { return false };
+        // Over HTTPS, an open port is enough while a healthy server gives no answer either.
+        let is_alike =
+            |tried: Tried| tried.is_error || (self.settings.protocol == Protocol::Https && !tried.answered);
         let others = || self.told.members.iter().filter(|other| other.node != shown.node);
         shown.member == "failed"
             && ["up", "unknown"].contains(&&*shown.app)
             && own.is_error
             && others()
                 .filter_map(probe)
-                .any(|tried| tried.is_error && world.now.since(tried.ended) < TRIED_AGAIN)
+                .any(|tried| is_alike(tried) && world.now.since(tried.ended) < TRIED_AGAIN)
             && others()
                 .filter(|other| other.is_good())
                 .filter_map(probe)
@@ -248,6 +251,11 @@ impl Case<'_> {
         let what = format!("{} publishes {count} servers: {:?}", self.name(world), self.told);
         assert!(count <= backup.publish_max || self.withdraws_itself(), "{}", world.blame(&what));
         count == backup.publish_max
+    }
+
+    /// The run claims the last step of the ranking: servers that give errors replace dead ones.
+    fn has_only_failing(&self) -> bool {
+        self.settings.all_down == AllDown::Best && self.told.guard == "min-up"
     }
 
     /// The min_up rule.
@@ -286,6 +294,16 @@ impl Case<'_> {
         let good = good + doubtful.filter(|shown| self.is_no_worse_than_the_healthy(world, shown)).count();
         let what =
             format!("{} removes addresses; {good} of {needed} stay: {:?}", self.name(world), self.told);
+        if self.has_only_failing() {
+            let answers =
+                |shown: &Shown| shown.is_running() && shown.addrs.iter().any(|addr| remaining.contains(addr));
+            let count = self.told.members.iter().filter(|shown| answers(shown)).count();
+            let is_best = !self.told.members.iter().any(|shown| {
+                shown.member == "alive" && shown.app == "up" && self.may_go(world, shown.addrs[0]).is_err()
+            });
+            assert!(is_best && (self.removed.is_empty() || count >= needed), "{}", world.blame(&what));
+            return;
+        }
         // No rule keeps a forgotten node.
         let mut removed = self.removed.iter().filter(|addr| !world.forgotten.contains(addr));
         assert!(removed.next().is_none() || good >= needed, "{}", world.blame(&what));
@@ -293,7 +311,9 @@ impl Case<'_> {
 
     /// Every removal needs a reason, and must respect the verify and hold rules.
     fn each_removal_is_justified(&self, world: &World, is_full: bool) {
-        if ["min-up", "fallback"].contains(&&*self.told.guard) && self.settings.all_down != AllDown::All {
+        if ["min-up", "fallback"].contains(&&*self.told.guard)
+            && !matches!(self.settings.all_down, AllDown::All | AllDown::Best)
+        {
             return; // as `all_down` demands
         }
         for addr in &self.removed {
@@ -307,7 +327,7 @@ impl Case<'_> {
     }
 
     /// The backup rule. A server that could stay gives way only to those that `prefer` puts before it. Among equals it
-    /// gives way only to one that may be published already.
+    /// gives way only to one that may be published already. An impaired one gives way to any; `mixes` judges that choice.
     fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
         let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
         let place = |addr| {
@@ -326,7 +346,10 @@ impl Case<'_> {
         let comes_first = |&other: &IpAddr| {
             place(other) < place(addr) || (place(other) == place(addr) && is_incumbent(other))
         };
-        self.told.addrs.iter().all(comes_first)
+        let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
+        let is_impaired =
+            world.nodes.iter().any(|node| node.had(addr) && (node.was_impaired || differs(node)));
+        is_impaired || self.told.addrs.iter().all(comes_first)
     }
 
     /// The rollout rule: whether the node's own file is a reason to remove it. The runner must have heard of the node.
@@ -482,6 +505,21 @@ impl Case<'_> {
         })
     }
 
+    /// A failed member that serves returns if too few others are well, or one is impaired.
+    fn helps_without_picored(&self, world: &World, addr: IpAddr) -> bool {
+        let is_well = |shown: &&Shown| {
+            shown.is_good() && shown.addrs.iter().all(|addr| self.may_go(world, *addr).is_err())
+        };
+        let is_short = self.told.members.iter().filter(is_well).count() < self.needed();
+        let runs = |node: &Node| node.powered && node.health[0] == Health::Up;
+        let serves = |shown: &Shown| {
+            shown.member == "failed"
+                && shown.addrs.contains(&addr)
+                && (self.is_good(world, shown) || runs(world.node(&shown.node)))
+        };
+        self.told.members.iter().any(serves) && (is_short || world.nodes.iter().any(|node| node.was_impaired))
+    }
+
     /// Only a running instance that is up is added, and after a failure only when `hold_up` has passed.
     fn each_addition_is_justified(&self, world: &World) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) {
@@ -533,7 +571,9 @@ impl Case<'_> {
                 let tells_all = self.place() == Place::One || self.told.is_sync();
                 !self.told.has_previous && may_serve && !goes && tells_all
             };
-            let fine = good.clone().any(|shown| !held(&shown)) || self.told.members.iter().any(learns);
+            let fine = good.clone().any(|shown| !held(&shown))
+                || self.helps_without_picored(world, addr)
+                || self.told.members.iter().any(learns);
             let why =
                 if good.count() == 0 { "whose owner is not up" } else { "whose owner has just returned" };
             let what = format!("{} publishes {addr}, {why}: {:?}", self.name(world), self.told);
