@@ -1,0 +1,215 @@
+//! Judges by what the world knows of each server. Its exceptions stand in `etc/docs/safety.md`, under "Who is in DNS".
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use picored::time::Instant;
+
+use super::plot::{Plot, places};
+use crate::node::{Health, Node};
+use crate::world::World;
+use crate::{mins, secs};
+
+const WORSE_MAX: Duration = secs(90);
+/// How long it may take to find that a server fails a share of its requests, or that it has stopped failing.
+const PROOF_TIME: Duration = mins(11);
+/// A server that had a fault this close to a release may have been out for it.
+const AWAY_MARGIN: Duration = secs(30);
+
+/// What visitors get there. The best comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Quality {
+    Well,
+    Impaired,
+    Errors,
+    Nothing,
+}
+
+pub struct Judge {
+    /// When each server was last well, and last not.
+    well_at: Vec<Instant>,
+    faulty_at: Vec<Option<Instant>>,
+    has_missed_release: bool,
+    in_turn: Option<usize>,
+    /// Since when a server has been left out, for a worse one or for none.
+    wronged_since: BTreeMap<(usize, Option<usize>), Instant>,
+}
+
+impl Judge {
+    pub fn new(world: &World) -> Self {
+        let servers = world.nodes.len();
+        let (well_at, faulty_at) = (vec![world.now; servers], vec![None; servers]);
+        Self { well_at, faulty_at, has_missed_release: false, in_turn: None, wronged_since: BTreeMap::new() }
+    }
+
+    /// DNS must not leave out a server while it keeps a clearly worse one, nor a well one while a place is free.
+    pub fn look(&mut self, world: &World, plot: &Plot) {
+        self.note_qualities(world, plot);
+        let before = std::mem::take(&mut self.wronged_since);
+        if !can_act(world, plot) {
+            return;
+        }
+
+        let (inside, outside): (Vec<&Node>, Vec<&Node>) =
+            world.nodes.iter().partition(|node| is_in(world, node));
+        for out in outside.into_iter().filter(|node| is_heard(plot, node) && self.in_turn != Some(node.index))
+        {
+            let quality = self.at_worst(world, plot, out);
+            let worse =
+                inside.iter().filter(|kept| self.at_best(world, kept) > quality).map(|kept| Some(kept.index));
+            let has_room = quality == Quality::Well && inside.len() < places(world);
+
+            for kept in Vec::from_iter(worse.chain(has_room.then_some(None))) {
+                let since = before.get(&(out.index, kept)).copied().unwrap_or(world.now);
+                let what = || {
+                    format!("server {} is {quality:?}, and left out for {kept:?} since {since:?}", out.index)
+                };
+                assert!(world.now.since(since) <= WORSE_MAX, "{}", plot.blame(world, &what()));
+                self.wronged_since.insert((out.index, kept), since);
+            }
+        }
+    }
+
+    fn note_qualities(&mut self, world: &World, plot: &Plot) {
+        for node in &world.nodes {
+            if quality(world, node) == Quality::Well {
+                self.well_at[node.index] = world.now;
+            }
+            if quality(world, node) != Quality::Well || !is_heard(plot, node) {
+                self.faulty_at[node.index] = Some(world.now);
+            }
+        }
+
+        // A turn lasts until the server passes its checks.
+        let is_checking =
+            |server: &usize| self.faulty_at[*server].is_some() && !is_in(world, &world.nodes[*server]);
+        self.in_turn = plot.in_turn.or(self.in_turn.filter(is_checking));
+
+        if let Some((server, at)) = plot.behind {
+            // The others announce a release only when they pass their checks and are heard.
+            let is_faulty = |server: usize| self.faulty_at[server] == Some(world.now);
+            let is_news = world.now < at + AWAY_MARGIN
+                || (0..world.nodes.len()).any(|other| other != server && is_faulty(other));
+            self.has_missed_release |= is_news && (self.faulty_at[server].is_some() || !can_act(world, plot));
+        }
+    }
+
+    fn at_worst(&self, world: &World, plot: &Plot, node: &Node) -> Quality {
+        let is_old = self.has_missed_release && plot.behind.is_some_and(|(server, _)| server == node.index);
+        let is_unproven = self.faulty_at[node.index].is_some_and(|at| world.now < at + PROOF_TIME);
+        // A backup may be well only because it has no visitors.
+        let is_overloaded =
+            !world.nodes.iter().any(|other| is_in(world, other) && quality(world, other) == Quality::Well);
+        let is_untested = world.settings.backup.is_some() && node.was_impaired && is_overloaded;
+        quality(world, node).max(if is_old || is_unproven || is_untested {
+            Quality::Impaired
+        } else {
+            Quality::Well
+        })
+    }
+
+    fn at_best(&self, world: &World, node: &Node) -> Quality {
+        match quality(world, node) {
+            Quality::Impaired if world.now < self.well_at[node.index] + PROOF_TIME => Quality::Well,
+            quality => quality,
+        }
+    }
+}
+
+fn quality(world: &World, node: &Node) -> Quality {
+    match node.health[0] {
+        _ if !node.powered || world.visitors.cut_off.contains(&node.index) => Quality::Nothing,
+        Health::Down | Health::Hang => Quality::Nothing,
+        Health::Wrong if world.settings.old_nodes > 0 => Quality::Nothing,
+        Health::Wrong => Quality::Errors,
+        Health::Up if node.is_impaired() => Quality::Impaired,
+        Health::Up => Quality::Well,
+    }
+}
+
+fn is_in(world: &World, node: &Node) -> bool {
+    world.outside.records("web").contains(&node.addr.ip())
+}
+
+fn is_heard(plot: &Plot, node: &Node) -> bool {
+    node.is_running() && plot.apart != Some(node.index)
+}
+
+/// The quorum rule: most nodes are together, or half are and the other servers are gone.
+fn can_act(world: &World, plot: &Plot) -> bool {
+    let missing: Vec<&Node> = world.nodes.iter().filter(|node| !is_heard(plot, node)).collect();
+    let are_gone = missing.iter().all(|node| !node.powered || world.visitors.cut_off.contains(&node.index));
+    2 * missing.len() < world.nodes.len() + usize::from(are_gone)
+}
+
+/// Under steady conditions, DNS and the mailbox come to rest, and all reports agree with DNS.
+pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
+    let follows_probes = |node: &Node| node.powered && !is_heard(plot, node) && node.is_impaired();
+    let is_needed = world.nodes.iter().any(|node| is_heard(plot, node) && node.was_impaired);
+    if !can_act(world, plot) || (is_needed && world.nodes.iter().any(follows_probes)) {
+        return;
+    }
+    let writes = world.outside.writes.windows(2);
+    let changes = writes.filter(|two| two[1].at > since && two[0].addrs != two[1].addrs).count();
+    let mails = world.outside.mails.iter().filter(|mail| mail.at > since).map(|mail| &mail.told.summary);
+    let mails: Vec<_> = mails.collect();
+    let may_fail_by_chance =
+        world.nodes.iter().any(|node| node.health[0] == Health::Up && node.failing_share() > 0.5);
+    assert!(
+        changes.max(mails.len()) <= if may_fail_by_chance { 2 } else { 0 },
+        "{}",
+        plot.blame(world, &format!("no rest: {changes} changes, and {mails:?}"))
+    );
+
+    if let Some(what) = disagreement(world, plot) {
+        panic!("{}", plot.blame(world, &what));
+    }
+}
+
+fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
+    let in_dns = world.records("web");
+    let is_short = in_dns.len() < places(world);
+    // An old runner lacks the last step of the ranking, and `why` says that it is not applied.
+    let may_differ = world.settings.old_nodes > 0
+        && world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
+
+    for index in 0..world.nodes.len() {
+        if !is_heard(plot, &world.nodes[index]) {
+            continue;
+        }
+        let why = world.ask(index, r#"{"cmd":"why"}"#);
+        for row in why["apps"][0]["addresses"].as_array().expect("a list") {
+            let is_in = in_dns.iter().any(|name| row["node"] == **name);
+            if row["shown"] != is_in || (row["publish"] != is_in && !may_differ) {
+                return Some(format!("DNS has {in_dns:?}, but why on server {index} says {row}"));
+            }
+        }
+        if is_short && world.ask(index, r#"{"cmd":"status"}"#)["code"] == 0 {
+            return Some(format!("DNS has only {in_dns:?}, but status on server {index} is OK"));
+        }
+    }
+
+    if is_short && world.outside.mails.last().is_none_or(|mail| mail.told.summary.contains("all is well")) {
+        return Some(format!("DNS has only {in_dns:?}, but no mail says so"));
+    }
+    let has_outage =
+        |node: &Node| quality(world, node) > Quality::Impaired && !world.was_withdrawn(&node.name, "web");
+    if world.nodes.iter().any(has_outage) && is_heard(plot, &world.nodes[0]) && world.incidents().is_empty() {
+        return Some("the history has no outage".into());
+    }
+    None
+}
+
+/// What still shows a fault.
+pub fn leftover(world: &mut World, plot: &Plot) -> Option<String> {
+    if !plot.chosen(world).iter().all(|&server| is_in(world, &world.nodes[server])) {
+        return Some(format!("DNS has {:?}", world.records("web")));
+    }
+    if let Some(alarm) = world.outside.last_words.iter().find(|(_, (is_open, _))| *is_open) {
+        return Some(format!("an alarm is open: {alarm:?}"));
+    }
+    let warning = (0..world.nodes.len())
+        .map(|index| world.ask(index, r#"{"cmd":"status"}"#))
+        .find(|it| it["code"] != 0);
+    warning.map(|status| status["summary"].to_string()).or_else(|| disagreement(world, plot))
+}

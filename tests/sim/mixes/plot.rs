@@ -1,0 +1,210 @@
+//! Draws what happens to the servers, and makes it happen.
+
+use std::time::Duration;
+
+use picored::time::Instant;
+use serde_json::json;
+
+use crate::node::Health;
+use crate::rolling::gets_turn;
+use crate::world::{Down, World};
+use crate::{mins, secs};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    Load,
+    Flaky,
+    Slow,
+    Outage,
+    Version,
+    Turn,
+    Prefer,
+    Crash,
+    Split,
+    OldNode,
+}
+
+pub const FEATURES: [Feature; 10] = {
+    use Feature::*;
+    [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, OldNode]
+};
+
+const IDLE: f64 = 0.1;
+
+#[derive(Clone, Copy, Debug)]
+enum Change {
+    /// The share of all chosen servers' capacity.
+    Load(f64),
+    Failures(f64),
+    Slowness(Duration),
+    Health(Health),
+    /// It reaches all servers but this one.
+    Release,
+    TakeTurn,
+    EndTurn,
+    /// What the operator does about a server whose checks fail after its turn.
+    MaintOff,
+    Crash(Down),
+    Start,
+    /// From the other servers, and from the visitors.
+    Cut,
+    BlockGossip,
+    Heal,
+}
+
+pub struct Plot {
+    /// Each with the index of its server, the earliest first.
+    changes: Vec<(Instant, usize, Change)>,
+    done: usize,
+    pub load: f64,
+    pub in_turn: Option<usize>,
+    pub apart: Option<usize>,
+    /// The server that a release has left out, and when.
+    pub behind: Option<(usize, Instant)>,
+}
+
+impl Plot {
+    pub fn draw(world: &mut World, features: &[Feature]) -> Self {
+        let mut changes = Vec::new();
+
+        for feature in FEATURES.into_iter().filter(|feature| features.contains(feature)) {
+            let begin = world.now + world.rng.duration_below(mins(4));
+            let end = begin + secs(20) + world.rng.duration_below(mins(4));
+            let is_passing = feature == Feature::Turn || world.rng.chance(0.5);
+
+            let may_be_shared = matches!(feature, Feature::Flaky | Feature::Slow | Feature::Outage);
+            let one = world.rng.below(world.nodes.len());
+            let servers =
+                if may_be_shared && world.rng.chance(0.4) { 0..world.nodes.len() } else { one..one + 1 };
+            let gap = secs([0, 30][world.rng.below(2)]);
+
+            for (place, server) in (0..).zip(servers) {
+                let Some((fault, repair)) = fault_of(world, feature) else { continue };
+                changes.push((begin + gap * place, server, fault));
+                changes.extend((feature == Feature::Turn).then_some((
+                    end + mins(5),
+                    server,
+                    Change::MaintOff,
+                )));
+                changes
+                    .extend(repair.filter(|_| is_passing).map(|repair| (end + gap * place, server, repair)));
+            }
+        }
+
+        changes.sort_by_key(|(at, ..)| *at);
+        Self { changes, done: 0, load: IDLE, in_turn: None, apart: None, behind: None }
+    }
+
+    pub fn advance(&mut self, world: &mut World) {
+        while let Some(&(_, server, change)) = self.changes.get(self.done).filter(|(at, ..)| *at <= world.now)
+        {
+            self.done += 1;
+            self.apply(world, server, change);
+        }
+    }
+
+    pub fn end_faults(&mut self, world: &mut World) {
+        use Change::{EndTurn, Failures, Heal, Load, Slowness, Start};
+
+        for server in 0..world.nodes.len() {
+            for repair in [
+                Load(IDLE),
+                Failures(0.0),
+                Slowness(secs(0)),
+                Change::Health(Health::Up),
+                Heal,
+                Start,
+                EndTurn,
+            ] {
+                self.apply(world, server, repair);
+            }
+        }
+        if let Some((server, _)) = self.behind.take() {
+            world.nodes[server].site_version = "two";
+        }
+    }
+
+    /// The servers that the operator would put into DNS by hand.
+    pub fn chosen(&self, world: &World) -> Vec<usize> {
+        (0..world.nodes.len()).filter(|&server| self.in_turn != Some(server)).take(places(world)).collect()
+    }
+
+    pub fn blame(&self, world: &World, what: &str) -> String {
+        let (servers, places) = (world.nodes.len(), places(world));
+        world.blame(&format!("{what}\n  {places} of {servers} servers: {:?}", self.changes))
+    }
+
+    fn apply(&mut self, world: &mut World, server: usize, change: Change) {
+        let name = &world.nodes[server].name.clone();
+        let is_running = world.nodes[server].is_running();
+
+        match change {
+            Change::Load(load) => self.load = load * places(world) as f64 / world.nodes.len() as f64,
+            Change::Failures(share) => world.nodes[server].failure_share = share,
+            Change::Slowness(time) => world.nodes[server].slowness = time,
+            Change::Health(health) => world.set_health(name, "web", health),
+            Change::Release => {
+                for node in world.nodes.iter_mut().filter(|node| node.index != server) {
+                    node.site_version = "two";
+                }
+                self.behind = Some((server, world.now));
+            }
+            Change::TakeTurn if is_running => {
+                world.ever_withdrawn.insert((name.clone(), "web".into()));
+                self.in_turn = gets_turn(world, name, secs(3)).then_some(server);
+            }
+            Change::EndTurn if self.in_turn == Some(server) => {
+                if is_running {
+                    world.command(server, &json!({"cmd": "end-turn"}));
+                }
+                self.in_turn = None;
+            }
+            Change::MaintOff if is_running => {
+                world.ask(server, r#"{"cmd":"maint","to":"off"}"#);
+            }
+            Change::Crash(how) => world.crash(name, how),
+            Change::Start if !is_running => world.start(name),
+            Change::Cut => {
+                world.partition(&[name]);
+                world.cut_from_internet(name);
+                world.visitors.cut_off.insert(server);
+                self.apart = Some(server);
+            }
+            Change::BlockGossip => {
+                world.block_gossip(name);
+                self.apart = Some(server);
+            }
+            Change::Heal => {
+                world.heal();
+                world.visitors.cut_off.clear();
+                self.apart = None;
+            }
+            Change::TakeTurn | Change::EndTurn | Change::MaintOff | Change::Start => {}
+        }
+    }
+}
+
+/// A fault and its repair. The other features are settings.
+fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Change>)> {
+    let choice = world.rng.below(3);
+    let (fault, repair) = match feature {
+        Feature::Load => (Change::Load([0.6, 0.85, 1.3][choice]), Change::Load(0.6)),
+        Feature::Flaky => (Change::Failures([0.25, 0.35, 0.5][choice]), Change::Failures(0.0)),
+        Feature::Slow => (Change::Slowness(secs([7, 12, 20][choice])), Change::Slowness(secs(0))),
+        Feature::Outage => {
+            (Change::Health([Health::Wrong, Health::Hang, Health::Down][choice]), Change::Health(Health::Up))
+        }
+        Feature::Turn => (Change::TakeTurn, Change::EndTurn),
+        Feature::Crash => {
+            (Change::Crash([Down::Machine, Down::Machine, Down::Process][choice]), Change::Start)
+        }
+        Feature::Split => ([Change::Cut, Change::Cut, Change::BlockGossip][choice], Change::Heal),
+        Feature::Version => return Some((Change::Release, None)),
+        Feature::Prefer | Feature::OldNode => return None,
+    };
+    Some((fault, Some(repair)))
+}
+
+pub fn places(world: &World) -> usize {
+    world.settings.backup.as_ref().map_or(world.nodes.len(), |backup| backup.publish_max)
+}

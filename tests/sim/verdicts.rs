@@ -1,0 +1,101 @@
+//! Stories in which turns and mails follow the verdicts on the servers.
+
+use crate::failover::at_rest;
+use crate::node::Health;
+use crate::rolling::gets_turn;
+use crate::world::{Down, World};
+use crate::{first_seed, for_seeds, mins, readme, secs};
+
+fn cluster(seed: u64) -> World {
+    at_rest(World::new(seed).nodes(3).with(|settings| {
+        *settings = readme::settings(false);
+        settings.dns_name = "www.example.com example.com";
+    }))
+}
+
+fn subjects(world: &World) -> Vec<&str> {
+    world.outside.mails.iter().map(|mail| &*mail.told.summary).collect()
+}
+
+#[test]
+fn a_release_that_fails_some_requests_everywhere_can_be_rolled_back() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.nodes.iter_mut().for_each(|node| node.failure_share = 0.33);
+        world.run_for(mins(10));
+
+        for name in world.names() {
+            world.ever_withdrawn.insert((name.clone(), "web".into()));
+            assert!(gets_turn(&mut world, &name, secs(10)), "{}", world.blame("no turn"));
+            world.node_mut(&name).failure_share = 0.0;
+            world.run_for(mins(1));
+            world.command(world.index(&name), &serde_json::json!({"cmd": "end-turn"}));
+            world.expect_within(mins(1), "it is back", |world| world.records("web").contains(&name));
+        }
+    });
+}
+
+#[test]
+fn a_slow_or_failing_server_replaces_a_dead_one() {
+    for (health, slowness) in [(Health::Up, secs(7)), (Health::Wrong, secs(0))] {
+        let mut world = cluster(first_seed());
+        world.set_health("n1", "web", health);
+        world.node_mut("n1").slowness = slowness;
+        world.set_health("n2", "web", Health::Down);
+        world.run_for(mins(5));
+        assert_eq!(world.records("web"), ["n3"]);
+
+        world.crash("n3", Down::Machine);
+        world.expect_within(secs(90), "n1 takes over", |world| world.records("web") == ["n1"]);
+    }
+}
+
+#[test]
+fn the_subject_names_the_domain_and_says_when_one_server_is_left() {
+    let mut world = cluster(first_seed());
+    for name in ["n1", "n2"] {
+        world.set_health(name, "web", Health::Down);
+        world.run_for(mins(5));
+    }
+
+    let subjects = subjects(&world);
+    assert!(subjects.iter().all(|subject| subject.starts_with("example.com: ")), "{subjects:?}");
+    assert!(
+        subjects.iter().map(|subject| subject.ends_with("; 1 server left")).eq([false, true]),
+        "{subjects:?}"
+    );
+}
+
+#[test]
+fn a_reboot_is_told_whichever_server_sends_the_mails() {
+    for_seeds(4, |seed| {
+        for name in ["n1", "n2", "n3"] {
+            let mut world = cluster(seed);
+            world.crash(name, Down::Machine);
+            world.run_for(secs(35));
+            world.start(name);
+            world.run_for(mins(5));
+            assert!(
+                subjects(&world).iter().any(|subject| subject.contains(name)),
+                "{}",
+                world.blame("no mail")
+            );
+        }
+    });
+}
+
+#[test]
+fn a_turn_does_not_publish_a_flaky_server_untested() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.node_mut("n1").failure_share = 0.3;
+        world.run_for(mins(10));
+        world.ever_withdrawn.insert(("n1".into(), "web".into()));
+        assert!(gets_turn(&mut world, "n1", secs(10)));
+
+        world.always("it stays out", |world| world.records("web") == ["n2", "n3"]);
+        world.set_health("n1", "web", Health::Wrong);
+        world.command(0, &serde_json::json!({"cmd": "end-turn"}));
+        world.run_for(mins(1));
+    });
+}
