@@ -113,9 +113,11 @@ impl EventQueue {
         let was_responsible = self.delivers_all(config);
 
         self.update_availability(turn, handler);
-        // A server knows nothing of its own outage, so it leaves the alerts to the others until that is told.
+        // A server knows nothing of its own reboot, so it leaves the alerts to the others until that is told.
         let is_untold = |member: &Member| {
-            let mut events = self.backlog.events().filter(|_| config.place == Place::OnePerSide);
+            let has_restarted = member.absences.returned > member.absences.paused;
+            let mut events =
+                self.backlog.events().filter(|_| has_restarted && config.place == Place::OnePerSide);
             events.any(|event| {
                 event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
             })
