@@ -114,7 +114,7 @@ fn the_example_is_parsed_as_written() {
     assert_eq!(member.delegate_versions, [2, 5, 5]);
     assert_eq!(member.forget_after, Duration::from_secs(72 * 3_600));
     let app = &config.agent.apps[0];
-    assert_eq!((app.policy.min_up, &app.policy.all_down), (MinUp::Count(1), &AllDown::Keep));
+    assert_eq!((app.policy.min_up, &app.policy.all_down), (MinUp::Count(1), &AllDown::Best));
     let attempt::Target::Http(http) = &app.check.checks[1].target else { panic!() };
     assert_eq!(
         (http.host.as_ref(), http.path.as_ref(), &http.status[..]),

@@ -160,7 +160,7 @@ impl Plot {
                 self.in_turn = None;
             }
             Change::MaintOff if is_running => {
-                world.ask(server, r#"{"cmd":"maint","to":"off"}"#);
+                world.say(server, r#"{"cmd":"maint","to":"off"}"#);
             }
             Change::Crash(how) => world.crash(name, how),
             Change::Start if !is_running => world.start(name),
