@@ -210,16 +210,15 @@ impl Case<'_> {
     fn is_no_worse_than_the_healthy(&self, world: &World, shown: &Shown) -> bool {
         let probe = |shown: &Shown| self.tried(world, *shown.addrs.first()?);
         let Some(own) = probe(shown) else { return false };
-        // Over HTTPS, an open port is enough while a healthy server gives no answer either.
-        let is_alike =
-            |tried: Tried| tried.is_error || (self.settings.protocol == Protocol::Https && !tried.answered);
         let others = || self.told.members.iter().filter(|other| other.node != shown.node);
+        let is_recent_error = |tried: Tried| tried.is_error && world.now.since(tried.ended) < TRIED_AGAIN;
+        // Over HTTPS, that is enough while no healthy server answers either.
+        let has_open_port =
+            self.settings.protocol == Protocol::Https && world.node(&shown.node).health[0] == Health::Hang;
         shown.member == "failed"
             && ["up", "unknown"].contains(&&*shown.app)
             && own.is_error
-            && others()
-                .filter_map(probe)
-                .any(|tried| is_alike(tried) && world.now.since(tried.ended) < TRIED_AGAIN)
+            && (has_open_port || others().filter_map(probe).any(is_recent_error))
             && others()
                 .filter(|other| other.is_good())
                 .filter_map(probe)
