@@ -1,6 +1,7 @@
 //! The HTTP API of the PowerDNS Authoritative Server (doc.powerdns.com/authoritative/http-api).
 
 use core::net::IpAddr;
+use std::sync::RwLock;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ struct PowerDns<'a> {
     api: &'a Api<'a>,
     /// The path of the server.
     base: String,
+    /// With SQLite, one of two writes that overlap fails. So a write that has no further attempt runs alone.
+    writing: RwLock<()>,
 }
 
 #[derive(Deserialize)]
@@ -125,7 +128,7 @@ pub fn connect<'a>(
     if !consists_of(server, "._-") {
         return Err(Error::setting(format!("POWERDNS_SERVER_ID must be a name, not {}", quoted(server))));
     }
-    Ok(Box::new(PowerDns { api, base: format!("/api/v1/servers/{server}") }))
+    Ok(Box::new(PowerDns { api, base: format!("/api/v1/servers/{server}"), writing: RwLock::new(()) }))
 }
 
 fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
@@ -175,11 +178,14 @@ impl Provider for PowerDns<'_> {
 
         let disabled = self.disabled_records(update, &names)?;
         self.make_serial_increase(update)?;
+        let beside_others = self.writing.read();
         match self.patch(update, &steps, &disabled) {
             Err(error) if error.affects_one_write() => {}
             result => return result,
         }
+        drop(beside_others);
 
+        let _alone = self.writing.write();
         for name in names {
             let own: Vec<_> = steps.iter().filter(|step| step.set().name == name).cloned().collect();
             if let Err(error) = self.patch(update, &own, &disabled) {
@@ -237,6 +243,7 @@ impl PowerDns<'_> {
             return Ok(());
         }
 
+        let _alone = self.writing.write();
         match self.api.send(Method::Put, &path, &SerialRule { soa_edit_api: "INCREASE".into() }) {
             Err(error) if error.status.is_some() => {
                 let (zone, why) = (&update.zone.name, error.reasons_text());

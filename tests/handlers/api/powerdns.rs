@@ -437,3 +437,22 @@ fn without_a_zone_each_name_is_written_to_its_own() {
         }
     });
 }
+
+/// SQLite refuses one of two transactions that overlap.
+#[test]
+fn many_zones_in_one_database_file_change_in_one_run() {
+    with_pdns(|pdns, shell| {
+        let names: Vec<String> = (0..24).map(|number| format!("site{number}.test")).collect();
+        for name in &names {
+            let zone = json!({"name": format!("{name}."), "kind": "Native", "nameservers": []});
+            assert_eq!(pdns.call("POST", "zones", Some(zone))["kind"], "Native");
+        }
+
+        for address in ["192.0.2.1", "192.0.2.2", "192.0.2.3"] {
+            pdns.run(shell, address).without_zone(&names.join(" ")).ends_with(0);
+        }
+        for name in &names {
+            assert_eq!(pdns.dig(name, "A", "+short"), ["192.0.2.3"], "{name}");
+        }
+    });
+}
