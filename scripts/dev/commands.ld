@@ -10,6 +10,9 @@ SECTIONS {
          * That comes first, next to the daemon's own. The digit is the length of the crate's name. */
         *(.text.*7raw_vec*tools* .text.*7raw_vec*history*archive*)
         *(.text.*4core*tools* .text.*5alloc*tools* .text.*4core*history*archive* .text.*5alloc*history*archive*)
+        /* The client's half of the control socket, and JSON for people. */
+        *(.text.*7control*9SliceRead* .text.*9SliceRead*7control* .text.*7control7request*9Serialize9serialize*)
+        *(.text.*15PrettyFormatter*)
         *(.text.*picored*tools* .text.*history*archive*)
         /* The files of the status page. */
         *(.rodata.*picored*tools*status_page*assets*)
