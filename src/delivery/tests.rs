@@ -166,6 +166,7 @@ impl Scene {
             untried: false,
             has_dropped: false,
             withdrawn_by: None,
+            has_turn: false,
             fault: None,
             since: Instant::ZERO,
             absences: Default::default(),

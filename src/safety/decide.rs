@@ -200,7 +200,9 @@ impl Facts<'_> {
         if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.is_good(it)) {
             return Vec::new();
         }
-        let mut kept = addresses::difference(&self.in_service(), set);
+        // A server that is down gets its turn even if it is the last.
+        let candidates = self.addresses_of(&|it| it.is_in_service() || it.has_turn);
+        let mut kept = addresses::difference(&candidates, set);
         kept.retain(|it| it.addr.is_ipv4() && self.published.is_none_or(|old| contains(old, it.addr)));
         kept
     }
@@ -222,7 +224,7 @@ impl Facts<'_> {
         let undecided = held.iter().any(|(_, reason)| {
             !matches!(reason, Reason::StillServes { .. } | Reason::Untried { .. } | Reason::Dropped { .. })
         });
-        let all = self.in_service();
+        let all = self.addresses_of(&Instance::is_in_service);
         match &self.policy.all_down {
             AllDown::All if !undecided && !all.is_empty() => {
                 (Some(union(&all, self.published.unwrap_or_default())), Reason::MinUp { good, needed })
@@ -270,10 +272,10 @@ impl Facts<'_> {
         (set != published).then_some(set)
     }
 
-    fn in_service(&self) -> Vec<Address> {
-        let choose = |it: &Instance| if it.is_in_service() { Choice::Publish } else { Choice::Remove };
+    fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
+        let choose = |it: &Instance| if counts(it) { Choice::Publish } else { Choice::Remove };
         let all = choices(self.instances, &choose).into_iter();
-        all.filter(|(_, instance, _)| instance.is_in_service()).map(|(address, ..)| address).collect()
+        all.filter(|(_, instance, _)| counts(instance)).map(|(address, ..)| address).collect()
     }
 }
 

@@ -49,10 +49,10 @@ pub enum Strained {
 }
 
 impl<'a> Site<'a> {
-    /// The `private` servers have no address that visitors reach.
-    pub fn new(instances: &'a [Instance], private: &[&Instance]) -> Self {
+    /// The `unvisited` servers have only private addresses, or are backups that are not needed.
+    pub fn new(instances: &'a [Instance], unvisited: &[&Instance]) -> Self {
         let is_meant =
-            |server: &&Instance| server.is_in_service() && !(server.is_good() && private.contains(server));
+            |server: &&Instance| server.is_in_service() && !(server.is_good() && unvisited.contains(server));
         Self { instances, servers: instances.iter().filter(is_meant).collect() }
     }
 

@@ -79,6 +79,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         untried: false,
         has_dropped: false,
         withdrawn_by: None,
+        has_turn: false,
         fault: None,
         since: crate::time::Instant::ZERO,
         absences: Default::default(),

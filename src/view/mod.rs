@@ -30,6 +30,8 @@ pub struct Instance {
     pub strain: Option<Strain>,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
+    /// Its server has the turn for a release or a reboot.
+    pub has_turn: bool,
     /// When the member entered its state.
     pub since: Instant,
     pub absences: Absences,
@@ -85,6 +87,7 @@ impl Instance {
             is_behind: false,
             strain: None,
             withdrawn_by: None,
+            has_turn: false,
             since: member.since,
             absences: member.absences,
             last_failure: None,
@@ -213,6 +216,7 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
         member: member.state,
         app: app_state,
         forced,
+        has_turn: tags.has(Name::Until),
         untried: state == UNTRIED && member.heard,
         has_dropped: false,
         strain: strain.and_then(Strain::parse),

@@ -121,3 +121,16 @@ fn the_last_ipv4_address_stays_beside_a_server_with_only_ipv6() {
     world.start("n1");
     assert_eq!(published(&mut world), "10.0.0.1 2001:db8::1 2001:db8::3");
 }
+
+#[test]
+fn the_last_ipv4_address_stays_during_the_turn_that_repairs_its_server() {
+    let mut world =
+        with(first_seed(), 2, |settings| (settings.dual_stack, settings.ipv6_only) = (true, Some(1)));
+    world.always("an A record remains", |world| world.outside.records("web").iter().any(|it| it.is_ipv4()));
+    world.set_health("n1", "web", Health::Down);
+    world.run_for(mins(3));
+
+    world.ever_withdrawn.insert(("n1".into(), "web".into()));
+    assert!(crate::rolling::gets_turn(&mut world, "n1", secs(10)));
+    world.run_for(mins(2));
+}

@@ -1,5 +1,7 @@
 //! Stories in which turns and mails follow the verdicts on the servers.
 
+use picored::safety::backup::Backup;
+
 use crate::failover::at_rest;
 use crate::node::Health;
 use crate::rolling::gets_turn;
@@ -98,4 +100,23 @@ fn a_turn_does_not_publish_a_flaky_server_untested() {
         world.command(0, &serde_json::json!({"cmd": "end-turn"}));
         world.run_for(mins(1));
     });
+}
+
+#[test]
+fn a_flaky_backup_does_not_make_the_site_overloaded_once_the_primary_is_back() {
+    let mut world = at_rest(World::new(first_seed()).nodes(2).with(|settings| {
+        *settings = readme::settings(false);
+        settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n1".into()] });
+    }));
+    let site = |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["site"].clone();
+
+    world.set_health("n1", "web", Health::Down);
+    world.node_mut("n2").failure_share = 0.33;
+    world.run_for(mins(15));
+    assert_eq!(site(&mut world), "overloaded");
+
+    world.set_health("n1", "web", Health::Up);
+    world.run_for(mins(3));
+    assert_eq!(world.records("web"), ["n1"]);
+    assert_ne!(site(&mut world), "overloaded");
 }

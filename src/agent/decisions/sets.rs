@@ -68,10 +68,15 @@ impl Inputs<'_> {
     fn judge(&self, own: &OwnApp, mut instances: Vec<Instance>) -> Judged {
         let published = own.published(self.delivery).unwrap_or_default();
         let is_published = |instance: &Instance| has_instance(&published, instance);
-        let site = Site::new(
-            &instances,
-            &view::unset(own.name(), &instances, self.evidence.membership, is_published),
-        );
+        let mut unvisited = view::unset(own.name(), &instances, self.evidence.membership, is_published);
+        let is_well = |server: &&Instance| server.verdict() == Verdict::Well && is_published(server);
+        if let Some(backup) = &own.policy.backup
+            && instances.iter().filter(is_well).count() >= backup.publish_max
+        {
+            unvisited
+                .extend(instances.iter().filter(|server| server.is_overloaded() && !is_published(server)));
+        }
+        let site = Site::new(&instances, &unvisited);
 
         let need = match instances.iter().find(|instance| instance.node == self.identity.node) {
             Some(local) => site.need_for(local, &own.policy),

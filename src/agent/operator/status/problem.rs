@@ -167,7 +167,11 @@ impl fmt::Display for Problem<'_> {
             Self::Override(entry) => of_override(f, entry),
             Self::AllAppsDown => f.write_str("all apps of this node are down"),
             Self::Down { app, instance, checks } => {
-                let state = if instance.verdict == Verdict::OldCopy { "has an old copy" } else { "is down" };
+                let state = match instance.verdict.known() {
+                    Some(Verdict::OldCopy) => "has an old copy",
+                    Some(Verdict::Slow) => "is too slow",
+                    _ => "is down",
+                };
                 write!(f, "{app} {state} at {}", instance.node)?;
                 // A check's output does not explain a forced state.
                 if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }

@@ -113,6 +113,9 @@ impl Message<'_> {
             EventKind::AppDown if self.verdict(event) == Some(Verdict::Flaky) => {
                 format!("{node} {is} unreliable{so_far}{because}")
             }
+            EventKind::AppDown if self.verdict(event) == Some(Verdict::Slow) => {
+                format!("{node} {is} too slow{so_far}{because}")
+            }
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),

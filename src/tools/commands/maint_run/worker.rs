@@ -245,7 +245,7 @@ impl Worker<'_> {
                 say(&format!("waiting {} for the last visitors", duration(self.times().drain)))
             }
             State::Checking => say("the command has succeeded; waiting for the checks"),
-            State::Returning => say("returning to DNS"),
+            State::Returning => say("ending the maintenance"),
             State::Waiting | State::Draining(Drain::NameServers) | State::Running => {}
         }
     }
