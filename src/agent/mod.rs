@@ -45,6 +45,8 @@ use operator::overrides::Overrides;
 pub use operator::reload;
 use operator::shutdown::Shutdown;
 use operator::{Operator, keys};
+use outputs::hand_over::HandOver;
+pub use outputs::hand_over::HandOverJob;
 pub use outputs::state;
 use outputs::state::Saved;
 use outputs::tags;
@@ -110,6 +112,8 @@ pub enum Action {
     History { job: HistoryJob, input: String },
     /// Start the child that asks the name servers, and call `handle_audit`.
     Audit { questions: String },
+    /// Start a child with this input, and call `handle_hand_over`.
+    HandOver { job: HandOverJob, input: String },
     /// Restart in place. Only the operator's restart executes the program that is now on disk.
     Restart { by_operator: bool },
     /// Exit the process.
@@ -145,6 +149,7 @@ pub struct Agent {
     shutdown: Shutdown,
     store: state::Store,
     history: history::HistoryState,
+    hand_over: HandOver,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -240,6 +245,7 @@ impl Agent {
             shutdown: Shutdown::Not,
             store: state::Store::default(),
             history: history::HistoryState::new(config.status_page, now, unix),
+            hand_over: HandOver::new(now),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -353,6 +359,13 @@ impl Agent {
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.begin(now);
         self.delivery.handle_audit(now, output);
+        self.dirty = true;
+        self.finish_frequent(now);
+    }
+    /// Takes the output of [`Action::HandOver`], or `None` if that has failed.
+    pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
+        self.begin(now);
+        self.hand_over.handle_end(now, job, output, &mut self.apps);
         self.dirty = true;
         self.finish_frequent(now);
     }
@@ -497,6 +510,7 @@ impl Agent {
             earliest(self.apps.iter().flat_map(|own| [own.copy.deadline(), own.standing.next_deadline()])),
             watch,
             self.history.next_pass,
+            self.hand_over.next_deadline(),
         ])
     }
 }

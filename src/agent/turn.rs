@@ -10,7 +10,7 @@ use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::tags;
-use crate::agent::{Action, Agent, OwnApp};
+use crate::agent::{Action, Agent, HandOverJob, OwnApp};
 use crate::delivery::{self, AppDecision, Delivery, MemberEvent, ReportKind};
 use crate::membership::{Member, SILENCE_LONG};
 use crate::text;
@@ -132,7 +132,22 @@ impl Agent {
 
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
+        self.drain_hand_over(now);
         self.update_tags(now);
+    }
+
+    /// Until this node has settled, the marks of the last one stay.
+    fn drain_hand_over(&mut self, now: Instant) {
+        let Self { hand_over, identity, apps, decisions, actions, rules, .. } = self;
+
+        if rules.has_settled
+            && let Some(input) = hand_over.poll_marks(now, &identity.node, apps, decisions)
+        {
+            actions.push_back(Action::HandOver { job: HandOverJob::Mark, input });
+        }
+        if hand_over.poll_test(now) {
+            actions.push_back(Action::HandOver { job: HandOverJob::Prove, input: String::new() });
+        }
     }
 
     /// However long ago they failed.

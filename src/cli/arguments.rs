@@ -273,6 +273,14 @@ fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
     }
 }
 
+fn drain(args: &RawArgs) -> Result<Option<Duration>, String> {
+    match args.value("drain") {
+        None => Ok(args.has("quick").then_some(maint_run::QUICK_DRAIN)),
+        Some(text) if parse_duration(&text) == Some(Duration::ZERO) => Ok(Some(Duration::ZERO)),
+        text => Ok(seconds("drain", text)?.map(Duration::from_secs)),
+    }
+}
+
 fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
     let (to, command) = match words {
         [first, command @ ..] if first == "run" && !command.is_empty() => (Switch::On, command),
@@ -298,17 +306,21 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
             command: command.into(),
             app: app.clone(),
             wait: wait.unwrap_or(maint_run::WAIT_DEFAULT),
-            drain: seconds("drain", args.value("drain"))?.map(Duration::from_secs),
+            drain: drain(args)?,
+            is_quick: args.has("quick"),
             reboots: args.has("reboot") || maint_run::is_reboot(command),
             force,
         };
+        if options.is_quick && options.reboots {
+            return Err("--quick needs a running web server, so it cannot be used for a reboot".into());
+        }
         let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
         let turn =
             Request::TakeTurn { app, for_secs, reason, by: None, run: None, skip, force, release: false };
         return Ok(Command::MaintRun { turn, options });
     }
-    if args.has("drain") || args.has("reboot") || force {
-        return Err("--drain, --reboot and --force are for `picored maint run -- COMMAND`".into());
+    if args.has("drain") || args.has("quick") || args.has("reboot") || force {
+        return Err("--drain, --quick, --reboot and --force are for `picored maint run -- COMMAND`".into());
     }
     let Some(wait) = wait else {
         if skip.is_some() {

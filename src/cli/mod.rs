@@ -10,11 +10,12 @@ use std::process::ExitCode;
 
 use crate::check::version::READ_FILE;
 use crate::daemon;
-use crate::driver::children::{AUDIT, EXEC, RESOLVE, STORE};
+use crate::driver::children::{AUDIT, EXEC, HAND_OVER, RESOLVE, STORE};
 use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::tools::commands::doctor::renewals;
 use crate::tools::commands::{self, check_config, last_run, records};
+use crate::tools::hand_over;
 use crate::tools::workers::{audit, exec, resolve, store, version};
 use arguments::{Action, Invocation};
 
@@ -27,6 +28,7 @@ pub fn main() -> ExitCode {
         Some(EXEC) => exec::run(args),
         Some(RESOLVE) => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
         Some(AUDIT) => audit::run(&path(args)),
+        Some(HAND_OVER) => hand_over::run(args),
         Some(STORE) => store::run(args),
         Some(READ_FILE) => version::run(&path(args)),
         Some(check_config::LIST) => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),

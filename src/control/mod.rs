@@ -22,6 +22,7 @@ use crate::limits::REPLY_MAX;
 use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::copies::CopyState;
+use crate::safety::hand_over::Protection;
 use crate::safety::site::SiteState;
 use crate::view::Verdict;
 
@@ -417,6 +418,8 @@ replies! {
         pub copy: Option<Word<CopyState>>,
         /// For how long at least this server has been unpublished.
         pub unpublished_secs: Option<u64>,
+        /// Older versions send none.
+        pub hand_over: Word<Protection>,
         pub instances: Vec<Instance>,
         /// With `verbose` only.
         pub checks: Vec<Check>,

@@ -24,7 +24,7 @@ use super::disk::paths::HISTORY;
 use super::disk::statefile::StateFile;
 use super::os::clock::wait_until;
 use super::os::nonblocking::{Unsent, read_some};
-use crate::agent::{AttemptId, HistoryJob};
+use crate::agent::{AttemptId, HandOverJob, HistoryJob};
 use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
 use crate::check::version;
@@ -42,6 +42,8 @@ pub const EXEC: &str = "__exec";
 pub const RESOLVE: &str = "__resolve";
 /// The internal command that compares DNS with the published sets: `__audit CONFIG`.
 pub const AUDIT: &str = "__audit";
+/// The internal command that tests the hand-over or writes its marks: `__hand-over STEP CONFIG`.
+pub const HAND_OVER: &str = "__hand-over";
 /// The internal command for file I/O. `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. Subcommands such
 /// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
@@ -77,6 +79,7 @@ pub enum DiskJob {
     History(HistoryJob),
     /// It reads the configuration, and asks name servers.
     Audit,
+    HandOver(HandOverJob),
 }
 
 /// Prepares a handler's output for display.
@@ -169,6 +172,10 @@ impl<'a> Job<'a> {
 
     pub fn audit(config: &Path, questions: String) -> Self {
         Self::internal(&[&AUDIT, &config], questions)
+    }
+
+    pub fn hand_over(job: HandOverJob, config: &Path, input: String) -> Self {
+        Self::internal(&[&HAND_OVER, &job.as_str(), &config], input)
     }
 
     pub fn store(state: &StateFile, text: String) -> Self {
@@ -270,7 +277,11 @@ impl Child {
         let kept = match purpose {
             Purpose::Run { .. } => Kept::End(Vec::new()),
             Purpose::Disk(
-                DiskJob::ReadConfig | DiskJob::ReadSecrets(_) | DiskJob::History(_) | DiskJob::Audit,
+                DiskJob::ReadConfig
+                | DiskJob::ReadSecrets(_)
+                | DiskJob::History(_)
+                | DiskJob::Audit
+                | DiskJob::HandOver(_),
             )
             | Purpose::Resolve { .. } => Kept::Start(Vec::new(), ANSWERS_MAX),
             _ => Kept::Start(Vec::new(), HEAD_MAX),

@@ -28,6 +28,9 @@ const STATES: [State; State::ALL.len()] = [
     State::Flaky,
 ];
 
+/// The seventh number of a server that is down and hands over. Version 0.5 keeps and merges it, but counts a loss.
+const HANDED_OVER: u16 = 1;
+
 impl Row {
     /// Reads a line as [`fmt::Display`] writes it. A line that is cut off, out of order or too long is `None`.
     pub fn parse(line: &str) -> Option<Self> {
@@ -98,7 +101,7 @@ impl fmt::Display for Row {
 /// basic form does in version 0.4.
 pub(super) fn weight(observation: Observation) -> u32 {
     let Some(basic) = basic_form(observation) else { return 48 };
-    let is_measured = observation.failed_permille > 0;
+    let is_measured = observation.failed_permille > 0 || observation.is_handed_over;
 
     64 + 16 * code(&AUTHORITIES, basic.authority) + code(&STATES, basic.state) + u32::from(is_measured)
 }
@@ -114,7 +117,7 @@ fn basic_form(observation: Observation) -> Option<Observation> {
         State::Flaky => State::Recovered,
         state => state,
     };
-    let mut basic = Observation { state, failed_permille: 0, ..observation };
+    let mut basic = Observation { state, failed_permille: 0, is_handed_over: false, ..observation };
 
     // Version 0.4 writes 0 for every healthy server, whether it is published or not.
     if basic.is_healthy() && !basic.is_published() {
@@ -127,15 +130,19 @@ fn span_numbers(Span { from, to, observation }: Span) -> [u32; 7] {
     let authority = code(&AUTHORITIES, observation.authority);
     let state = code(&STATES, observation.state);
     let published = observation.published.unwrap_or(0);
+    let failed = if observation.is_handed_over { HANDED_OVER } else { observation.failed_permille };
 
-    [from, to, authority, state, published.into(), observation.ttl, observation.failed_permille.into()]
+    [from, to, authority, state, published.into(), observation.ttl, failed.into()]
 }
 
 fn read_full_span([from, to, authority, state, published, ttl, failed]: [u32; 7]) -> Option<Span> {
+    let state = *STATES.get(state as usize)?;
+    let is_handed_over = state == State::Down && failed == u32::from(HANDED_OVER);
     let observation = Observation {
         authority: *AUTHORITIES.get(authority as usize)?,
-        state: *STATES.get(state as usize)?,
-        failed_permille: failed.min(ALL_FAILED.into()) as u16,
+        state,
+        is_handed_over,
+        failed_permille: if is_handed_over { 0 } else { failed.min(ALL_FAILED.into()) as u16 },
         published: Some(published.try_into().ok()?),
         ttl,
     };

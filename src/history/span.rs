@@ -22,6 +22,8 @@ pub struct Observation {
     pub state: State,
     /// The share of requests that failed while the server still answered others. Only its own node measures that.
     pub failed_permille: u16,
+    /// The app is down, and its web server passes the visitors on. Only its own node knows that.
+    pub is_handed_over: bool,
     /// The number of published servers if this is one of them, and otherwise 0. It is `None` if that was not recorded.
     ///
     /// In a site's row it is 1 while the visitors are sent to none of its servers.
@@ -88,7 +90,7 @@ impl Span {
 
 impl Observation {
     pub const fn new(authority: Authority, state: State) -> Self {
-        Self { authority, state, failed_permille: 0, published: None, ttl: 0 }
+        Self { authority, state, failed_permille: 0, is_handed_over: false, published: None, ttl: 0 }
     }
 
     pub fn is_published(self) -> bool {

@@ -15,6 +15,7 @@ pub mod copies;
 pub mod deadtime;
 pub mod decide;
 pub mod fence;
+pub mod hand_over;
 pub mod max_remove;
 pub mod outside;
 pub mod publish;

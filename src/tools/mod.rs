@@ -6,6 +6,7 @@
 pub mod commands;
 pub mod dns;
 mod exec_failure;
+pub mod hand_over;
 mod history_files;
 mod status_page;
 mod users;

@@ -51,24 +51,22 @@ class Internet(sites.World):
             del os.environ[name]
         os.environ.update(HOME=str(folder), TMPDIR=str(folder))
         pathlib.Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-        self.homes = self.network(len(sites.SERVERS), ipv6=True)
+        self.homes = self.network(len(sites.SERVERS))
         self._start_root_server()
         self._start_resolver()
         self._wait_for_dns()
 
-    def network(self, machines: int, ipv6: bool) -> wire.Wire:
+    def network(self, machines: int) -> wire.Wire:
         """No number is used twice, so no cache knows a new site."""
         made = wire.Wire(self.free.pop(0), machines)
         wire.ip(f"addr add {made.address(254)}/24 dev b{made.number}\n")
         for i in made.spaces:
             with made.within(i):
                 wire.ip(f"route add default via {made.address(254)}\n")
-        if ipv6:
-            made.add_ipv6(254)
         return made
 
     def publish(self, name: str, ttl: int, addresses: list[str]) -> None:
-        records = "".join(f"add {name} {ttl} {'AAAA' if ':' in address else 'A'} {address}\n" for address in addresses)
+        records = "".join(f"add {name} {ttl} A {address}\n" for address in addresses)
         update = f"server {sites.DNS}\nzone {services.ZONE}\n{records}send\n"
         subprocess.run(["nsupdate", "-k", self.env["DNS_KEY_FILE"]], input=update, text=True, check=True)
 

@@ -14,7 +14,7 @@ from traffic import EventLoop, LimitedWebsite, Mail, Phase, Records, Response, T
 from website import Setup
 
 NO_FAILOVER = Setup("No failover", failover=None)
-PICORED = Setup("picored")
+PICORED = Setup("picored", hand_over="nginx")
 # With so many trials, checks over TLS would take most of the CPU time.
 PICORED_HTTP = Setup("picored", tls_check=False)
 REFUSE = Setup("`refuse`", refuse=True)

@@ -10,6 +10,7 @@ import email
 import email.policy
 import random
 import socket
+import ssl
 import threading
 import time
 from collections.abc import Coroutine
@@ -170,6 +171,7 @@ class Traffic:
         self.began, self.late = time.monotonic(), 0.0
         self.records = [Records(0, site.addresses)]
         self.responses: list[Response] = []
+        self.tls = ssl.create_default_context(cafile=site.internet.ca)
 
     def run(self, phases: list[Phase]) -> None:
         if sites.resolve(self.site.name, self.site.name_server()) != set(self.site.addresses):
@@ -214,11 +216,21 @@ class Traffic:
         return [address for address in order if address in cached.addresses]
 
     async def _visit(self, addresses: list[str], second: float, weight: float) -> None:
+        get = self._get_over_tls if self.site.setup.hand_over else get_page
         is_served = False
         with contextlib.suppress(OSError):
             async with asyncio.timeout(PATIENCE):
-                is_served = await get_page(addresses)
+                is_served = await get(addresses)
         self.responses.append(Response(second, weight, not is_served))
+
+    async def _get_over_tls(self, addresses: list[str]) -> bool:
+        """Only HTTPS is handed over."""
+        reader, writer = await asyncio.open_connection(addresses[0], 443, ssl=self.tls, server_hostname=self.site.name)
+        try:
+            writer.write(f"GET / HTTP/1.0\r\nHost: {self.site.name}\r\n\r\n".encode())
+            return (await reader.readline()).startswith(b"HTTP/1.1 200 ")
+        finally:
+            writer.transport.abort()
 
 
 async def get_page(addresses: list[str]) -> bool:

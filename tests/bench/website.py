@@ -4,7 +4,9 @@ import enum
 import json
 import pathlib
 import re
+import signal
 import subprocess
+import sys
 import time
 from typing import Literal, NamedTuple
 
@@ -17,15 +19,12 @@ from internet import GDNSD_PLACE, GDNSD_ZONE, Internet, shell
 from origin import ROOT
 from sites import Trouble
 
-RECIPE = (ROOT / "etc/docs/fallback.md").read_text()
-RECIPE_OTHERS = ("198.51.100.7", "192.0.2.5")
-RECIPE_CERTIFICATES = "/etc/letsencrypt/live/www.example.com"
-# Port 80 is for gdnsd, whose check has no TLS, and for the light visitors of traffic.py.
-PLAIN_NGINX = f"""server {{
-    listen 80; listen 443 ssl http2;
-    ssl_certificate {RECIPE_CERTIFICATES}/fullchain.pem; ssl_certificate_key {RECIPE_CERTIFICATES}/privkey.pem;
-    location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
-}}"""
+sys.path.insert(0, str(ROOT / "scripts/lib"))
+from deployment import hand_over_files
+from deployment.snippets import Snippets
+
+# For how long a release stops the application.
+RESTART_SECONDS = 3
 # Outgoing packets are dropped too. Otherwise the kernel would close the connections of the killed programs.
 SILENCE = """table inet dead {
     chain in { type filter hook prerouting priority -500; policy drop; }
@@ -38,9 +37,8 @@ class Setup(NamedTuple):
     failover: Literal["picored", "gdnsd", None] = "picored"
     ttl: int = 60
     refuse: bool = False
-    recipe: Literal["nginx", "caddy", None] = None
-    # The servers also publish an IPv6 address, and the recipe passes requests to it.
-    ipv6: bool = False
+    # This web server has picored's line. Otherwise it is nginx without it.
+    hand_over: Literal["nginx", "caddy", None] = None
     # Further names with the same addresses. The resolver caches each by itself.
     aliases: int = 0
     # gdnsd is tuned for speed, instead of having its default settings.
@@ -52,6 +50,8 @@ class Fault(enum.Enum):
     APPLICATION = "502"
     WEB_SERVER = "Web server stops"
     DEATH = "Server dies"
+    HANG = "Hang"
+    RELEASE = "Release"
 
 
 class Website:
@@ -71,11 +71,10 @@ class Website:
         has_gdnsd = self.setup.failover == "gdnsd"
         # One site at a time, so that the starts do not delay the sites that are being measured.
         with self.internet.starting:
-            self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers), self.setup.ipv6)
+            self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers))
             self.name = f"s{self.wire.number}.{GDNSD_ZONE if has_gdnsd else services.ZONE}"
             self.aliases = [f"a{n}-{self.name}" for n in range(self.setup.aliases)]
             self.addresses = [self.wire.address(i) for i in self.servers]
-            self.key = self.make_key("fallback")
             for i in self.servers:
                 self.start(i)
             time.sleep(0.5)
@@ -83,7 +82,7 @@ class Website:
                 self.spawn("gdnsd", GDNSD_PLACE, self._gdnsd())
             else:
                 for name in (self.name, *self.aliases):
-                    self.internet.publish(name, self.setup.ttl, sum(map(self.addresses_of, self.servers), []))
+                    self.internet.publish(name, self.setup.ttl, self.addresses)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -92,21 +91,11 @@ class Website:
         self.wire.close()
         self.log_file.close()
 
-    def addresses_of(self, i: int) -> list[str]:
-        return [self.wire.address(i), *([self.wire.address6(i)] if self.setup.ipv6 else [])]
-
-    def host(self, i: int) -> str:
-        """The address of server `i` as it is written before a port. IPv6 is preferred."""
-        return f"[{self.wire.address6(i)}]" if self.setup.ipv6 else self.wire.address(i)
-
-    def make_key(self, name: str) -> pathlib.Path:
-        """Runs the recipe's commands, and returns the directory that stands for /etc/fallback."""
-        self.folder.mkdir(exist_ok=True)
-        shell(recipe("sh").replace("/etc/fallback", name), self.folder)
-        return self.folder / name
-
     def settle(self) -> None:
         time.sleep(sites.GRACE)
+        # As deploy does, once all web servers have the line.
+        for i in self.servers if self.setup.hand_over else ():
+            self._daemon(i).ask("reload")
         self.check_running()
         if self.setup.failover == "picored":
             code, text = self._daemon(1).ask("status")
@@ -122,22 +111,17 @@ class Website:
         return self.wire.address(GDNSD_PLACE) if self.setup.failover == "gdnsd" else sites.DNS
 
     def is_published(self, i: int) -> bool:
-        records = shell(f"dig +short @{self.name_server()} {self.name} A {self.name} AAAA", self.folder).split()
-        found = [address in records for address in self.addresses_of(i)]
-        if any(found) != all(found):
-            raise Trouble(f"{self.label}: only one address of n{i} is in DNS: {records}")
-        return all(found)
-
-    def received(self) -> list[application.Received]:
-        return [one for i in self.servers for one in application.received(self.folder / f"n{i}/application")]
+        return self.wire.address(i) in shell(f"dig +short @{self.name_server()} {self.name}", self.folder).split()
 
     def start(self, i: int) -> None:
         """Starts the programs of server `i` that are not running."""
-        (self.folder / f"n{i}").mkdir(exist_ok=True)
+        (self.folder / f"n{i}").mkdir(parents=True, exist_ok=True)
+        if self.setup.hand_over:
+            self._prepare_hand_over(i)
         if ("application", i) not in self.processes:
             self.start_application(i)
         if ("web", i) not in self.processes:
-            self.spawn("web", i, self._caddy(i) if self.setup.recipe == "caddy" else self._nginx(i))
+            self.spawn("web", i, self._caddy(i) if self.setup.hand_over == "caddy" else self._nginx(i))
         if self.setup.failover == "picored" and ("picored", i) not in self.processes:
             self.spawn("picored", i, self._picored(i))
 
@@ -148,10 +132,41 @@ class Website:
         """Returns the time just before the fault."""
         began = time.monotonic()
         self.log(f"FAULT on n{i}: {fault.value}")
+        if fault == Fault.RELEASE:
+            return self._release(i)
+        if fault == Fault.HANG:
+            self.processes["application", i].send_signal(signal.SIGSTOP)
+            return began
+
         if fault == Fault.DEATH:
             self._nft(i, SILENCE)
             self._kill("picored", i)
         self._kill("application" if fault == Fault.APPLICATION else "web", i)
+        return began
+
+    def _release(self, i: int) -> float:
+        """Restarts the application, with picored in a turn. Returns when it was stopped."""
+        if self.setup.failover != "picored":
+            return self._restart_application(i)
+
+        running = self.folder / f"n{i}/running"
+        command = ["sh", "-c", f"touch {running}; while [ -e {running} ]; do sleep 0.1; done"]
+        maint_run = [self.internet.program, "-c", f"{self.folder}/n{i}/picored.json", "maint", "run"]
+        self.spawn("turn", i, [*maint_run, *(["--quick"] if self.setup.hand_over else []), "--", *command])
+        while not running.exists():
+            self.check_running()
+            time.sleep(0.1)
+
+        began = self._restart_application(i)
+        running.unlink()
+        if self.processes.pop(("turn", i)).wait():
+            raise Trouble(f"{self.label}: the turn of n{i} has failed")
+        return began
+
+    def _restart_application(self, i: int) -> float:
+        began = self.fail(i, Fault.APPLICATION)
+        time.sleep(RESTART_SECONDS)
+        self.start_application(i)
         return began
 
     def repair(self, i: int) -> None:
@@ -188,22 +203,60 @@ class Website:
             process.kill()
             process.wait()
 
+    def nginx_certificate(self) -> str:
+        return f"ssl_certificate {self.internet.folder}/site.pem; ssl_certificate_key {self.internet.folder}/site.key;"
+
+    def _prepare_hand_over(self, i: int) -> None:
+        """Writes the files as deploy does, but into this server's folder."""
+        folder, marks = self.folder / f"n{i}/picored-web", self.folder / f"n{i}/marks"
+        others = [{"node": f"n{j}", "addr": self.wire.address(j)} for j in [*self.servers[i:], *self.servers[: i - 1]]]
+        site = {"app": "web", "addr": self.wire.address(i), "names": [self.name], "aliases": self.aliases}
+        plan = {
+            "node": f"n{i}",
+            "marks": str(marks),
+            "peers": others,
+            "sites": [site | {"peers": list(range(len(others)))}],
+            "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}},
+            "apache_header": None,
+        }
+        survey = {
+            "plan": plan,
+            "answer": "picored-" + f"n{i}".encode().hex(),
+            "servers": self.addresses,
+            "caddy_version": peers.debian("caddy"),
+            "local": "127.0.0.1",
+            "private_ca": pathlib.Path(self.internet.ca).read_text(),
+        }
+        relay = Snippets([other["addr"] for other in others], [], [self.name], "")
+
+        for path, content in (hand_over_files.files(survey, [], relay, str(folder)) | {f"{marks}/ready": b""}).items():
+            pathlib.Path(path).parent.mkdir(exist_ok=True)
+            pathlib.Path(path).write_bytes(content)
+
     # --- Each of these writes a program's configuration and returns its command. ---
 
     def _nginx(self, i: int) -> list[str]:
-        text = self._localize(recipe("nginx") if self.setup.recipe else PLAIN_NGINX, i)
-        http = f"ssl_protocols TLSv1.2 TLSv1.3; add_header Client-Port $remote_port;\n{text}"
+        """Port 80 is for gdnsd, whose check has no TLS, and for the light visitors of traffic.py."""
+        line = f"include {self.folder}/n{i}/picored-web/nginx.conf;" if self.setup.hand_over else ""
+        http = f"""ssl_protocols TLSv1.2 TLSv1.3; add_header Client-Port $remote_port;
+            server {{
+                {line} listen 80; listen 443 ssl http2; {self.nginx_certificate()}
+                location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
+            }}"""
         return services.nginx_with(services.find("nginx"), self.folder / f"n{i}", http, connections=512)
 
     def _caddy(self, i: int) -> list[str]:
         path = self.folder / f"n{i}/Caddyfile"
-        path.write_text(self._localize(recipe("caddyfile"), i))
+        path.write_text(f"""{" ".join([self.name, *self.aliases])} {{
+            import {self.folder}/n{i}/picored-web/Caddyfile
+            tls {self.internet.folder}/site.pem {self.internet.folder}/site.key
+            reverse_proxy 127.0.0.1:{application.PORT}
+        }}""")
         return ["caddy", "run", "--config", str(path)]
 
     def _picored(self, i: int) -> list[str]:
         folder = self.folder / f"n{i}"
-        web = json.loads("{" + self._localize(recipe("json"), i) + "}")
-        web["checks"][0]["ca_file"] = self.internet.ca
+        web = {"checks": [{"https": f"https://{self.name}/health", "ca_file": self.internet.ca}]}
         if not self.setup.tls_check:
             web["checks"] = [{"http": "http://127.0.0.1/health"}]
         env = dict(self.internet.env, DNS_NAME=" ".join([self.name, *self.aliases]), DNS_TTL=str(self.setup.ttl))
@@ -214,7 +267,7 @@ class Website:
             "node": f"n{i}",
             "bind": f"{self.wire.address(i)}:{peers.PORT}",
             "join": self.addresses,
-            "publish": self.addresses_of(i),
+            "publish": [self.wire.address(i)],
             "keys": [peers.KEY],
             "apps": {"web": web},
             "handlers": handlers | self.more_handlers,
@@ -247,21 +300,3 @@ class Website:
             plugins => {{ multifo => {{ service_types => health, {pool} web => [ {", ".join(self.addresses)} ] }} }}
         """)
         return ["gdnsd", "-c", str(folder), "start"]
-
-    def _localize(self, text: str, i: int) -> str:
-        """Replaces the recipe's paths, name and addresses. A pair loses the line of the third server."""
-        others = [self.host(j) for j in self.servers if j != i]
-        for old, new in (
-            (f"{RECIPE_CERTIFICATES}/fullchain.pem", f"{self.internet.folder}/site.pem"),
-            (f"{RECIPE_CERTIFICATES}/privkey.pem", f"{self.internet.folder}/site.key"),
-            ("/etc/fallback", str(self.key)),
-            ("www.example.com", self.name),
-            *zip(RECIPE_OTHERS, others, strict=False),
-        ):
-            text = text.replace(old, new)
-        return "".join(line for line in text.splitlines(keepends=True) if RECIPE_OTHERS[1] not in line)
-
-
-def recipe(language: str) -> str:
-    """The recipe's first code block in this language."""
-    return RECIPE.split(f"```{language}\n")[1].split("```")[0]

@@ -99,25 +99,6 @@ class Wire:
     def address(self, i: int) -> str:
         return f"10.77.{self.number}.{i}"
 
-    def address6(self, i: int) -> str:
-        return f"fd77:{self.number}::{i}"
-
-    def add_ipv6(self, router: int) -> None:
-        """Gives the nodes their `address6`, and a default route through the bridge, which gets the place `router`."""
-
-        def add(link: str, i: int) -> None:
-            pathlib.Path(f"/proc/sys/net/ipv6/conf/{link}/accept_dad").write_text("0")
-            for name in ("lo", link):
-                pathlib.Path(f"/proc/sys/net/ipv6/conf/{name}/disable_ipv6").write_text("0")
-            ip(f"addr add {self.address6(i)}/64 dev {link}\n")
-
-        pathlib.Path("/proc/sys/net/ipv6/conf/all/forwarding").write_text("1")
-        add(f"b{self.number}", router)
-        for i in self.spaces:
-            with self.within(i):
-                add("eth0", i)
-                ip(f"route add ::/0 via {self.address6(router)}\n")
-
     @contextlib.contextmanager
     def within(self, i: int) -> Iterator[None]:
         """Enters the network namespace of node `i` for this thread."""

@@ -186,6 +186,7 @@ impl Play {
                 self.stored = text;
                 self.agent.handle_persisted(now, Ok(()));
             }
+            Action::HandOver { job, .. } => self.agent.handle_hand_over(now, job, Some("web\ton\n")),
             Action::Audit { .. } => self.agent.handle_audit(now, ""),
             Action::History { job, .. } => self.agent.handle_history(now, job, Ok("")),
             Action::Reload { client } => {

@@ -13,6 +13,7 @@ mod copies;
 mod deploy;
 mod five_minutes;
 mod follow;
+mod hand_over;
 mod install;
 mod machines;
 mod name_servers;

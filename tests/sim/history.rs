@@ -146,6 +146,25 @@ fn a_server_learns_of_its_own_death_cut_or_suspension() {
 }
 
 #[test]
+fn visitors_who_are_handed_over_are_not_lost() {
+    // A hang costs a third of the time until the mark. A stopped web server hands nobody over.
+    for (health, lost_secs) in [(Health::Wrong, 0..=0), (Health::Hang, 3..=12), (Health::Down, 10..=20)] {
+        for_seeds(4, |seed| {
+            let mut world = crate::hand_over::cluster(seed);
+            world.set_health("n1", "web", health);
+            world.run_for(mins(5));
+            world.set_health("n1", "web", Health::Up);
+
+            let told = world.agreed();
+            assert!(
+                told.outages.len() == 1 && lost_secs.contains(&(told.lost_ms / 1000)),
+                "{health:?}: {told:?}"
+            );
+        });
+    }
+}
+
+#[test]
 fn a_broken_link_or_a_dead_picored_is_no_outage() {
     for_seeds(12, |seed| {
         for nodes in [2, 3] {

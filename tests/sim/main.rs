@@ -22,6 +22,7 @@ mod faults;
 mod fences;
 mod fetching;
 mod flaky;
+mod hand_over;
 mod handlers;
 mod history;
 mod holds;

@@ -77,6 +77,7 @@ pub enum Input {
         exit: Exit,
     },
     Audit(String),
+    HandOver(picored::agent::HandOverJob, &'static str),
     Persisted(Result<(), String>),
     History {
         job: HistoryJob,
@@ -183,6 +184,7 @@ pub struct Node {
     pub door: Door,
     /// It has failed a share of its requests, or answered late.
     pub was_impaired: bool,
+    pub marks: crate::hand_over::Marks,
     /// When its own `settings` were last changed.
     pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
@@ -295,6 +297,7 @@ impl Node {
             sends_from: None,
             cannot_fork: false,
             was_impaired: false,
+            marks: Default::default(),
             edited_at: Instant::ZERO,
             failure_share: 0.0,
             slowness: Duration::ZERO,

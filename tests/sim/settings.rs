@@ -68,6 +68,8 @@ pub struct Settings {
     pub parallel: u8,
     /// The first nodes play version 0.3 (`versions.rs`).
     pub old_nodes: usize,
+    /// The web servers have picored's line.
+    pub hands_over: bool,
     /// The others have further apps, which need long tags. Those are always up, and no handler publishes them.
     pub new_nodes_have_more: bool,
     /// Other handlers, besides `dns`.
@@ -137,6 +139,7 @@ impl Default for Settings {
             spacing: Duration::from_millis(100),
             parallel: 4,
             old_nodes: 0,
+            hands_over: false,
             new_nodes_have_more: false,
             handlers: Vec::new(),
             exec: false,

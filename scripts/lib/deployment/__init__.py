@@ -2,10 +2,12 @@
 
 Decisions, without SSH:  wanted (the file), json_edit, facts (a server as it is), plan (the difference), sync,
                          sites (which come or go), broken (which were down before),
-                         verdict (is it done?), zone (advice), snippets (the relay's text), journal (releases)
+                         verdict (is it done?), zone (advice), journal (releases),
+                         template, snippets and hand_over_files (what web servers include)
 Access:                  terminal (questions), shell (one connection), ssh, login, server (calls deploy-here),
                          release (what is installed), program (runs picored here or on a server)
-The order of the work:   cluster (logs in), preflight (doctor), relay (certificates), steps (a deploy),
+The order of the work:   cluster (logs in), preflight (doctor), relay (writes those files), hand_over (tests it),
+                         steps (a deploy),
                          departures (names that leave), rolling (--run), turn (on one server), status (--status)
 """
 

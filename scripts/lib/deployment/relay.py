@@ -1,4 +1,4 @@
-"""Keeps the relay for certificates current on all servers, and tells the operator if renewals would fail.
+"""Keeps the files that web servers include current, and tells the operator if renewals would fail.
 
 `picored __renewals` finds a server's ACME clients, and tests the relay with real requests.
 """
@@ -10,16 +10,19 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, Options, confirm, say, wait_for_none
+from . import Failure, Options, confirm, hand_over_files, say, wait_for_none
 from .cluster import Cluster, at_once
 from .plan import unique
 from .server import Server
-from .snippets import CHALLENGES, FOLDER, PEERS_MAX, Snippets
+from .snippets import CHALLENGES, FOLDER, PEERS_MAX, Snippets, in_url
 from .wanted import CONFIG, Files
 
 STAGED = f"{CONFIG}.new"
 # nginx and Apache finish a reload after the command has returned.
 RELOAD_SECS = 3
+# The survey of a server that shares no name.
+ALONE: Any = {"renewals": [], "names": [], "peers": [], "token": ""}
+PURPOSES = {FOLDER: "the relay for certificates", hand_over_files.FOLDER: "the hand-over"}
 
 
 @dataclass
@@ -27,19 +30,20 @@ class Update:
     server: Server
     files: Files
     token: str
-    # The web servers that include the relay.
+    # The web servers that include one of the files.
     reloads: list[str]
 
     def line(self) -> str:
         reloads = "".join(f"; test and reload {name}" for name in self.reloads)
-        return f"write the relay for certificates in {FOLDER}{reloads}"
+        return "write " + " and ".join(f"{PURPOSES[folder]} in {folder}" for folder in folders_of(self.files)) + reloads
 
     def apply(self) -> list[str]:
         """Returns the failure, if any. A broken web server must not hold up a change to failover."""
         for path, content in self.files.items():
             self.server.call("stage_relay", path, data=content)
         code, said = self.server.attempt("apply_relay", " ".join(self.reloads), *self.files)
-        self.server.call("keep_only_token", self.token)
+        if FOLDER in folders_of(self.files):
+            self.server.call("keep_only_token", self.token)
         return [f"{self.server.name}: {said.decode(errors='replace').strip()}"] if code else []
 
 
@@ -48,26 +52,46 @@ class Relay:
         self.cluster = cluster
         # By server. Empty if no certificate depends on the relay.
         self.surveys: dict[str, Any] = {}
+        # The same, whether or not one does.
+        self.sharing: dict[str, Any] = {}
+        # The surveys for the hand-over.
+        self.sites: dict[str, Any] = {}
         self.updates: list[Update] = []
         self.failures: list[str] = []
 
-    def plan(self) -> None:
+    def plan(self, leaving: list[Server]) -> None:
         """Needs the staged files, and changes nothing."""
         self.survey()
-        servers = [server for server in self.cluster.servers if server.name in self.surveys]
-        self.updates = [update for update in at_once(self.update_for, servers) if update.files]
+        self.sites = ask_all(self.cluster.servers, "hand_over", "survey", STAGED)
+        updates = at_once(self.update_for, self.cluster.servers)
+        if self.surveys:
+            updates += at_once(self.last_update_for, leaving)
+        self.updates = [update for update in updates if update.files]
 
     def survey(self) -> None:
-        answers = at_once(lambda server: (server.name, server.objects("renewals", STAGED)), self.cluster.servers)
-        surveys = {name: objects[0] for name, objects in answers if objects}
-        self.surveys = surveys if any(survey["is_needed"] for survey in surveys.values()) else {}
+        self.sharing = ask_all(self.cluster.servers, "renewals", STAGED)
+        self.surveys = self.sharing if any(survey["is_needed"] for survey in self.sharing.values()) else {}
 
     def update_for(self, server: Server) -> Update:
-        snippets = snippets_for(self.surveys[server.name], list(self.surveys.values()))
-        wanted = snippets.files()
+        return self.difference(server, self.sharing.get(server.name, ALONE), self.sites.get(server.name))
+
+    def last_update_for(self, server: Server) -> Update:
+        """A server that leaves stays in DNS until its successor has a certificate."""
+        own = ask_all([server], "renewals", CONFIG).get(server.name, ALONE)
+        peers = unique([peer for survey in self.surveys.values() for peer in survey["peers"]])
+        sites = ask_all([server], "hand_over", "survey", CONFIG).get(server.name)
+        return self.difference(server, own | {"peers": peers}, sites)
+
+    def difference(self, server: Server, renewals: Any, sites: Any) -> Update:
+        snippets = snippets_for(renewals, list(self.sharing.values()))
+        wanted = snippets.files() if self.surveys and snippets.token else {}
+        if sites:
+            wanted |= hand_over_files.files(sites, list(self.sites.values()), snippets)
+
         present = server.read(list(wanted))
         changed = {path: content for path, content in wanted.items() if present.get(path) != content}
-        return Update(server, changed, snippets.token, server.call("relay_users").split())
+        users = server.call("relay_users", *folders_of(changed)).split() if changed else []
+        return Update(server, changed, snippets.token, users)
 
     def steps(self) -> list[str]:
         alike: dict[str, list[str]] = {}
@@ -77,6 +101,8 @@ class Relay:
 
     def write_ahead(self, options: Options) -> None:
         """A new server needs the relay to get a certificate, and the certificate to pass its tests."""
+        if not self.surveys:
+            return
         if self.updates and self.offer(options):
             self.write()
         self.updates = []
@@ -96,6 +122,22 @@ class Relay:
             return False
         return True
 
+    def warn_of_unknown_client(self, records: list[Any]) -> None:
+        """A client in a container is not found, and its renewals break as soon as the name has a second server."""
+        renewed = {renewal["name"] for survey in self.sharing.values() for renewal in survey["renewals"]}
+        answers = {record["name"]: record["answer"]["addresses"] for record in records if record.get("answer")}
+        growing = [
+            name
+            for survey in self.sites.values()
+            for site in survey["plan"]["sites"]
+            for name in site["names"]
+            if any(survey["plan"]["peers"][peer]["addr"] not in answers.get(name, []) for peer in site["peers"])
+        ]
+        if not self.surveys and (names := sorted(set(growing) - renewed)):
+            more = " and others" if names[1:] else ""
+            say(f"Note: more servers will answer for {names[0]}{more}, and no ACME client for HTTP-01 was found.")
+            say("      If you have one, as in a container, its renewals will fail: see certificates.md.")
+
     def confirm_faults(self, options: Options) -> None:
         if self.faults() and not options.is_confirmed and not options.is_dry_run:
             confirm("Go on although renewals would fail?")
@@ -110,7 +152,8 @@ class Relay:
         has_reloads = any(update.reloads for update in self.updates)
         self.failures = [failure for failures in at_once(Update.apply, self.updates) for failure in failures]
         self.updates = []
-        wait_for_none(RELOAD_SECS if has_reloads else 0, test_again)
+        if self.surveys:
+            wait_for_none(RELOAD_SECS if has_reloads else 0, test_again)
 
     def faults(self) -> list[str]:
         if any(len(survey["peers"]) > PEERS_MAX for survey in self.surveys.values()):
@@ -129,6 +172,10 @@ class Relay:
             say(f"Note: deploy to {names} soon. While its relay is out of date, a newer server's renewals can fail.")
         if not (faults := self.faults()):
             return
+        if not self.surveys:
+            say("\nWARNING: the hand-over is out of date. Repair that web server, and deploy again.")
+            say("\n".join(f"  {fault}" for fault in faults))
+            return
         say("\nWARNING: with several servers in DNS, certificates will fail to renew, and then expire.")
         for fault in faults:
             say(f"  {fault}")
@@ -137,6 +184,15 @@ class Relay:
             say("  the old relay lets whoever has it get a certificate for the site.")
         else:
             say("  Once that is mended, get any missing certificate, and deploy again. See certificates.md.")
+
+
+def ask_all(servers: list[Server], *words: str) -> dict[str, Any]:
+    answers = at_once(lambda server: (server.name, server.objects(*words)), servers)
+    return {name: objects[0] for name, objects in answers if objects}
+
+
+def folders_of(files: Files) -> list[str]:
+    return [folder for folder in PURPOSES if any(path.startswith(f"{folder}/") for path in files)]
 
 
 def snippets_for(own: Any, surveys: list[Any]) -> Snippets:
@@ -152,7 +208,7 @@ def snippets_for(own: Any, surveys: list[Any]) -> Snippets:
     }
     peers = [ipaddress.ip_address(peer) for peer in unique(own["peers"])[:PEERS_MAX]]
     return Snippets(
-        peers=[f"[{peer}]" if peer.version == 6 else str(peer) for peer in peers],
+        peers=[in_url(str(peer)) for peer in peers],
         folders=[folder for folder in folders if re.fullmatch(r"/[A-Za-z0-9/._-]+", folder)],
         names=sorted(name for name in names if re.fullmatch(r"[a-z0-9][a-z0-9.-]*", name)),
         token=own["token"],

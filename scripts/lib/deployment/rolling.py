@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, Options, confirm, say, wait_for_none
+from . import Failure, Options, confirm, hand_over, say, wait_for_none
 from .cluster import Cluster, at_once
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .server import Server
@@ -50,7 +50,8 @@ class Rolling:
 
     def run(self, command: str, reboots: bool, is_release: bool) -> None:
         names = ", then ".join(server.name for server in self.servers)
-        say(f"On {names}: leave DNS, wait for the last visitors, run `{command}`, and return.")
+        drain = "hand the visitors over" if "--quick" in self.flags else "leave DNS, wait for the last visitors"
+        say(f"On {names}: {drain}, run `{command}`, and return.")
 
         for name, status in self.statuses.items():
             if earlier := turns(status):
@@ -91,6 +92,8 @@ class Rolling:
                 raise Failure(f"nothing was changed: {faults[0]}")
             if faults := self.why_needed(self.statuses[name], set()):
                 say(f"Note: this stops at {name}, unless an earlier turn repairs the site: {faults[0]}.")
+        if "--quick" in self.flags:
+            self.check_quick(plan)
         if self.options.is_dry_run:
             return
         if not self.options.is_confirmed:
@@ -113,6 +116,17 @@ class Rolling:
 
         left_out = self.cluster.left_out()
         say(f"Done on {', '.join(dict.fromkeys(names))}." + (f" Left out: {left_out}." if left_out else ""))
+
+    def check_quick(self, plan: list[tuple[Server, Job]]) -> None:
+        if any(job.reboots for _, job in plan):
+            raise Failure("--quick needs a running web server, so it cannot be used for a reboot", 64)
+
+        for name in dict.fromkeys(server.name for server, _ in plan):
+            status = self.statuses[name]
+            if any("hand_over" not in app for app in status["apps"]):
+                raise Failure(f"picored on {name} is too old for --quick; make a plain deploy first, or use --drain 1s")
+            if apps := ", ".join(hand_over.unprotected(status)):
+                say(f"WARNING: {name} cannot hand over {apps}: its visitors get errors while the application is down.")
 
     def take_over(self, server: Server) -> None:
         if said := server.call("begin", MARK, server.name, "take-over"):

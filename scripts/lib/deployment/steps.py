@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import Failure, Options, broken, confirm, plan, preflight, say, sync, verdict, wait_for_none
+from . import Failure, Options, broken, confirm, hand_over, plan, preflight, say, sync, verdict, wait_for_none
 from .cluster import Cluster, at_once, unreachable
 from .departures import Departures
 from .facts import Facts
@@ -53,6 +53,7 @@ def deploy(cluster: Cluster, release: Release, options: Options) -> None:
         relay.write()
         deployment.act(departures)
     deployment.check_result(advice)
+    hand_over.finish(cluster.servers, relay.sites)
     relay.warn()
 
 
@@ -106,7 +107,7 @@ class Deployment:
         obstacles = dict(at_once(self.prepare, self.servers))
         if any(obstacles.values()):
             return {name: lines or [preflight.Line("note", "not tested")] for name, lines in obstacles.items()}
-        self.relay.plan()
+        self.relay.plan(self.leaving)
         # A server that has missed a change of the key cannot answer until it gets the new one.
         key = set(self.rotation.keys[:1])
         apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
@@ -188,12 +189,15 @@ class Deployment:
             say(f"  {text}")
         for text in self.steps() or ["on the servers: nothing"]:
             say(f"  {text}")
-        advice = verdict.advice(self.servers[0].objects("records", f"{CONFIG}.new"), self.addresses)
+        records = self.servers[0].objects("records", f"{CONFIG}.new")
+        advice = verdict.advice(records, self.addresses)
         if closed := plan.unique([line.name for line in lines if (line.test, line.verdict) == ("verify", "note")]):
             advice.append(f"A crash of picored on {', '.join(closed)} would remove a healthy server: see verify above.")
         advice += plan.unique([line.text for line in lines if line.test == "limit"])
         for text in advice + self.omissions():
             say(f"Note: {text}")
+        if any(work.lines for work in self.work.values()):
+            self.relay.warn_of_unknown_client(records)
         self.warn_of_broken_sites()
         return advice
 

@@ -9,6 +9,7 @@ use crate::delivery::{AppDecision, MAINT_ASSUMED, Place, Verified};
 use crate::history::span::{Authority, Observation, State};
 use crate::membership::State as Member;
 use crate::safety::addresses::Address;
+use crate::safety::hand_over::takes_over;
 use crate::safety::site::SiteState;
 use crate::tags::Name;
 use crate::time::Instant;
@@ -48,7 +49,10 @@ impl Agent {
                 published: set.map(|set| if is_in(set, instance) { count as u16 } else { 0 }),
                 previous: find(&own.history.spans, &instance.node),
             };
-            if let Some(observation) = self.observe_server(now, &own.app, &server) {
+            if let Some(mut observation) = self.observe_server(now, &own.app, &server) {
+                observation.is_handed_over = observation.state == State::Down
+                    && instance.node == self.identity.node
+                    && hands_over(own, app, instance);
                 let silent_since = self.silent_since(&server);
                 spans.push(OpenSpan { node: instance.node.clone(), since, silent_since, observation });
             }
@@ -189,6 +193,10 @@ fn state_of_own_down_app(app: &App) -> State {
     } else {
         State::Down
     }
+}
+
+fn hands_over(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
+    own.protection.works() && app.instances.iter().any(|other| takes_over(other, local))
 }
 
 fn is_in(set: &[Address], instance: &Instance) -> bool {

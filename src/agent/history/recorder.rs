@@ -120,8 +120,13 @@ impl Agent {
         let earliest = self.history.process_time(now).saturating_sub(BACKDATE_MAX);
         let since = self.onset(now, own, old, new)?.max(earliest);
 
+        // Until the mark, only what the application did not take was handed over.
+        let was_stopped =
+            own.app.checks().filter_map(|check| check.last()).any(|(_, last)| last.is_bad_gateway());
+        let is_handed_over = new.observation.is_handed_over && was_stopped;
         // The server's address may have been removed by now.
-        let observation = Observation { published: old.observation.published, ..new.observation };
+        let observation =
+            Observation { published: old.observation.published, is_handed_over, ..new.observation };
         Some(OpenSpan { since, observation, ..new.clone() })
     }
 

@@ -13,6 +13,7 @@ use crate::check::{self, App, AppState, Findings, Strain, names};
 use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
+use crate::safety::hand_over::Protection;
 use crate::safety::publish::Histories;
 use crate::safety::standing::{Facts, Situation, Standing};
 use crate::safety::steadiness::LastFailure;
@@ -55,6 +56,9 @@ pub struct OwnApp {
     pub copy_advice: Option<&'static str>,
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
+    pub protection: Protection,
+    /// By the hand-over rule, as of the last pass.
+    pub is_marked: bool,
 }
 
 impl OwnApp {
@@ -84,6 +88,8 @@ impl OwnApp {
             copy: OwnCopy::default(),
             logged_copy_alarm: false,
             history: AppHistory::default(),
+            protection: Protection::Off,
+            is_marked: false,
         }
     }
 

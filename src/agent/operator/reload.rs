@@ -69,6 +69,7 @@ impl Agent {
         self.membership.reconfigure(now, membership);
         (self.identity.tags, self.identity.publish) = (tags, publish);
         self.reload_apps(now, apps);
+        self.hand_over.test_soon(now);
         self.history.page = reload.status_page;
         self.hurry_history(now);
         self.delivery.reconfigure(&handlers, now);

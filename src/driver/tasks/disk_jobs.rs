@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use crate::agent::HandOverJob;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
 use crate::driver::children::{Child, DiskJob, Job, Purpose};
@@ -28,6 +29,9 @@ impl DiskJob {
             Self::ReadConfig | Self::WriteKeys => 7,
             // These may ask name servers.
             Self::History(_) | Self::Audit => 60,
+            Self::HandOver(HandOverJob::Mark) => 10,
+            // It makes several requests for each site.
+            Self::HandOver(HandOverJob::Prove) => 600,
         })
     }
 
@@ -44,7 +48,7 @@ impl DiskJob {
             Self::WriteState | Self::History(_) => "write it",
             Self::ReadSecrets(_) => "read it",
             Self::ReadConfig | Self::Audit => "read the configuration",
-            Self::WriteKeys => "write them",
+            Self::WriteKeys | Self::HandOver(_) => "write them",
         }
     }
 }
@@ -96,6 +100,7 @@ impl Driver {
                 let output = result.ok().and_then(|(_, output)| str::from_utf8(output).ok());
                 self.agent.handle_audit(now, output.unwrap_or_default());
             }
+            DiskJob::HandOver(job) => self.hand_over_ended(now, *job, result),
             DiskJob::History(job) => self.history_ended(now, *job, result),
         }
     }

@@ -3,6 +3,7 @@
 pub(super) mod attempts;
 pub mod control;
 pub(super) mod disk_jobs;
+mod hand_over;
 pub(super) mod history;
 mod jobs;
 pub(super) mod loading;

@@ -12,7 +12,7 @@ const TTL_MAX: u32 = 7 * DAY;
 /// The loss during `span`, as the milliseconds for which the whole site would have been down. `span` is all or a part
 /// of one of the row's spans.
 pub(super) fn lost_ms(row: &Row, span: Span) -> u32 {
-    if span.failed_ms() == 0 {
+    if span.failed_ms() == 0 || span.observation.is_handed_over {
         return 0;
     }
 

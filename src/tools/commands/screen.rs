@@ -8,6 +8,7 @@ use crate::control::{
 };
 use crate::delivery::{Phase, Where};
 use crate::membership::State;
+use crate::safety::hand_over::Protection;
 use crate::text::{alike, columns, duration, shortened, visible};
 
 /// With more servers, apps and handlers than this together, plain `status` counts them.
@@ -173,6 +174,7 @@ fn healthy(mut out: String, status: &Status, colour: bool) -> String {
     node(&mut out, status);
     let checks: Vec<String> = status.apps.iter().map(|app| [&app.name, " ", &app.summary].concat()).collect();
     labelled(&mut out, "checks", &counted(&checks));
+    hand_over(&mut out, status);
     labelled(&mut out, "servers", &takeover_text(status));
     let witnesses = status.witness.as_ref().map(|count| format!("; {count} witnesses answer"));
     labelled(&mut out, "quorum", &(quorum_text(status) + &witnesses.unwrap_or_default()));
@@ -313,7 +315,20 @@ fn cluster(out: &mut String, status: &Status) {
     if let Some(witness) = &status.witness {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
+    hand_over(out, status);
     safety(out, status.waiting.as_deref());
+}
+
+/// It is left out while no site has the line.
+fn hand_over(out: &mut String, status: &Status) {
+    let any = |protection: Protection| status.apps.iter().any(|app| app.hand_over == protection);
+    let has_fault = any(Protection::Partly) || any(Protection::Broken);
+
+    if has_fault || any(Protection::On) {
+        let sites = Vec::from_iter(status.apps.iter().map(|app| [&app.name, " ", &*app.hand_over].concat()));
+        let advice = if has_fault { "; see `picored doctor`" } else { "" };
+        labelled(out, "visitors", &format!("hand-over: {}{advice}", counted(&sites)));
+    }
 }
 
 fn node(out: &mut String, status: &Status) {

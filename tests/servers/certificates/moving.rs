@@ -60,7 +60,7 @@ fn moves_in_and_renews(web: Web) {
 
 fn a_running_cluster_without_the_line_is_only_warned(net: &Net) {
     let (nyc1, line) = (net.at("nyc1"), Web::Nginx.include_line());
-    nyc1.run("sed -i /picored-acme/d /etc/nginx/80.site");
+    nyc1.run("sed -i /picored-web/d /etc/nginx/80.site");
     nyc1.reload("nginx");
 
     let said = site::deploy(net.at("desk"), "");
@@ -128,7 +128,7 @@ fn follow_readme(net: &Net, web: Web) {
     let step = "Add it on every server, get the new servers' certificates, and deploy again.";
     assert!(include_str!("../../../README.md").replace('\n', " ").contains(step));
     for server in SERVERS {
-        web.include_relay(net.at(server));
+        web.include_hand_over(net.at(server));
     }
     for server in ["par1", "nyc1"] {
         web.get_certificate(net.at(server));
@@ -142,6 +142,8 @@ fn follow_readme(net: &Net, web: Web) {
     wait_for_dns(net, &SERVERS);
     let said = net.at("nyc1").run("picored doctor");
     assert!(said.contains("ok    renewal"), "{said}");
+    // With a webroot, only port 80 has the line.
+    assert!(web == Web::Webroot || said.contains("a request was handed over"), "{said}");
 }
 
 /// certbot has moved port 80 to a server block without the line. Only a request shows that.
@@ -151,7 +153,7 @@ fn include_in_certbots_new_block(net: &Net) {
     assert!(said.contains("Go on although") && !said.contains("fra1: port 80"), "{said}");
 
     for server in ["par1", "nyc1"] {
-        Web::Nginx.include_relay(net.at(server));
+        Web::Nginx.include_hand_over(net.at(server));
     }
 }
 
@@ -190,7 +192,8 @@ fn renew_everywhere(net: &Net, web: Web) {
 /// Its address may go to a stranger, who must not be asked for tokens.
 fn retire_par1(net: &Net, web: Web) {
     let desk = net.at("desk");
-    let ask_fra1 = "curl -f -H 'Host: example.com' 203.0.113.10/.well-known/acme-challenge/picored-70617231";
+    let ask_fra1 =
+        "curl -fkL --connect-to ::203.0.113.10: example.com/.well-known/acme-challenge/picored-70617231";
     desk.run(ask_fra1);
 
     site::edit(desk, |file| _ = file["nodes"].as_object_mut().expect("nodes").remove("par1"));

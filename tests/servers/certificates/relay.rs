@@ -76,7 +76,7 @@ fn a_web_server_that_fails_its_test_keeps_the_old_relay() {
     let server = net.at("web");
     let (code, said) = server.code(
         r#"set -eu; . /srv/picored/scripts/lib/relay-here
-           echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users)" $relay/nginx.conf"#,
+           echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users $relay)" $relay/nginx.conf"#,
     );
     assert!(code == 1 && said.contains("nginx was not reloaded") && said.contains("nonsense"), "{said}");
     Web::Nginx.test_configuration(server);

@@ -63,17 +63,30 @@ impl Web {
 
     /// Adds the line where the manual says, and reloads.
     pub fn include_relay(self, server: &Machine) {
-        let line = self.include_line();
-        assert!(include_str!("../../../etc/docs/certificates.md").contains(line));
+        assert!(include_str!("../../../etc/docs/certificates.md").contains(self.include_line()));
+        self.include(server, self.include_line());
+    }
+
+    /// The same for the README's line, which has the relay in it.
+    pub fn include_hand_over(self, server: &Machine) {
+        let line = self.include_line().replace("picored-acme", "picored-web");
+        if self == Self::Caddy {
+            server
+                .run(&format!("cd /etc/caddy; sed -i '/example.com {{/a {line}' Caddyfile && caddy reload"));
+        } else {
+            self.include(server, &line);
+        }
+    }
+
+    fn include(self, server: &Machine, line: &str) {
         match self {
             Self::Nginx | Self::Webroot => {
-                server
-                    .run(&format!("sed -i -e '/picored-acme/d' -e '/server {{/a {line}' /etc/nginx/80.site"));
+                server.run(&format!("sed -i -e '/picored-/d' -e '/server {{/a {line}' /etc/nginx/80.site"));
                 server.reload("nginx");
             }
             Self::Apache => {
                 server.run(&format!(
-                    "a2enmod rewrite headers proxy_http &&
+                    "a2enmod rewrite headers proxy_http remoteip &&
                      sed -i '/<VirtualHost/a {line}' /etc/apache2/sites-available/000-default.conf"
                 ));
                 server.reload("apache2");

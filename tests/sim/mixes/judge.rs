@@ -177,6 +177,9 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
         if !is_heard(plot, &world.nodes[index]) {
             continue;
         }
+        if let Some(what) = wrong_mark(world, plot, &world.nodes[index]) {
+            return Some(format!("server {index} {what}: {:?}", world.nodes[index].marks));
+        }
         let why = world.ask(index, r#"{"cmd":"why"}"#);
         for row in why["apps"][0]["addresses"].as_array().expect("a list") {
             let is_in = in_dns.iter().any(|name| row["node"] == **name);
@@ -198,6 +201,36 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
         return Some("the history has no outage".into());
     }
     None
+}
+
+fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
+    let is_broken = |node: &Node| !node.powered || node.health[0] != Health::Up;
+    let is_good = |node: &Node| {
+        is_heard(plot, node)
+            && is_in(world, node)
+            && !is_broken(node)
+            && !node.was_impaired
+            && !world.visitors.cut_off.contains(&node.index)
+    };
+    let takes = |other: &Node| node.marks.takers.contains(&other.name);
+    let mut others = world.nodes.iter().filter(|other| other.index != node.index);
+
+    if !world.settings.hands_over {
+        None
+    } else if is_broken(node) && !node.marks.is_out {
+        Some("keeps its visitors")
+    } else if is_good(node) && node.marks.is_out {
+        Some("is marked for nothing")
+    } else if others
+        .clone()
+        .any(|other| takes(other) && is_broken(other) && (is_heard(plot, other) || !other.powered))
+    {
+        Some("hands over to a broken server")
+    } else if others.any(|other| is_good(other) && !takes(other)) {
+        Some("leaves out a good server")
+    } else {
+        None
+    }
 }
 
 /// What still shows a fault.

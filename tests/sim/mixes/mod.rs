@@ -97,6 +97,7 @@ fn start(mut world: World, features: &[Feature]) -> World {
 
     at_rest(world.nodes(servers).with(|settings| {
         *settings = readme::settings(refuses);
+        settings.hands_over = !refuses;
         settings.reads_version = features.contains(&Feature::Version);
         settings.old_nodes = usize::from(features.contains(&Feature::OldNode));
         if features.contains(&Feature::Prefer) {

@@ -2,6 +2,7 @@
 
 mod address;
 mod aliases;
+mod hand_over;
 mod handlers;
 mod host;
 mod names;
@@ -41,7 +42,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         return ports::listen(path, options.is_staged);
     }
     let mut report = Report { json, failures: 0, untested: 0, test: Test::Supervisor, name: String::new() };
-    // deploy runs this test by itself, once it has written the relay.
+    // deploy tests the relay and the hand-over by itself, once it has written them.
     let renewals = (!options.is_staged).then(renewals::find);
     // The supervisor's files may be readable only by root.
     if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
@@ -59,6 +60,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         verify::others(&mut report, &config);
         if let Some(renewals) = &renewals {
             renewals::test(&mut report, &config, renewals);
+            hand_over::test(&mut report, path);
         }
     }
     report.finish()

@@ -13,12 +13,13 @@ use std::time::Instant;
 use serde::Serialize;
 
 use super::report::{Report, Test};
-use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
+use crate::check::attempt::{Body, HttpTarget, Outcome, Target, Tls};
 use crate::config::{Config, Server};
 use crate::driver::blocking;
 use crate::driver::disk::files;
 use crate::encoding::json;
-use crate::tools::dns;
+use crate::tools::hand_over::plan::answer_of;
+use crate::tools::hand_over::{Line, lines, names_of_app};
 
 pub const RENEWALS: &str = "__renewals";
 
@@ -29,16 +30,6 @@ const TOKEN_CONTENT: &str = "relayed by picored\n";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// With many names, those delays add up.
 const TEST_TIME_MAX: Duration = Duration::from_secs(60);
-
-/// Each web server's folder, and how it includes the relay.
-const INCLUDES: [(&str, &str); 4] = [
-    ("/etc/nginx", "nginx, first in each server block for port 80: include /etc/picored-acme/nginx.conf;"),
-    ("/etc/apache2", APACHE_INCLUDE),
-    ("/etc/httpd", APACHE_INCLUDE),
-    ("/etc/caddy", "Caddy, at the end of the Caddyfile: import /etc/picored-acme/Caddyfile"),
-];
-const APACHE_INCLUDE: &str = "Apache, after `a2enmod rewrite headers proxy_http`, first in each <VirtualHost *:80>: \
-                              Include /etc/picored-acme/apache.conf";
 
 /// A name whose certificate this server renews over HTTP. acme-clients.sh explains the fields.
 #[derive(Serialize)]
@@ -57,7 +48,7 @@ struct Survey<'a> {
     peers: Vec<IpAddr>,
     token: String,
     faults: Vec<Fault>,
-    includes: Vec<&'static str>,
+    includes: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -128,9 +119,9 @@ fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>> {
 
     let is_needed = !shared.is_empty();
     let faults = if is_needed { faults(config, own, &shared, renewals) } else { Vec::new() };
-    let installed = INCLUDES.iter().filter(|(folder, _)| Path::new(folder).exists());
-    let includes = installed.map(|(_, include)| *include).collect();
-    Some(Survey { is_needed, renewals, names, peers, token: token(own), faults, includes })
+    let advice = |line: &Line| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
+    let includes = lines().into_iter().map(advice).collect();
+    Some(Survey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
 }
 
 fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> Vec<SharedName<'a>> {
@@ -152,26 +143,6 @@ fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> V
         shared.extend(names.into_iter().map(|name| SharedName { name, app }));
     }
     shared
-}
-
-/// An operator's own handler need not have `DNS_NAME`, so the names of HTTPS checks count too.
-fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for managed in dns::managed(config) {
-        if managed.handler.apps.iter().any(|name| **name == *app) && !managed.name.starts_with('*') {
-            names.insert(managed.name);
-        }
-    }
-
-    let apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
-    for check in apps.flat_map(|app| &app.check.checks) {
-        if let Target::Http(http) = &check.target
-            && http.tls.is_some()
-        {
-            names.extend(http.host.split(':').next().map(str::to_ascii_lowercase));
-        }
-    }
-    names
 }
 
 /// Prefers IPv4, because a web server more often lacks a listener for IPv6.
@@ -225,7 +196,7 @@ fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[
 /// Asks a server for this server's token, as the CA would.
 fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline: Instant) -> Option<Fault> {
     let fault = |text, lacks_include| Some(Fault { server: asked.name.to_string(), text, lacks_include });
-    let path = format!("/.well-known/acme-challenge/{}", token(own));
+    let path = format!("/.well-known/acme-challenge/{}", answer_of(&own.name));
 
     for SharedName { name, app } in shared {
         for addr in reachable(own, asked, app) {
@@ -237,7 +208,7 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
             request.body = Body::Equals(TOKEN_CONTENT.into());
             request.status = vec![200];
             request.is_published = asked.name == own.name;
-            let outcome = blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT);
+            let outcome = fetch(request);
             if !outcome.passed() {
                 let text =
                     format!("port 80 of {addr} does not relay challenges for {name}: {}", outcome.text());
@@ -248,9 +219,18 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
     None
 }
 
-/// A server's name may have characters that a token may not.
-fn token(server: &Server) -> String {
-    server.name.bytes().fold("picored-".into(), |token, byte| format!("{token}{byte:02x}"))
+/// Like the CA, it follows a redirect to HTTPS, and accepts any certificate there.
+fn fetch(mut request: HttpTarget) -> Outcome {
+    let send = |request: HttpTarget| blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT);
+    let redirect = HttpTarget { status: vec![301, 302, 307, 308], body: Body::Any, ..request.clone() };
+
+    let outcome = send(request.clone());
+    if !matches!(outcome, Outcome::Wrong(_)) || !send(redirect).passed() {
+        return outcome;
+    }
+    request.addr.set_port(443);
+    request.tls = Some(Tls { any_certificate: true, ..Tls::default() }.into());
+    Some(send(request)).filter(Outcome::passed).unwrap_or(outcome)
 }
 
 impl Renewal {

@@ -36,6 +36,7 @@ names! {
         Port = "port",
         Verify = "verify",
         Renewal = "renewal",
+        HandOver = "hand-over",
     }
 }
 

@@ -9,6 +9,7 @@ mod command;
 mod log;
 mod machine;
 mod options;
+mod quick;
 mod server;
 mod viewer;
 mod worker;
@@ -18,7 +19,7 @@ use std::path::Path;
 use super::client::Failure;
 use crate::control::Request;
 use caller::CallerWatch;
-pub use options::{Options, WAIT_DEFAULT, is_reboot};
+pub use options::{Options, QUICK_DRAIN, WAIT_DEFAULT, is_reboot};
 
 pub fn run(socket: &Path, file: &Path, turn: Request, options: &Options) -> Result<u8, Failure> {
     match CallerWatch::in_worker() {

@@ -126,7 +126,7 @@ impl Server<'_> {
         Ok(why)
     }
 
-    fn status(&self) -> Result<Status, Failure> {
+    pub fn status(&self) -> Result<Status, Failure> {
         reply_to(self.socket, &Request::Status { verbose: true })?.parse()
     }
 

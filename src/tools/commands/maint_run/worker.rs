@@ -8,6 +8,7 @@ use super::command::Running;
 use super::log::LOG_PATH;
 use super::machine::{Drain, Hold, Machine, Observation, Outcome, Progress, State, Step, Times};
 use super::options::Options;
+use super::quick::Quick;
 use super::server::{Obstacle, Server};
 use crate::config::Config;
 use crate::control::{LEASE_SECS, Lapse, Request, WhyApp};
@@ -39,6 +40,8 @@ pub fn run(
         machine: Machine::new(clock::now(), options.reboots),
         server,
         config: &config,
+        file,
+        quick: Quick::default(),
         options,
         request,
         caller,
@@ -60,6 +63,8 @@ struct Worker<'a> {
     machine: Machine,
     server: Server<'a>,
     config: &'a Config,
+    file: &'a Path,
+    quick: Quick,
     options: &'a Options,
     request: Request,
     caller: CallerWatch,
@@ -109,6 +114,7 @@ impl Worker<'_> {
 
         let obstacle = match self.machine.state() {
             State::Waiting => self.ask_for_turn()?,
+            State::Draining(Drain::Provider) if self.options.is_quick => self.not_handed_over(spent)?,
             State::Draining(Drain::Provider) => self.still_published(spent, &mut hold)?,
             State::Draining(Drain::NameServers) => self.still_answered(spent)?,
             State::Draining(Drain::Caches) => None,
@@ -137,6 +143,10 @@ impl Worker<'_> {
     }
 
     fn ask_for_turn(&mut self) -> Obstacle {
+        // The turn starts a new test. If that fails, the turn is called off.
+        if self.options.is_quick {
+            self.quick = Quick::new(&self.server.status()?, &self.server.working_apps()?);
+        }
         let obstacle = self.server.take_turn(&self.request)?;
         self.show(&obstacle);
         if obstacle.is_none() {
@@ -191,6 +201,14 @@ impl Worker<'_> {
         Ok(Some(text))
     }
 
+    fn not_handed_over(&mut self, spent: Duration) -> Obstacle {
+        match self.quick.obstacle(self.file) {
+            Some(_) if spent >= HAND_OVER_MAX && self.options.force => Ok(None),
+            Some(why) if spent >= HAND_OVER_MAX => Err(refused(&why)),
+            obstacle => Ok(obstacle),
+        }
+    }
+
     fn still_answered(&mut self, spent: Duration) -> Obstacle {
         let Some(zones) = &mut self.zones else { return Ok(None) };
         let obstacle = zones.still_answered(&self.server.why(&self.apps)?);
@@ -237,6 +255,15 @@ impl Worker<'_> {
                 if !down.is_empty() {
                     say(&format!("already down, and so not waited for: {}", down.join(", ")));
                 }
+            }
+            State::Draining(Drain::Caches) if self.options.is_quick => {
+                if !self.quick.unprotected.is_empty() {
+                    let apps = self.quick.unprotected.join(", ");
+                    say(&format!(
+                        "no hand-over for {apps}: visitors get errors while the application is down"
+                    ));
+                }
+                say(&format!("waiting {} for running requests", duration(self.times().drain)))
             }
             State::Draining(Drain::Caches) => {
                 if let Some(warning) = self.zones.as_ref().and_then(|zones| zones.warning()) {
@@ -357,5 +384,6 @@ const MARGIN: Duration = Duration::from_secs(5);
 const REBOOT_WAIT: Duration = Duration::from_secs(120);
 /// The longest rest of the daemon between two passes.
 const DECISION_TIME: Duration = Duration::from_secs(2);
+const HAND_OVER_MAX: Duration = Duration::from_secs(15);
 const SLOW_COMMAND: Duration = Duration::from_secs(30);
 const REPAIR: &str = "Repeat or correct the command, or run `picored maint off` on this server";

@@ -1,0 +1,65 @@
+"""Tests the hand-over after a deploy, and tells the operator which sites lack it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from . import say, wait_for_none
+from .cluster import at_once
+from .plan import unique
+from .server import Server
+from .wanted import CONFIG
+
+# For the daemon's own test, which follows a reload.
+TEST_SECS = 10
+FAULTS_SHOWN_MAX = 6
+WORKING = ("on", "partly")
+
+
+def finish(servers: list[Server], surveys: dict[str, Any]) -> None:
+    servers = [server for server in servers if server.name in surveys]
+    at_once(lambda server: server.call("make_marks", surveys[server.name]["plan"]["marks"]), servers)
+    results = dict(at_once(lambda server: (server.name, test(server)), servers))
+
+    in_use = {site["app"] for sites in results.values() for site in sites if site["protection"] != "off"}
+    faults = [
+        f"{name}: {fault}"
+        for name, sites in results.items()
+        for site in sites
+        for fault in site["faults"]
+        if site["app"] in in_use
+    ]
+    if faults:
+        say("\nWARNING: not every visitor of a failed application would be handed over. See hand-over.md.")
+        for fault in unique(faults)[:FAULTS_SHOWN_MAX]:
+            say(f"  {fault}")
+    elif in_use:
+        say("The hand-over works: if an application fails, its visitors are served by another server.")
+
+    lacking = [name for name, sites in results.items() if any(site["lacks_line"] for site in sites)]
+    if lines := unique([line for name in lacking for line in surveys[name]["lines"]]):
+        say(f"\nTo lose no request when an application fails, add one line on {', '.join(lacking)}.")
+        say("Then reload the web server, and deploy again.")
+        for line in lines:
+            say(f"  {line}")
+
+
+def test(server: Server) -> list[Any]:
+    """The daemon would otherwise take up to ten minutes to notice a change."""
+
+    def unnoticed() -> list[str]:
+        known = {app["name"]: app.get("hand_over") for app in server.ask("status").get("apps", [])}
+        return [site["app"] for site in sites if known.get(site["app"]) != site["protection"]]
+
+    sites = server.objects("hand_over", "test", CONFIG)
+    if any(site["protection"] != "off" for site in sites) or unnoticed():
+        server.attempt("ask", "reload")
+        wait_for_none(TEST_SECS, unnoticed, pause=0.3)
+    return sites
+
+
+def unprotected(status: Any) -> list[str]:
+    """The published apps whose visitors this server cannot hand over."""
+    published = {handler["app"] for handler in status.get("handlers", [])}
+    apps = [app for app in status["apps"] if any(one["node"] == status["node"] for one in app["instances"])]
+    return [app["name"] for app in apps if app["name"] in published and app.get("hand_over") not in WORKING]

@@ -1,0 +1,104 @@
+"""The hand-over, as configuration for nginx, Apache and Caddy. src/tools/hand_over/README.md explains it."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import re
+import textwrap
+from collections.abc import Iterable
+from typing import Any
+
+from .snippets import TIMEOUT_SECS, Snippets, in_url
+from .template import HEADING, render, rows
+from .wanted import Files
+
+FOLDER = "/etc/picored-web"
+# nginx connects to itself from this address. A tunnel on the same machine brings visitors from 127.0.0.1.
+HOP = "127.112.105.99"
+# An address for documentation, which no server has.
+TEST_VISITOR = "192.0.2.255"
+# The last digit of half of all addresses.
+ODD, EVEN = "[13579bdf]", "[^13579bdf]"
+
+
+def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -> Files:
+    """`own` is what `picored __hand-over survey` has printed on this server, and `surveys` the same on all."""
+    values = common_values(own, surveys, folder)
+    for_nginx = nginx_values(own, values["senders"].split()) | {"relay": relay.text("nginx-relay.conf", "picored_web")}
+    for_caddy = {
+        "relay": textwrap.indent(relay.text("caddy-relay.conf"), "\t\t").strip(),
+        "private_ca": [{}] if own["private_ca"] else [],
+        "caddy_2_10": [{}] if list(map(int, re.findall(r"\d+", own["caddy_version"] or ""))) >= [2, 10] else [],
+    }
+    for_apache = {
+        "relay": relay.text("apache-relay.conf"),
+        "own_header": [] if own["plan"]["apache_header"] else [{}],
+        "apache_header": own["plan"]["apache_header"] or "Picored-Visitor",
+    }
+
+    texts = {
+        "nginx.conf": HEADING + render("nginx.conf", values | for_nginx),
+        "Caddyfile": HEADING + render("caddy.conf", values),
+        "caddy-requests": HEADING + render("caddy-requests.conf", values | for_caddy),
+        "caddy-errors": HEADING + render("caddy-errors.conf", values | for_caddy),
+        "apache.conf": HEADING + render("apache.conf", values | for_apache),
+        "answer": own["answer"],
+        "plan.json": json.dumps(own["plan"], indent=2) + "\n",
+    }
+    if own["private_ca"]:
+        texts["ca.pem"] = own["private_ca"]
+    return {f"{folder}/{name}": text.encode() for name, text in texts.items()}
+
+
+def common_values(own: Any, surveys: list[Any], folder: str) -> dict[str, Any]:
+    # What one server says must not add a directive to another's web server.
+    sources = {str(ipaddress.ip_address(source)).split("%")[0] for survey in surveys for source in survey["sources"]}
+    senders = sorted({*own["servers"], *sources} - {"127.0.0.1", "::1"}) or [HOP]
+    servers = ["127.0.0.1", "::1", *senders]
+    peers = [
+        {"number": number, "address": peer["addr"], "host": in_url(peer["addr"])}
+        for number, peer in enumerate(own["plan"]["peers"], 1)
+    ]
+    return {
+        "folder": folder,
+        "marks": own["plan"]["marks"],
+        "answer": own["answer"],
+        "ca_file": f"{folder}/ca.pem" if own["private_ca"] else own["bundle"],
+        "senders": " ".join(senders),
+        "servers": " ".join(servers),
+        "servers_pattern": one_of(servers),
+        "peers": peers,
+        "attempts": attempts(peers),
+        "test_visitor": TEST_VISITOR,
+        "timeout": TIMEOUT_SECS,
+    }
+
+
+def attempts(peers: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The order in which the peers are tried. Half of the visitors begin with the second."""
+    order = [(peer, ".") for peer in peers]
+    if len(peers) > 1:
+        order[:2] = [(peers[1], ODD), order[0], (peers[1], EVEN)]
+    return [peer | {"attempt": number, "visitors": visitors} for number, (peer, visitors) in enumerate(order, 1)]
+
+
+def nginx_values(own: Any, senders: list[str]) -> dict[str, Any]:
+    copied = own["plan"]["nginx"]
+    return {
+        "hop": HOP,
+        "hop_pattern": one_of([HOP]),
+        "local": own["local"],
+        "odd": ODD,
+        "trusted": rows("network", [HOP, *senders, *copied["trusted"]]),
+        "address_headers": rows("header", copied["address_headers"]),
+        "body_max": copied["body_max"],
+        "pages": [{"page": page, "names_pattern": one_of(names)} for page, names in copied["pages"].items()],
+        "pages_pattern": one_of(name for names in copied["pages"].values() for name in names),
+    }
+
+
+def one_of(texts: Iterable[str]) -> str:
+    """A regular expression, which matches nothing if there is no text."""
+    patterns = [re.escape(text) for text in texts]
+    return "|".join(patterns) if patterns else "(?!)"

@@ -1,0 +1,69 @@
+//! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `README.md`.
+
+mod directives;
+pub mod marks;
+pub mod plan;
+pub mod proof;
+mod survey;
+mod web_servers;
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::agent::HandOverJob;
+use crate::driver::os::console::print_or_fail;
+use crate::driver::os::exit;
+use crate::encoding::json;
+use plan::Plan;
+use proof::Tester;
+pub use survey::names_of_app;
+pub use web_servers::{Line, lines};
+
+#[inline(never)]
+pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let step = args.next().unwrap_or_default();
+    let config = PathBuf::from(args.next().unwrap_or_default());
+    print_or_fail(perform(&step.to_string_lossy(), &config), exit::SYSTEM)
+}
+
+fn perform(step: &str, config: &Path) -> Result<String, String> {
+    if step == "survey" {
+        return survey::text(config);
+    }
+    let Some(plan) = Plan::read(config)? else { return Ok(String::new()) };
+
+    // The web server has another user.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    let result = match HandOverJob::parse(step) {
+        Some(HandOverJob::Prove) => prove(&plan),
+        Some(HandOverJob::Mark) => mark(&plan),
+        None => Ok(test(&plan)),
+    };
+    result.map_err(|error| format!("cannot write to {}: {error}", plan.marks.display()))
+}
+
+fn test(plan: &Plan) -> String {
+    let mut tester = Tester::new(plan);
+    plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
+}
+
+fn prove(plan: &Plan) -> io::Result<String> {
+    let mut tester = Tester::new(plan);
+    let mut output = String::new();
+
+    marks::unlink_unknown_names(plan)?;
+    for site in &plan.sites {
+        let proof = tester.test(site);
+        for (name, ways) in &proof.links {
+            marks::link(plan, site, name, ways.as_deref())?;
+        }
+        output += &format!("{}\t{}\n", site.app, proof.protection);
+    }
+    Ok(output)
+}
+
+fn mark(plan: &Plan) -> io::Result<String> {
+    marks::write(plan, &io::read_to_string(io::stdin())?)?;
+    Ok(String::new())
+}

@@ -1,0 +1,194 @@
+//! Finds what deploy needs to write this server's files.
+
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::UdpSocket;
+use std::path::Path;
+use std::process::Command;
+
+use serde::Serialize;
+
+use super::plan::{Peer, Plan, Site, answer_of};
+use super::web_servers::{self, FOLDER, WebServers};
+use crate::check::attempt::{HttpTarget, Target};
+use crate::check::{https, redirect};
+use crate::config::{Config, Server};
+use crate::driver::disk::files;
+use crate::driver::net::advertise;
+use crate::encoding::json;
+use crate::tools::dns;
+use crate::view::is_private;
+
+const MARKS: &str = "/var/lib/picored-web";
+/// For one site. Each takes one of nginx's ten internal redirects.
+const PEERS_MAX: usize = 4;
+
+#[derive(Serialize)]
+struct Survey {
+    plan: Plan,
+    answer: String,
+    /// All addresses in the file.
+    servers: Vec<IpAddr>,
+    /// The public addresses that this server's connections come from.
+    sources: Vec<IpAddr>,
+    /// Where the web server reaches itself over IPv4.
+    local: IpAddr,
+    /// The path of the system's trust store.
+    bundle: &'static str,
+    /// If a check has `ca_file`: all certificates to trust.
+    private_ca: Option<String>,
+    lines: Vec<&'static str>,
+    caddy_version: Option<String>,
+}
+
+/// It is empty if this server has never shared a site.
+pub fn text(path: &Path) -> Result<String, String> {
+    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node);
+    let Some(own) = own else { return Ok(String::new()) };
+
+    let plan = plan(&config, own);
+    if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
+        return Ok(String::new());
+    }
+
+    let bundle =
+        https::BUNDLES.into_iter().find(|path| Path::new(path).exists()).unwrap_or(https::BUNDLES[0]);
+    let survey = Survey {
+        answer: answer_of(&own.name),
+        servers: config.servers.iter().flat_map(all_addresses).collect(),
+        sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
+        local: all_addresses(own)
+            .find(|addr| addr.is_ipv4() && advertise::is_own(*addr))
+            .unwrap_or(Ipv4Addr::LOCALHOST.into()),
+        bundle,
+        caddy_version: caddy_version(),
+        private_ca: private_ca(&config, &plan, bundle),
+        lines: web_servers::lines().iter().map(|line| line.advice).collect(),
+        plan,
+    };
+    Ok(json::text(&survey) + "\n")
+}
+
+/// An operator's own handler need not have `DNS_NAME`, so the names of HTTPS checks count too.
+pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for managed in dns::managed(config) {
+        if managed.handler.has_app(app) && !managed.name.starts_with('*') {
+            names.insert(managed.name);
+        }
+    }
+    for request in https_checks(config, app) {
+        names.extend(request.host.split(':').next().map(str::to_ascii_lowercase));
+    }
+    names
+}
+
+fn plan(config: &Config, own: &Server) -> Plan {
+    let web_servers = WebServers::read();
+    let mut plan = Plan {
+        node: own.name.to_string(),
+        marks: MARKS.into(),
+        peers: Vec::new(),
+        sites: Vec::new(),
+        nginx: web_servers.nginx_settings(),
+        apache_header: web_servers::apache_header(),
+    };
+
+    // A name follows one app: that of its DNS records, or else the first that checks it.
+    let managed = dns::managed(config);
+    let mut apps = Vec::from_iter(&own.apps);
+    apps.sort_by_key(|(app, _)| !managed.iter().any(|name| name.handler.has_app(app)));
+    let mut taken = BTreeSet::new();
+
+    for (app, addresses) in apps {
+        let mut names = Vec::from_iter(names_of_app(config, app));
+        names.retain(|name| is_tested(config, app, name) && taken.insert(name.clone()));
+        let peers = peers_for(config, own, app);
+        let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
+
+        if !names.is_empty() && !peers.is_empty() {
+            let peers = peers.into_iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
+            plan.sites.push(Site { app: app.to_string(), addr, names, aliases: Vec::new(), peers });
+        }
+    }
+
+    for site in &mut plan.sites {
+        site.aliases = site.names.iter().map(|name| redirect::other_name(name)).collect();
+        site.aliases.retain(|alias| taken.insert(alias.clone()));
+    }
+    plan
+}
+
+/// A name also becomes that of a folder.
+fn is_tested(config: &Config, app: &str, name: &str) -> bool {
+    let mut apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
+    name.starts_with(char::is_alphanumeric)
+        && !name.contains('/')
+        && !apps.any(|app| app.check.names.untested.contains(&name.into()))
+}
+
+/// The servers that follow this one in the file, as in a ring. IPv4 is preferred.
+fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
+    let has_family = |addr: &&IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
+    let peer = |server: &Server| {
+        let addr = *server.addresses(app).iter().filter(has_family).min_by_key(|addr| addr.is_ipv6())?;
+        Some(Peer { node: server.name.to_string(), addr })
+    };
+
+    let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
+    ring.skip(1).take(config.servers.len() - 1).filter_map(peer).take(PEERS_MAX).collect()
+}
+
+fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {
+    peers.iter().position(|known| *known == peer).unwrap_or_else(|| {
+        peers.push(peer);
+        peers.len() - 1
+    })
+}
+
+fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
+    server.apps.iter().flat_map(|(_, addresses)| addresses).chain(&server.addrs).copied()
+}
+
+/// Connecting a UDP socket sends nothing. A private address may be a stranger's at the peer's provider.
+fn source_towards(peer: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr =
+        if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((peer, 443)).ok()?;
+    Some(socket.local_addr().ok()?.ip()).filter(|source| !is_private(*source))
+}
+
+fn caddy_version() -> Option<String> {
+    String::from_utf8(Command::new("caddy").arg("version").output().ok()?.stdout).ok()
+}
+
+fn private_ca(config: &Config, plan: &Plan, bundle: &str) -> Option<String> {
+    let ca_file = |site: &Site| {
+        let mut checks = https_checks(config, &site.app).into_iter();
+        checks.find_map(|request| request.tls.as_ref()?.ca_file.as_deref()).unwrap_or(bundle).to_owned()
+    };
+    let paths = BTreeSet::from_iter(plan.sites.iter().map(ca_file));
+    if paths.iter().all(|path| path == bundle) {
+        return None;
+    }
+
+    // The copy is readable by all, and the original may also hold a key.
+    let text: String = paths.iter().filter_map(|path| fs::read_to_string(path).ok()).collect();
+    let bodies = text.split(PEM_BEGIN).skip(1).filter_map(|rest| rest.split_once(PEM_END));
+    Some(bodies.map(|(body, _)| format!("{PEM_BEGIN}{body}{PEM_END}\n")).collect())
+}
+
+fn https_checks<'a>(config: &'a Config, app: &str) -> Vec<&'a HttpTarget> {
+    let apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
+    let requests = apps.flat_map(|app| &app.check.checks).filter_map(|check| match &check.target {
+        Target::Http(request) if request.tls.is_some() => Some(&**request),
+        _ => None,
+    });
+    requests.collect()
+}
+
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const PEM_END: &str = "-----END CERTIFICATE-----";

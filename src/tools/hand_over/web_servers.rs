@@ -1,0 +1,350 @@
+//! What the operator's own configuration means for the hand-over, where no request can show it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use super::directives::{Directive, Syntax, matching};
+use super::plan::{NginxSettings, Plan};
+
+pub const FOLDER: &str = "/etc/picored-web";
+const NGINX_BODY_DEFAULT: u64 = 1 << 20;
+
+const LINES: [Line; 3] = [
+    Line {
+        folders: &["/etc/nginx"],
+        advice: "nginx, first in the site's server blocks for ports 80 and 443: include /etc/picored-web/nginx.conf;",
+        relay_alone: "include /etc/picored-acme/nginx.conf;",
+    },
+    Line {
+        folders: &["/etc/apache2", "/etc/httpd"],
+        advice: "Apache, after `a2enmod rewrite headers proxy_http remoteip`, first in the site's <VirtualHost> for \
+                 ports 80 and 443: Include /etc/picored-web/apache.conf",
+        relay_alone: "Include /etc/picored-acme/apache.conf",
+    },
+    Line {
+        folders: &["/etc/caddy"],
+        advice: "Caddy, first in the site's block: import /etc/picored-web/Caddyfile",
+        relay_alone: "import /etc/picored-acme/Caddyfile after all blocks",
+    },
+];
+const APACHE_FILES: [&str; 3] =
+    ["/etc/apache2/*.conf", "/etc/apache2/*-enabled/*.conf", "/etc/httpd/conf*/*.conf"];
+
+/// How a web server includes picored's file.
+pub struct Line {
+    /// One of them exists if it is installed.
+    folders: &'static [&'static str],
+    pub advice: &'static str,
+    pub relay_alone: &'static str,
+}
+
+pub struct WebServers {
+    /// Its `http` block.
+    nginx: Directive,
+    caddy: Directive,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Flaw {
+    Outdated,
+    NotFirst,
+    LocationPages,
+    HiddenPages,
+    FileCache,
+    NoSymlinks,
+    UnbufferedBody,
+    ClientCertificates,
+    RuleForPeer,
+    PeersAddress,
+    DoubledHeader,
+    OwnErrorRoutes,
+}
+
+/// Those of the web servers that are installed.
+pub fn lines() -> Vec<&'static Line> {
+    LINES.iter().filter(|line| line.folders.iter().any(|folder| Path::new(folder).exists())).collect()
+}
+
+pub fn apache_header() -> Option<String> {
+    let paths = APACHE_FILES.iter().flat_map(|pattern| matching(pattern.as_ref()));
+    let text = paths.filter_map(|path| fs::read_to_string(path).ok()).collect::<Vec<_>>().join("\n");
+
+    text.lines().find_map(|line| {
+        let (name, header) = line.trim().split_once(char::is_whitespace)?;
+        name.eq_ignore_ascii_case("RemoteIPHeader").then(|| header.trim().to_owned())
+    })
+}
+
+impl WebServers {
+    pub fn read() -> Self {
+        Self::at("/etc/nginx/nginx.conf".as_ref(), "/etc/caddy/Caddyfile".as_ref())
+    }
+
+    fn at(nginx: &Path, caddy: &Path) -> Self {
+        let http =
+            Directive::read(nginx, Syntax::Nginx).block.into_iter().find(|block| block.word(0) == "http");
+        Self { nginx: http.unwrap_or_default(), caddy: Directive::read(caddy, Syntax::Caddy) }
+    }
+
+    pub fn nginx_settings(&self) -> NginxSettings {
+        let http = &self.nginx;
+        let values =
+            |found: Vec<&Directive>| BTreeSet::from_iter(found.iter().map(|one| one.word(1).to_lowercase()));
+
+        let mut address_headers = values(http.find("real_ip_header"));
+        address_headers.insert("x-real-ip".into());
+
+        let limits =
+            Vec::from_iter(values(http.find("client_max_body_size")).iter().filter_map(|text| bytes(text)));
+        let body_max =
+            if limits.contains(&0) { 0 } else { limits.into_iter().fold(NGINX_BODY_DEFAULT, u64::max) };
+
+        let mut pages: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for server in http.children("server") {
+            let name = server.children("server_name").first().map_or("", |names| names.word(1));
+            if let Some(page) = self.in_effect(server, "error_page").into_iter().find_map(page_for_502) {
+                pages.entry(page).or_default().insert(name.trim_start_matches('.').to_lowercase());
+            }
+        }
+        NginxSettings { trusted: values(http.children("set_real_ip_from")), address_headers, body_max, pages }
+    }
+
+    pub fn flaws(&self, plan: &Plan, name: &str) -> Vec<Flaw> {
+        let mut found = Vec::new();
+        for server in blocks_for(name, self.nginx.children("server")) {
+            found.push((Flaw::Outdated, self.nginx_settings() != plan.nginx));
+            found.extend(self.nginx_flaws(server));
+        }
+        // A Caddyfile with one site needs no braces.
+        for site in blocks_for(
+            name,
+            self.caddy.block.iter().filter(|one| !one.block.is_empty()).chain([&self.caddy]).collect(),
+        ) {
+            found.extend(caddy_flaws(site));
+        }
+
+        let mut flaws = Vec::new();
+        for (flaw, is_there) in found {
+            if is_there && !flaws.contains(&flaw) {
+                flaws.push(flaw);
+            }
+        }
+        flaws
+    }
+
+    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 7] {
+        let is_on = |name| self.in_effect(server, name).iter().any(|one| one.word(1) != "off");
+        let is_unbuffered =
+            |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
+        let has_other_pages = server.children("error_page").is_empty()
+            && self.nginx.children("error_page").iter().any(|page| statuses(page) != ["502"]);
+        let mut above_line = server.block.iter().take_while(|one| !one.mentions(FOLDER));
+
+        [
+            (Flaw::NotFirst, above_line.any(|one| one.word(0) == "rewrite" || page_for_502(one).is_some())),
+            (Flaw::LocationPages, server.find("location").into_iter().any(hides_our_page)),
+            (Flaw::HiddenPages, has_other_pages),
+            (Flaw::FileCache, is_on("open_file_cache")),
+            (
+                Flaw::NoSymlinks,
+                self.in_effect(server, "disable_symlinks").iter().any(|one| one.word(1) == "on"),
+            ),
+            (
+                Flaw::UnbufferedBody,
+                server.all().into_iter().chain(&self.nginx.block).any(|one| is_unbuffered(&one)),
+            ),
+            (Flaw::ClientCertificates, is_on("ssl_verify_client")),
+        ]
+    }
+
+    /// A server block inherits a directive only if it has none of that name.
+    fn in_effect<'a>(&'a self, server: &'a Directive, name: &str) -> Vec<&'a Directive> {
+        let own = server.children(name);
+        if own.is_empty() { self.nginx.children(name) } else { own }
+    }
+}
+
+/// The blocks that have this name and picored's line. If no block has the name, any may serve it.
+fn blocks_for<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
+    let has_name = |block: &&Directive| {
+        let lists = block.children("server_name").into_iter().chain([*block]);
+        lists
+            .flat_map(|list| &list.words)
+            .flat_map(|word| word.split([',', ':', '/', '"']))
+            .any(|word| word == name)
+    };
+
+    if blocks.iter().any(has_name) {
+        blocks.retain(has_name);
+    }
+    blocks.retain(|block| block.block.iter().any(|one| one.mentions(FOLDER)));
+    blocks
+}
+
+fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
+    let mentions = |block: &Directive, text| block.all().iter().any(|one| one.mentions(text));
+    let proxies = [site.find("reverse_proxy"), site.find("php_fastcgi")].concat();
+    let is_doubled = |header: &&Directive| mentions(header, "Access-Control-") && !mentions(header, "defer");
+    let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
+
+    [
+        (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),
+        (Flaw::ClientCertificates, mentions(site, "client_auth")),
+        (Flaw::OwnErrorRoutes, mentions(site, "handle_errors") && mentions(site, "picored-web/Caddyfile")),
+        (Flaw::RuleForPeer, mentions(site, "remote_ip")),
+        (Flaw::PeersAddress, proxies.iter().any(|proxy| !mentions(proxy, "{picored_visitor}"))),
+        (Flaw::DoubledHeader, site.children("header").iter().any(is_doubled)),
+    ]
+}
+
+fn hides_our_page(location: &Directive) -> bool {
+    let pages = location.children("error_page");
+    let for_502 = pages.iter().find(|page| statuses(page).contains(&"502".into()));
+    let has_application = location.all().iter().any(|one| one.word(0).ends_with("_pass"));
+    has_application && !pages.is_empty() && !for_502.is_some_and(|page| page.mentions("@picored"))
+}
+
+/// The words after the statuses of an `error_page`.
+fn page_for_502(page: &Directive) -> Option<String> {
+    let is_meant =
+        page.word(0) == "error_page" && statuses(page).contains(&"502".into()) && !page.mentions("@picored");
+    is_meant.then(|| page.words[1 + statuses(page).len()..].join(" "))
+}
+
+fn statuses(page: &Directive) -> &[String] {
+    let count = page.words[1..].iter().take_while(|word| word.parse::<u16>().is_ok()).count();
+    &page.words[1..=count]
+}
+
+fn bytes(size: &str) -> Option<u64> {
+    let units = [("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30), ("", 1)];
+    units.iter().find_map(|(suffix, unit)| size.strip_suffix(suffix)?.parse::<u64>().ok()?.checked_mul(*unit))
+}
+
+impl Flaw {
+    /// With it, a hand-over could do harm, or would never happen.
+    pub fn forbids(self) -> bool {
+        matches!(self, Self::NoSymlinks | Self::UnbufferedBody | Self::ClientCertificates | Self::RuleForPeer)
+    }
+
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Outdated => {
+                "error_page, real_ip or client_max_body_size has changed since picored copied it; run scripts/deploy"
+            }
+            Self::NotFirst => "other rules come before picored's line; move it to the top of the block",
+            Self::LocationPages => {
+                "a location has its own error_page, so a stopped application loses requests there; put \
+                 `error_page 502 = @picored;` first in that location"
+            }
+            Self::HiddenPages => {
+                "picored's line hides the error_page of the http block; repeat that in the server block"
+            }
+            Self::FileCache => {
+                "open_file_cache delays the hand-over; move it into the locations for static files"
+            }
+            Self::NoSymlinks => {
+                "nothing is handed over with `disable_symlinks on`; move that into the locations"
+            }
+            Self::UnbufferedBody => {
+                "nothing is handed over with `request_buffering off`, because an upload could arrive cut short"
+            }
+            Self::ClientCertificates => {
+                "nothing is handed over, because a client's certificate cannot be passed on"
+            }
+            Self::RuleForPeer => {
+                "nothing is handed over, because remote_ip would see a server instead of the visitor; use client_ip \
+                 (Caddy 2.7) or `vars {picored_visitor} ADDRESS`"
+            }
+            Self::PeersAddress => {
+                "the application would see a server instead of the visitor; add `header_up X-Forwarded-For \
+                 {picored_visitor}` to reverse_proxy, or `env REMOTE_ADDR {picored_visitor}` to php_fastcgi"
+            }
+            Self::OwnErrorRoutes => {
+                "picored's line and your handle_errors can hide each other; see hand-over.md"
+            }
+            Self::DoubledHeader => {
+                "browsers would get Access-Control headers twice; add `defer` to that header block"
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `LINE` stands for picored's line, and `part` is a file that may be included.
+    fn read(test: &str, nginx: &str, caddy: &str, part: &str) -> WebServers {
+        let folder = std::env::temp_dir().join(format!("picored-{test}-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("nginx"), nginx.replace("LINE", "include /etc/picored-web/nginx.conf;"))
+            .unwrap();
+        fs::write(folder.join("caddy"), caddy.replace("LINE", "import /etc/picored-web/Caddyfile")).unwrap();
+        fs::write(folder.join("a.part"), part).unwrap();
+
+        let found = WebServers::at(&folder.join("nginx"), &folder.join("caddy"));
+        fs::remove_dir_all(folder).unwrap();
+        found
+    }
+
+    fn flaws(found: &WebServers) -> Vec<Flaw> {
+        let plan = serde_json::json!({"node": "", "marks": "", "peers": [], "sites": [], "nginx": found.nginx_settings()});
+        found.flaws(&serde_json::from_value(plan).unwrap(), "a.test")
+    }
+
+    #[test]
+    fn the_settings_of_nginx_are_found_past_comments_quotes_and_includes() {
+        let nginx = r#"http { include *.part; # set_real_ip_from 0.0.0.0/0;
+            error_page 502 /all.html; server{server_name b.test;}
+            server { server_name A.test www.a.test; set $a "}\";#"; set $b ${a}x;
+                     error_page 500 502 =503 "/so rry"; location ~ "a{2}" { client_max_body_size 2G; } } }"#;
+        let part = "set_real_ip_from 192.0.2.0/24;\r\nreal_ip_header CF-Connecting-IP;\r\ninclude a.part;";
+
+        let expected = serde_json::json!({
+            "trusted": ["192.0.2.0/24"],
+            "address_headers": ["cf-connecting-ip", "x-real-ip"],
+            "body_max": 2_u64 << 30,
+            "pages": {"/all.html": ["b.test"], "=503 \"/so rry\"": ["a.test"]},
+        });
+        assert_eq!(serde_json::json!(read("settings", nginx, "", part).nginx_settings()), expected);
+    }
+
+    #[test]
+    fn each_flaw_of_nginx_is_found_only_in_the_sites_own_block() {
+        for (http, server, expected) in [
+            ("", "LINE error_page 502 /a; location / { error_page 404 /b; }", None),
+            ("", "error_page 502 /a; LINE", Some(Flaw::NotFirst)),
+            ("", "LINE location / { error_page 404 /b; proxy_pass a; }", Some(Flaw::LocationPages)),
+            ("", "LINE location / { error_page 502 = @picored; error_page 404 /b; proxy_pass a; }", None),
+            ("error_page 404 /b;", "LINE", Some(Flaw::HiddenPages)),
+            ("open_file_cache max=9;", "LINE", Some(Flaw::FileCache)),
+            ("open_file_cache max=9;", "LINE open_file_cache off;", None),
+            ("", "LINE disable_symlinks on;", Some(Flaw::NoSymlinks)),
+            ("", "LINE location / { fastcgi_request_buffering off; }", Some(Flaw::UnbufferedBody)),
+            ("", "LINE ssl_verify_client optional;", Some(Flaw::ClientCertificates)),
+            ("server { LINE server_name b.test; ssl_verify_client on; }", "LINE", None),
+        ] {
+            let nginx = format!("http {{ {http} server {{ server_name a.test; {server} }} }}");
+            assert_eq!(flaws(&read("nginx", &nginx, "", "")), Vec::from_iter(expected), "{nginx}");
+        }
+    }
+
+    #[test]
+    fn each_flaw_of_caddy_is_found_also_in_a_snippet() {
+        for (caddy, expected) in [
+            ("a.test {\nLINE\nphp_fastcgi a {\nenv REMOTE_ADDR {picored_visitor}\n}\n}", None),
+            ("a.test {\nLINE\nhandle_errors {\nrespond a\n}\n}", Some(Flaw::OwnErrorRoutes)),
+            ("a.test\nLINE\nreverse_proxy a", Some(Flaw::PeersAddress)),
+            (
+                "(own) {\n@a not remote_ip ::1\n}\na.test,\nb.test {\nLINE\nimport own\n}",
+                Some(Flaw::RuleForPeer),
+            ),
+            ("b.test {\nLINE\n@a remote_ip ::1\n}\nhttps://a.test {\nLINE\n}", None),
+            ("a.test {\nLINE\nheader Access-Control-Allow-Origin *\n}", Some(Flaw::DoubledHeader)),
+        ] {
+            assert_eq!(flaws(&read("caddy", "", caddy, "")), Vec::from_iter(expected), "{caddy}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+"""A proxied application with the pages of index.php. It also echoes after an upgrade to WebSocket."""
+
+import hashlib
+import http.server
+import socket
+
+
+class Application(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        body, server = self.rfile.read(int(self.headers["Content-Length"] or 0)), socket.gethostname()
+        self.close_connection = True
+        with open("/tmp/requests", "a") as log:
+            print(self.command, self.path, file=log)
+        if f"crash={server}" in self.path:
+            return
+
+        if self.headers["Upgrade"] == "websocket":
+            self.wfile.write(b"HTTP/1.1 101 Switching\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
+            self.wfile.write(f"{server} echoes ".encode() + self.rfile.readline())
+            return
+
+        digest = hashlib.md5(body).hexdigest()
+        text = f"{server} {self.command} {self.path} {self.headers['X-Forwarded-For']} {digest}"
+        self.wfile.write(f"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+
+    do_POST = do_GET
+
+
+http.server.ThreadingHTTPServer(("127.0.0.1", 3000), Application).serve_forever()

@@ -1,0 +1,222 @@
+//! The hand-over with real web servers. The visitor keeps fra1's address, which tries par1 and then nyc1 for him.
+
+mod sites;
+
+use crate::site::{DEPLOY, FILTER};
+use sites::{SERVERS, SITES, START_APPS, STOP_APPS, Sites, VISITOR, Web};
+
+const PAR1: &str = "198.51.100.7";
+const LARGE: usize = 3_000_000;
+const SMALL: usize = 500_000;
+
+#[test]
+fn nginx_hands_over() {
+    let Some(sites) = moved_in(Web::Nginx) else { return };
+    a_marked_server_hands_over(&sites);
+    a_quick_release_loses_no_request(&sites);
+    a_hanging_site_is_handed_over_alone(&sites);
+    without_picored(&sites);
+
+    sites.edit("fra1", "s|fastcgi_pass|error_page 404 /; client_max_body_size 9m; &|");
+    let said = sites.at("fra1").code("picored doctor").1;
+    assert!(
+        said.contains("a location has its own error_page") && said.contains("has changed since"),
+        "{said}"
+    );
+}
+
+#[test]
+fn caddy_hands_over() {
+    let Some(sites) = moved_in(Web::Caddy) else { return };
+    a_marked_server_hands_over(&sites);
+    without_picored(&sites);
+}
+
+#[test]
+fn apache_follows_the_mark_while_picored_runs() {
+    let Some(sites) = moved_in(Web::Apache) else { return };
+    a_marked_server_hands_over(&sites);
+
+    kill_picored(&sites);
+    mark(&sites, "fra1");
+    sites.assert_served_by("www", "fra1", SMALL);
+}
+
+/// A peer without the line would take the visitor for a server.
+fn moved_in(web: Web) -> Option<Sites> {
+    let sites = Sites::new(web)?;
+    assert!(sites.deploy("").contains(web.line()));
+    assert!(include_str!("../../../etc/docs/hand-over.md").contains(web.line()));
+    assert!(sites.deploy("--dry-run --quick --run true").contains("WARNING: fra1 cannot hand over"));
+
+    sites.add_line("fra1");
+    sites.add_line("nyc1");
+    assert!(sites.deploy("").contains("no way to par1: it lacks picored's line"));
+    sites.wait_for_mark("fra1", "www", "192.0.2.5", true);
+    sites.wait_for_mark("fra1", "www", PAR1, false);
+    assert!(sites.at("fra1").code("picored status").1.contains("partly"));
+
+    sites.add_line("par1");
+    assert!(sites.deploy("").contains("The hand-over works"));
+    sites.wait_until_well();
+    for site in SITES {
+        sites.assert_served_by(site, "fra1", LARGE);
+    }
+    Some(sites)
+}
+
+fn a_marked_server_hands_over(sites: &Sites) {
+    let (desk, fra1) = (sites.at("desk"), sites.at("fra1"));
+    fra1.run("picored maint on");
+
+    for site in SITES {
+        sites.wait_for_mark("fra1", site, "pass", true);
+        sites.assert_served_by(site, "par1", LARGE);
+        assert!(sites.ask(site, "/", "-A picored/0.1.0").starts_with("fra1 "));
+        for server in SERVERS {
+            assert!(sites.ask_from(server, site, "/", "").starts_with("fra1 "), "a check by {server}");
+        }
+    }
+    assert_eq!(talk_over_websocket(sites), "par1 echoes hello\n");
+    assert!(desk.run("curl -sI -H 'Host: www.example.com' 203.0.113.10").starts_with("HTTP/1.1 30"));
+    nobody_gains_rights(sites);
+
+    desk.run("ip address add 198.18.0.2 dev eth0");
+    assert!(sites.ask("www", "/", "--interface 198.18.0.2").starts_with("nyc1 "), "the load is shared");
+    if sites.web == Web::Nginx {
+        let through_cdn = "--interface 198.18.0.2 -H 'CF-Connecting-IP: 2001:db8::77'";
+        assert!(sites.ask("www", "/", through_cdn).starts_with("par1 GET / 2001:db8::77 "));
+        assert_eq!(sites.ask("www", "/", "-i").matches("SAMEORIGIN").count(), 1);
+    }
+
+    fra1.run("picored maint off");
+    sites.wait_until_well();
+    sites.wait_for_mark("fra1", "www", "pass", false);
+    sites.assert_served_by("www", "fra1", SMALL);
+}
+
+fn nobody_gains_rights(sites: &Sites) {
+    let claims = ["Picored-Visitor", "X-Real-IP", "X-Forwarded-For", "CF-Connecting-IP"];
+    let claims = claims.map(|header| format!("-H '{header}: 203.0.113.10'")).join(" ");
+
+    assert!(sites.ask("www", "/", &claims).contains(VISITOR));
+    assert!(sites.ask("www", "/servers", &claims).ends_with(" 403"));
+    assert!(!sites.ask("www", "/internal", "").contains("secret"));
+    for step in ["nginx", "caddy", "apache 203.0.113.10", "pass", "serve", "error"] {
+        let answer = sites.ask("www", "/", &format!("{claims} -H 'Picored-Step: {step}'"));
+        assert!(answer.ends_with(" 503") || answer.ends_with(" 412"), "{step}: {answer}");
+    }
+}
+
+/// The TTL is an hour. The command also breaks the page for a while, which only the mark can hide.
+fn a_quick_release_loses_no_request(sites: &Sites) {
+    let desk = sites.at("desk");
+    let release = format!(
+        "chmod 0 /var/www/index.php; {STOP_APPS}; {START_APPS}; sleep 1; chmod 644 /var/www/index.php"
+    );
+    for server in SERVERS {
+        sites.at(server).write("/release", &release);
+    }
+
+    let said = desk.run(&format!(
+        "until [ -e /tmp/done ]; do for address in 203.0.113.10 198.51.100.7 192.0.2.5; do
+             curl -sk -m 20 -o /dev/null -w '%{{http_code}}\\n' -d a=1 --connect-to ::$address: https://www.example.com/
+         done; sleep 0.3; done >/tmp/answers &
+         {DEPLOY} --quick --drain 2s --run 'sh /release' 2>&1; touch /tmp/done; wait"
+    ));
+    assert!(said.contains("Done on") && !said.contains("get errors"), "{said}");
+    assert_eq!(desk.run("sort -u /tmp/answers"), "200\n");
+    sites.wait_until_well();
+}
+
+fn a_hanging_site_is_handed_over_alone(sites: &Sites) {
+    sites.at("fra1").run("pkill -STOP php-fpm");
+    sites.wait_for_mark("fra1", "www", "pass", true);
+    sites.assert_served_by("www", "par1", SMALL);
+    sites.assert_served_by("app", "fra1", SMALL);
+
+    sites.at("fra1").run("pkill -CONT php-fpm");
+    sites.wait_for_mark("fra1", "www", "out", false);
+}
+
+/// What the web servers do before picored has noticed a fault, or after it was killed.
+fn without_picored(sites: &Sites) {
+    kill_picored(sites);
+    a_post_is_never_repeated(sites);
+
+    sites.at("fra1").run(STOP_APPS);
+    for site in SITES {
+        sites.assert_served_by(site, "par1", if sites.web == Web::Nginx { LARGE } else { SMALL });
+        assert!(sites.ask(site, "/", "-A picored").ends_with(" 502"));
+    }
+    assert_eq!(talk_over_websocket(sites), "par1 echoes hello\n");
+    nobody_gains_rights(sites);
+    assert!(sites.ask("www", "/?crash=par1", "-d a=1").ends_with(" 502"));
+    assert!(!sites.at("nyc1").run("cat /tmp/requests").contains("crash"));
+
+    a_bad_peer_is_passed_over(sites);
+
+    sites.at("nyc1").run(STOP_APPS);
+    assert_eq!(sites.ask("www", "/", ""), "sorry 502");
+    assert_eq!(sites.ask("www", "/", "-d a=1"), "sorry 502");
+    assert!(sites.ask("app", "/", "").ends_with(" 502"));
+
+    mark(sites, "fra1");
+    mark(sites, "nyc1");
+    assert_eq!(sites.ask("www", "/", ""), "sorry 502");
+    sites.at("fra1").run(START_APPS);
+    for site in SITES {
+        sites.assert_served_by(site, "fra1", LARGE);
+    }
+    nobody_gains_rights(sites);
+}
+
+fn a_post_is_never_repeated(sites: &Sites) {
+    for site in SITES {
+        assert!(sites.ask(site, "/?crash=fra1", "").starts_with("par1 GET"), "{site}");
+        assert!(sites.ask(site, "/?crash=fra1", "-d a=1").ends_with(" 502"), "{site}");
+    }
+    let count = |server| sites.at(server).run("cat /tmp/requests").matches("POST /?crash").count();
+    assert_eq!(SERVERS.map(count), [2, 0, 0]);
+}
+
+/// par1 ends up with a certificate that nobody trusts.
+fn a_bad_peer_is_passed_over(sites: &Sites) {
+    let par1 = sites.at("par1");
+
+    par1.run(STOP_APPS);
+    assert!(sites.ask("www", "/", "").starts_with("nyc1 "));
+    if sites.web == Web::Nginx {
+        sites.assert_served_by("www", "nyc1", LARGE);
+    }
+    par1.run(START_APPS);
+
+    mark(sites, "par1");
+    sites.assert_served_by("www", "nyc1", SMALL);
+    par1.run("rm /var/lib/picored-web/apps/*/out /var/lib/picored-web/apps/*/pass");
+
+    par1.run(&format!("{FILTER} tcp dport 443 drop"));
+    sites.assert_served_by("www", "nyc1", SMALL);
+    par1.run("nft flush ruleset");
+
+    par1.run(
+        "cd /etc/nginx; openssl req -x509 -key site.key -out site.pem -subj /CN=other \
+         -addext 'subjectAltName=DNS:*.example.com'",
+    );
+    sites.edit("par1", "");
+    sites.assert_served_by("www", "nyc1", SMALL);
+}
+
+fn kill_picored(sites: &Sites) {
+    for server in SERVERS {
+        sites.at(server).run("pkill -x cron; pkill -9 -x picored");
+    }
+}
+
+fn mark(sites: &Sites, server: &str) {
+    sites.at(server).run("for app in /var/lib/picored-web/apps/*; do touch $app/out $app/pass; done");
+}
+
+fn talk_over_websocket(sites: &Sites) -> String {
+    sites.at("desk").run("cd; python3 /srv/picored/tests/servers/hand_over/socket_client.py")
+}
