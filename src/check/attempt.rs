@@ -230,9 +230,6 @@ impl Outcome {
             | Self::NoResources(text) => text,
         }
     }
-    pub fn is_bad_gateway(&self) -> bool {
-        matches!(self, Self::ServerError(text) if text.starts_with("http 502"))
-    }
     pub fn was_tried(&self) -> bool {
         !matches!(self, Self::NotTried(_) | Self::NoResources(_))
     }

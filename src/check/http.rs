@@ -217,6 +217,11 @@ fn judged(code: u16, body: Result<(), String>) -> Outcome {
     }
 }
 
+/// Whether a proxy has said that it got no answer from the application.
+pub fn is_bad_gateway(outcome: &Outcome) -> bool {
+    *outcome == wrong(502, "")
+}
+
 fn wrong(code: u16, detail: &str) -> Outcome {
     let text = format!("http {code}{detail}").into();
     if (500..=599).contains(&code) { Outcome::ServerError(text) } else { Outcome::Wrong(text) }

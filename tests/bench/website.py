@@ -216,16 +216,16 @@ class Website:
             "marks": str(marks),
             "peers": others,
             "sites": [site | {"peers": list(range(len(others)))}],
-            "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}},
+            "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}, "resets": []},
             "apache_header": None,
         }
         survey = {
             "plan": plan,
             "answer": "picored-" + f"n{i}".encode().hex(),
             "servers": self.addresses,
-            "caddy_version": peers.debian("caddy"),
+            "caddy_version": [int(number) for number in re.findall(r"\d+", peers.debian("caddy"))],
             "local": "127.0.0.1",
-            "private_ca": pathlib.Path(self.internet.ca).read_text(),
+            "trust": {"private": pathlib.Path(self.internet.ca).read_text(), "unhashed": None},
         }
         relay = Snippets([other["addr"] for other in others], [], [self.name], "")
 

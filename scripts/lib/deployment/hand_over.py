@@ -16,11 +16,13 @@ FAULTS_SHOWN_MAX = 6
 WORKING = ("on", "partly")
 
 
-def finish(servers: list[Server], surveys: dict[str, Any]) -> None:
+def test_all(servers: list[Server], surveys: dict[str, Any]) -> dict[str, list[Any]]:
     servers = [server for server in servers if server.name in surveys]
     at_once(lambda server: server.call("make_marks", surveys[server.name]["plan"]["marks"]), servers)
-    results = dict(at_once(lambda server: (server.name, test(server)), servers))
+    return dict(at_once(lambda server: (server.name, test(server)), servers))
 
+
+def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
     in_use = {site["app"] for sites in results.values() for site in sites if site["protection"] != "off"}
     faults = [
         f"{name}: {fault}"

@@ -14,6 +14,8 @@ from .template import HEADING, render, rows
 from .wanted import Files
 
 FOLDER = "/etc/picored-web"
+# Also in src/tools/hand_over/trust.rs.
+HASHED_FOLDER = "/etc/ssl/certs"
 # nginx connects to itself from this address. A tunnel on the same machine brings visitors from 127.0.0.1.
 HOP = "127.112.105.99"
 # An address for documentation, which no server has.
@@ -26,10 +28,12 @@ def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -
     """`own` is what `picored __hand-over survey` has printed on this server, and `surveys` the same on all."""
     values = common_values(own, surveys, folder)
     for_nginx = nginx_values(own, values["senders"].split()) | {"relay": relay.text("nginx-relay.conf", "picored_web")}
+    if own["trust"]["unhashed"]:
+        for_nginx |= {"ca_file": f"{folder}/unhashed.pem", "hashed_folders": rows("hashed_folder", [HASHED_FOLDER])}
     for_caddy = {
         "relay": textwrap.indent(relay.text("caddy-relay.conf"), "\t\t").strip(),
-        "private_ca": [{}] if own["private_ca"] else [],
-        "caddy_2_10": [{}] if list(map(int, re.findall(r"\d+", own["caddy_version"] or ""))) >= [2, 10] else [],
+        "private_ca": [{}] if own["trust"]["private"] else [],
+        "caddy_2_10": [{}] if own["caddy_version"] >= [2, 10] else [],
     }
     for_apache = {
         "relay": relay.text("apache-relay.conf"),
@@ -46,8 +50,7 @@ def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -
         "answer": own["answer"],
         "plan.json": json.dumps(own["plan"], indent=2) + "\n",
     }
-    if own["private_ca"]:
-        texts["ca.pem"] = own["private_ca"]
+    texts |= {f"{kind}.pem": own["trust"][kind] for kind in ("private", "unhashed") if own["trust"][kind]}
     return {f"{folder}/{name}": text.encode() for name, text in texts.items()}
 
 
@@ -64,7 +67,7 @@ def common_values(own: Any, surveys: list[Any], folder: str) -> dict[str, Any]:
         "folder": folder,
         "marks": own["plan"]["marks"],
         "answer": own["answer"],
-        "ca_file": f"{folder}/ca.pem" if own["private_ca"] else own["bundle"],
+        "ca_file": f"{folder}/private.pem" if own["trust"]["private"] else own["trust"]["bundle"],
         "senders": " ".join(senders),
         "servers": " ".join(servers),
         "servers_pattern": one_of(servers),
@@ -92,6 +95,8 @@ def nginx_values(own: Any, senders: list[str]) -> dict[str, Any]:
         "odd": ODD,
         "trusted": rows("network", [HOP, *senders, *copied["trusted"]]),
         "address_headers": rows("header", copied["address_headers"]),
+        "resets": rows("directive", copied["resets"]),
+        "hashed_folders": [],
         "body_max": copied["body_max"],
         "pages": [{"page": page, "names_pattern": one_of(names)} for page, names in copied["pages"].items()],
         "pages_pattern": one_of(name for names in copied["pages"].values() for name in names),

@@ -53,7 +53,6 @@ def deploy(cluster: Cluster, release: Release, options: Options) -> None:
         relay.write()
         deployment.act(departures)
     deployment.check_result(advice)
-    hand_over.finish(cluster.servers, relay.sites)
     relay.warn()
 
 
@@ -316,6 +315,7 @@ class Deployment:
         for server in self.servers:
             self.send_mail(server)
         self.wait("failover works, but the status page is missing", self.page_faults)
+        tested = hand_over.test_all(self.servers, self.relay.sites)
         say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
         records = self.records()
         for text in verdict.answers(records):
@@ -325,6 +325,7 @@ class Deployment:
         for text in [it for it in verdict.advice(records, self.addresses) if it not in given] + self.omissions():
             say(f"Note: {text}")
         self.warn_of_broken_sites()
+        hand_over.report(tested, self.relay.sites)
 
     def membership_faults(self, server: Server) -> list[str]:
         return verdict.of_membership(server.name, server.ask("status"), set(self.work), self.down[server.name])

@@ -3,6 +3,7 @@
 use super::open_span::{OpenSpan, find};
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
 use crate::agent::{Agent, OwnApp};
+use crate::check::http::is_bad_gateway;
 use crate::history::span::{Authority, Observation, State};
 use crate::time::Instant;
 
@@ -122,7 +123,7 @@ impl Agent {
 
         // Until the mark, only what the application did not take was handed over.
         let was_stopped =
-            own.app.checks().filter_map(|check| check.last()).any(|(_, last)| last.is_bad_gateway());
+            own.app.checks().filter_map(|check| check.last()).any(|(_, last)| is_bad_gateway(last));
         let is_handed_over = new.observation.is_handed_over && was_stopped;
         // The server's address may have been removed by now.
         let observation =

@@ -154,6 +154,8 @@ mod tests {
     fn driver_with(program: &str) -> Driver {
         let mut driver = driver();
         driver.trampoline = program.into();
+        // The agent starts children of its own.
+        while driver.agent.poll_action().is_some() {}
         driver
     }
 

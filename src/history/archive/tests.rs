@@ -286,7 +286,8 @@ fn observation() -> impl Strategy<Value = Observation> {
     fields.prop_map(|(authority, state, failed, published, ttl)| Observation {
         authority: Authority::ALL[authority],
         state: State::ALL[state],
-        failed_permille: 300 * failed,
+        failed_permille: if State::ALL[state] == State::Down { 0 } else { 300 * failed },
+        is_handed_over: State::ALL[state] == State::Down && failed > 0,
         published,
         ttl: 60 * ttl,
     })

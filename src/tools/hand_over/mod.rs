@@ -5,6 +5,7 @@ pub mod marks;
 pub mod plan;
 pub mod proof;
 mod survey;
+mod trust;
 mod web_servers;
 
 use std::ffi::OsString;
@@ -18,7 +19,7 @@ use crate::encoding::json;
 use plan::Plan;
 use proof::Tester;
 pub use survey::names_of_app;
-pub use web_servers::{Line, lines};
+pub use web_servers::{Line, caddy_has_line, lines};
 
 #[inline(never)]
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {

@@ -44,6 +44,8 @@ pub struct NginxSettings {
     /// `set_real_ip_from` in the `http` block.
     pub trusted: BTreeSet<String>,
     pub address_headers: BTreeSet<String>,
+    /// Directives that keep a filter or a limit from applying twice.
+    pub resets: Vec<String>,
     /// The largest `client_max_body_size`, in bytes. 0 is no limit.
     pub body_max: u64,
     /// Each target of an `error_page 502`, with the first names of its server blocks.

@@ -2,17 +2,16 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::Command;
 
 use serde::Serialize;
 
 use super::plan::{Peer, Plan, Site, answer_of};
+use super::trust::Trust;
 use super::web_servers::{self, FOLDER, WebServers};
 use crate::check::attempt::{HttpTarget, Target};
-use crate::check::{https, redirect};
+use crate::check::redirect;
 use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::driver::net::advertise;
@@ -34,12 +33,9 @@ struct Survey {
     sources: Vec<IpAddr>,
     /// Where the web server reaches itself over IPv4.
     local: IpAddr,
-    /// The path of the system's trust store.
-    bundle: &'static str,
-    /// If a check has `ca_file`: all certificates to trust.
-    private_ca: Option<String>,
+    trust: Trust,
     lines: Vec<&'static str>,
-    caddy_version: Option<String>,
+    caddy_version: Vec<u32>,
 }
 
 /// It is empty if this server has never shared a site.
@@ -53,8 +49,7 @@ pub fn text(path: &Path) -> Result<String, String> {
         return Ok(String::new());
     }
 
-    let bundle =
-        https::BUNDLES.into_iter().find(|path| Path::new(path).exists()).unwrap_or(https::BUNDLES[0]);
+    let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(&config, site)));
     let survey = Survey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().flat_map(all_addresses).collect(),
@@ -62,9 +57,8 @@ pub fn text(path: &Path) -> Result<String, String> {
         local: all_addresses(own)
             .find(|addr| addr.is_ipv4() && advertise::is_own(*addr))
             .unwrap_or(Ipv4Addr::LOCALHOST.into()),
-        bundle,
-        caddy_version: caddy_version(),
-        private_ca: private_ca(&config, &plan, bundle),
+        caddy_version: web_servers::version("caddy", "version"),
+        trust: Trust::new(&ca_files),
         lines: web_servers::lines().iter().map(|line| line.advice).collect(),
         plan,
     };
@@ -161,24 +155,8 @@ fn source_towards(peer: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip()).filter(|source| !is_private(*source))
 }
 
-fn caddy_version() -> Option<String> {
-    String::from_utf8(Command::new("caddy").arg("version").output().ok()?.stdout).ok()
-}
-
-fn private_ca(config: &Config, plan: &Plan, bundle: &str) -> Option<String> {
-    let ca_file = |site: &Site| {
-        let mut checks = https_checks(config, &site.app).into_iter();
-        checks.find_map(|request| request.tls.as_ref()?.ca_file.as_deref()).unwrap_or(bundle).to_owned()
-    };
-    let paths = BTreeSet::from_iter(plan.sites.iter().map(ca_file));
-    if paths.iter().all(|path| path == bundle) {
-        return None;
-    }
-
-    // The copy is readable by all, and the original may also hold a key.
-    let text: String = paths.iter().filter_map(|path| fs::read_to_string(path).ok()).collect();
-    let bodies = text.split(PEM_BEGIN).skip(1).filter_map(|rest| rest.split_once(PEM_END));
-    Some(bodies.map(|(body, _)| format!("{PEM_BEGIN}{body}{PEM_END}\n")).collect())
+fn ca_file<'a>(config: &'a Config, site: &Site) -> Option<&'a str> {
+    https_checks(config, &site.app).into_iter().find_map(|request| request.tls.as_ref()?.ca_file.as_deref())
 }
 
 fn https_checks<'a>(config: &'a Config, app: &str) -> Vec<&'a HttpTarget> {
@@ -189,6 +167,3 @@ fn https_checks<'a>(config: &'a Config, app: &str) -> Vec<&'a HttpTarget> {
     });
     requests.collect()
 }
-
-const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const PEM_END: &str = "-----END CERTIFICATE-----";

@@ -3,12 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use super::directives::{Directive, Syntax, matching};
 use super::plan::{NginxSettings, Plan};
 
 pub const FOLDER: &str = "/etc/picored-web";
 const NGINX_BODY_DEFAULT: u64 = 1 << 20;
+/// What turns each off in a location. nginx may lack the module unless the operator uses it.
+const NGINX_RESETS: [(&str, &str); 6] = [
+    ("limit_req", "limit_req_dry_run on"),
+    ("limit_conn", "limit_conn_dry_run on"),
+    ("sub_filter", "sub_filter picored-unused picored-unused"),
+    ("ssi", "ssi off"),
+    ("add_before_body", "add_before_body ''"),
+    ("add_after_body", "add_after_body ''"),
+];
 
 const LINES: [Line; 3] = [
     Line {
@@ -25,7 +35,7 @@ const LINES: [Line; 3] = [
     Line {
         folders: &["/etc/caddy"],
         advice: "Caddy, first in the site's block: import /etc/picored-web/Caddyfile",
-        relay_alone: "import /etc/picored-acme/Caddyfile after all blocks",
+        relay_alone: "import /etc/picored-acme/Caddyfile after all blocks; a name without any certificate needs both",
     },
 ];
 const APACHE_FILES: [&str; 3] =
@@ -51,6 +61,7 @@ pub enum Flaw {
     NotFirst,
     LocationPages,
     HiddenPages,
+    FrontController,
     FileCache,
     NoSymlinks,
     UnbufferedBody,
@@ -64,6 +75,20 @@ pub enum Flaw {
 /// Those of the web servers that are installed.
 pub fn lines() -> Vec<&'static Line> {
     LINES.iter().filter(|line| line.folders.iter().any(|folder| Path::new(folder).exists())).collect()
+}
+
+/// It is empty if the program is not installed.
+pub fn version(program: &str, option: &str) -> Vec<u32> {
+    let Ok(done) = Command::new(program).arg(option).output() else { return Vec::new() };
+    let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+    said.split(|letter: char| !letter.is_ascii_digit())
+        .filter_map(|number| number.parse().ok())
+        .take(3)
+        .collect()
+}
+
+pub fn caddy_has_line() -> bool {
+    WebServers::read().caddy.all().iter().any(|one| one.mentions(FOLDER))
 }
 
 pub fn apache_header() -> Option<String> {
@@ -107,7 +132,16 @@ impl WebServers {
                 pages.entry(page).or_default().insert(name.trim_start_matches('.').to_lowercase());
             }
         }
-        NginxSettings { trusted: values(http.children("set_real_ip_from")), address_headers, body_max, pages }
+
+        let used = NGINX_RESETS.iter().filter(|(name, _)| !http.find(name).is_empty());
+        let resets = used.map(|(_, reset)| reset.to_string()).collect();
+        NginxSettings {
+            resets,
+            trusted: values(http.children("set_real_ip_from")),
+            address_headers,
+            body_max,
+            pages,
+        }
     }
 
     pub fn flaws(&self, plan: &Plan, name: &str) -> Vec<Flaw> {
@@ -133,7 +167,7 @@ impl WebServers {
         flaws
     }
 
-    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 7] {
+    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 8] {
         let is_on = |name| self.in_effect(server, name).iter().any(|one| one.word(1) != "off");
         let is_unbuffered =
             |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
@@ -145,6 +179,11 @@ impl WebServers {
             (Flaw::NotFirst, above_line.any(|one| one.word(0) == "rewrite" || page_for_502(one).is_some())),
             (Flaw::LocationPages, server.find("location").into_iter().any(hides_our_page)),
             (Flaw::HiddenPages, has_other_pages),
+            (
+                Flaw::FrontController,
+                server.find("error_page").into_iter().any(is_front_controller)
+                    && !is_on("recursive_error_pages"),
+            ),
             (Flaw::FileCache, is_on("open_file_cache")),
             (
                 Flaw::NoSymlinks,
@@ -205,6 +244,11 @@ fn hides_our_page(location: &Directive) -> bool {
     has_application && !pages.is_empty() && !for_502.is_some_and(|page| page.mentions("@picored"))
 }
 
+fn is_front_controller(page: &Directive) -> bool {
+    let statuses = statuses(page);
+    statuses.iter().any(|status| status.starts_with('4')) && page.word(1 + statuses.len()) == "="
+}
+
 /// The words after the statuses of an `error_page`.
 fn page_for_502(page: &Directive) -> Option<String> {
     let is_meant =
@@ -230,9 +274,7 @@ impl Flaw {
 
     pub fn text(self) -> &'static str {
         match self {
-            Self::Outdated => {
-                "error_page, real_ip or client_max_body_size has changed since picored copied it; run scripts/deploy"
-            }
+            Self::Outdated => "a setting of nginx has changed since picored copied it; run scripts/deploy",
             Self::NotFirst => "other rules come before picored's line; move it to the top of the block",
             Self::LocationPages => {
                 "a location has its own error_page, so a stopped application loses requests there; put \
@@ -240,6 +282,10 @@ impl Flaw {
             }
             Self::HiddenPages => {
                 "picored's line hides the error_page of the http block; repeat that in the server block"
+            }
+            Self::FrontController => {
+                "a stopped application loses the requests that reach it by `error_page … =`; use try_files, or add \
+                 `recursive_error_pages on;` to the server block"
             }
             Self::FileCache => {
                 "open_file_cache delays the hand-over; move it into the locations for static files"
@@ -305,6 +351,7 @@ mod tests {
         let expected = serde_json::json!({
             "trusted": ["192.0.2.0/24"],
             "address_headers": ["cf-connecting-ip", "x-real-ip"],
+            "resets": [],
             "body_max": 2_u64 << 30,
             "pages": {"/all.html": ["b.test"], "=503 \"/so rry\"": ["a.test"]},
         });
@@ -319,6 +366,7 @@ mod tests {
             ("", "LINE location / { error_page 404 /b; proxy_pass a; }", Some(Flaw::LocationPages)),
             ("", "LINE location / { error_page 502 = @picored; error_page 404 /b; proxy_pass a; }", None),
             ("error_page 404 /b;", "LINE", Some(Flaw::HiddenPages)),
+            ("", "LINE error_page 404 = /index.php;", Some(Flaw::FrontController)),
             ("open_file_cache max=9;", "LINE", Some(Flaw::FileCache)),
             ("open_file_cache max=9;", "LINE open_file_cache off;", None),
             ("", "LINE disable_symlinks on;", Some(Flaw::NoSymlinks)),

@@ -51,6 +51,10 @@ fn moves_in_and_renews(web: Web) {
     desk.run("pkill -x python3");
     assert_eq!(desk.code("grep -v ' OK$' ~/visits").1, "", "requests were lost");
 
+    if web == Web::Caddy {
+        // These renewals delete the certificate of a server that is in DNS.
+        SERVERS.into_iter().for_each(|server| web.include_relay(net.at(server)));
+    }
     renew_everywhere(&net, web);
     retire_par1(&net, web);
     if web == Web::Nginx {

@@ -13,6 +13,7 @@ const SMALL: usize = 500_000;
 fn nginx_hands_over() {
     let Some(sites) = moved_in(Web::Nginx) else { return };
     a_marked_server_hands_over(&sites);
+    a_failed_subrequest_is_not_handed_over(&sites);
     a_quick_release_loses_no_request(&sites);
     a_hanging_site_is_handed_over_alone(&sites);
     without_picored(&sites);
@@ -108,6 +109,12 @@ fn nobody_gains_rights(sites: &Sites) {
     }
 }
 
+fn a_failed_subrequest_is_not_handed_over(sites: &Sites) {
+    assert!(sites.ask("app", "/mirrored", "-d a=1").starts_with("fra1 POST"));
+    assert!(sites.ask("app", "/guarded", "-X POST").ends_with(" 500"));
+    assert_eq!(sites.at("par1").code("grep -e mirrored -e guarded /tmp/requests").1, "");
+}
+
 /// The TTL is an hour. The command also breaks the page for a while, which only the mark can hide.
 fn a_quick_release_loses_no_request(sites: &Sites) {
     let desk = sites.at("desk");
@@ -151,6 +158,10 @@ fn without_picored(sites: &Sites) {
     }
     assert_eq!(talk_over_websocket(sites), "par1 echoes hello\n");
     nobody_gains_rights(sites);
+    if sites.web == Web::Nginx {
+        let answer = sites.ask("www", "/?once=filtered", "");
+        assert!(answer.starts_with("par1 GET /?once=filtered! "), "limits and filters apply once: {answer}");
+    }
     assert!(sites.ask("www", "/?crash=par1", "-d a=1").ends_with(" 502"));
     assert!(!sites.at("nyc1").run("cat /tmp/requests").contains("crash"));
 

@@ -78,6 +78,9 @@ impl Sites {
             ));
         }
 
+        // The others have the CA only in their bundle.
+        net.at("fra1").run("cd /etc/ssl/certs; cat ../../nginx/ca.pem >$(openssl x509 -noout -hash -in ../../nginx/ca.pem).0");
+
         let desk = net.at("desk");
         site::init(desk, "www.example.com app.example.com --each", NODES);
         site::edit(desk, |file| {

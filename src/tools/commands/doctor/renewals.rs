@@ -19,7 +19,7 @@ use crate::driver::blocking;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::tools::hand_over::plan::answer_of;
-use crate::tools::hand_over::{Line, lines, names_of_app};
+use crate::tools::hand_over::{Line, caddy_has_line, lines, names_of_app};
 
 pub const RENEWALS: &str = "__renewals";
 
@@ -219,13 +219,13 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
     None
 }
 
-/// Like the CA, it follows a redirect to HTTPS, and accepts any certificate there.
+/// Caddy's line works behind its redirect to HTTPS. Like the CA, this accepts any certificate there.
 fn fetch(mut request: HttpTarget) -> Outcome {
     let send = |request: HttpTarget| blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT);
     let redirect = HttpTarget { status: vec![301, 302, 307, 308], body: Body::Any, ..request.clone() };
 
     let outcome = send(request.clone());
-    if !matches!(outcome, Outcome::Wrong(_)) || !send(redirect).passed() {
+    if !matches!(outcome, Outcome::Wrong(_)) || !caddy_has_line() || !send(redirect).passed() {
         return outcome;
     }
     request.addr.set_port(443);

@@ -260,7 +260,7 @@ impl Worker<'_> {
                 if !self.quick.unprotected.is_empty() {
                     let apps = self.quick.unprotected.join(", ");
                     say(&format!(
-                        "no hand-over for {apps}: visitors get errors while the application is down"
+                        "no server takes over {apps} now: its visitors get errors while the application is down"
                     ));
                 }
                 say(&format!("waiting {} for running requests", duration(self.times().drain)))

@@ -1,0 +1,52 @@
+//! The certificates with which a web server verifies its peers.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::directives::matching;
+use super::web_servers::version;
+use crate::check::https::BUNDLES;
+
+const HASHED: &str = "/etc/ssl/certs/*.0";
+/// The first with `proxy_ssl_conf_command`.
+const NGINX_MIN: [u32; 3] = [1, 19, 4];
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const PEM_END: &str = "-----END CERTIFICATE-----";
+
+#[derive(Serialize)]
+pub struct Trust {
+    /// The path of the system's trust store.
+    bundle: &'static str,
+    /// All certificates to trust, unless the bundle is just that.
+    private: Option<String>,
+    /// If nginx can use the system's hashed folder: those that it lacks, and at least one.
+    unhashed: Option<String>,
+}
+
+impl Trust {
+    /// Takes each site's `ca_file`.
+    pub fn new(ca_files: &[Option<&str>]) -> Self {
+        let bundle = BUNDLES.into_iter().find(|path| Path::new(path).exists()).unwrap_or(BUNDLES[0]);
+        let paths = BTreeSet::from_iter(ca_files.iter().map(|path| path.unwrap_or(bundle)));
+        let wanted = Vec::from_iter(paths.iter().flat_map(|path| certificates(path.as_ref())));
+        let private = ca_files.iter().any(Option::is_some).then(|| wanted.concat());
+
+        let hashed = Vec::from_iter(matching(HASHED.as_ref()).iter().flat_map(|path| certificates(path)));
+        let uses_folder =
+            paths.contains(bundle) && !hashed.is_empty() && *version("nginx", "-v") >= NGINX_MIN[..];
+        let lacking = wanted.iter().skip(1).filter(|one| !hashed.contains(one));
+        let unhashed = uses_folder.then(|| wanted.iter().take(1).chain(lacking).cloned().collect());
+
+        Self { bundle, private, unhashed }
+    }
+}
+
+/// The copies are readable by all, and the file may also hold a key.
+fn certificates(path: &Path) -> Vec<String> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let bodies = text.split(PEM_BEGIN).skip(1).filter_map(|rest| rest.split_once(PEM_END));
+    bodies.map(|(body, _)| format!("{PEM_BEGIN}{body}{PEM_END}\n")).collect()
+}
