@@ -195,7 +195,7 @@ class Deployment:
         advice += plan.unique([line.text for line in lines if line.test == "limit"])
         for text in advice + self.omissions():
             say(f"Note: {text}")
-        if any(work.lines for work in self.work.values()):
+        if departures.changes or any(not self.facts[server.name].members for server in self.servers):
             self.relay.warn_of_unknown_client(records)
         self.warn_of_broken_sites()
         return advice

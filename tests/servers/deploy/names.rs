@@ -98,7 +98,8 @@ fn a_server_with_both_families_and_two_with_only_ipv6_fail_over() {
     let Some(net) = with_ipv6(&["par1", "nyc1"]) else { return };
     let desk = net.at("desk");
     init_with_ipv6(desk, "fra1=203.0.113.10+2001:db8::1,par1=2001:db8::2,nyc1=2001:db8::3");
-    assert!(!deploy(desk, "").contains("Note:"));
+    let said = deploy(desk, "");
+    assert!(said.matches("Note:").count() == 1 && said.contains("no ACME client for HTTP-01 was found"));
     assert_eq!(answers(desk, "www.example.com", "A"), ["203.0.113.10"]);
     assert_eq!(answers(desk, "www.example.com", "AAAA").len(), 3);
 
