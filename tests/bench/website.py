@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from typing import Literal, NamedTuple
 
@@ -62,7 +63,8 @@ class Website:
     def __init__(self, internet: Internet, label: str, setup: Setup, size: int) -> None:
         self.internet, self.setup, self.servers = internet, setup, range(1, size + 1)
         self.label = re.sub(r"\W+", "-", f"{label} {setup.title}").strip("-").lower()
-        self.folder = internet.folder / self.label
+        # Two parts may play the same trial.
+        self.folder = pathlib.Path(tempfile.mkdtemp(dir=internet.folder))
         self.log_file = (internet.logs / f"{self.label}.log").open("a", buffering=1)
         self.processes: dict[tuple[str, int], subprocess.Popen[bytes]] = {}
         self.more_handlers: dict[str, object] = {}
