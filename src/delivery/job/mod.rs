@@ -118,7 +118,8 @@ impl Job {
         for member in turn.world.others() {
             if let Some(tag) = Tag::of(member, &self.state.key) {
                 self.replica.handle_tag(turn.now, &member.name, tag);
-                self.is_confirmed |= member.heard && member.state.is_running();
+                // Just after a start, even the tags of a member that was heard may be out of date.
+                self.is_confirmed |= turn.world.is_past_settle && member.heard && member.state.is_running();
             }
         }
         let Some((node, missing)) = self.replica.newest_missing() else { return };
