@@ -32,7 +32,8 @@ impl World {
             _ => "",
         };
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
-        self.push(self.now + millis(30), input);
+        let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };
+        self.push(self.now + takes, input);
     }
 }
 
@@ -67,6 +68,20 @@ fn the_next_daemon_removes_a_mark_that_was_left_behind() {
         world.set_health("n1", "web", Health::Up);
         world.start("n1");
         world.expect_within(secs(30), "no mark", |world| !world.node("n1").marks.is_out);
+    });
+}
+
+#[test]
+fn the_first_test_of_many_sites_delays_no_mark() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.settings.hand_over_test = mins(2);
+        world.crash("n1", Down::Process);
+        world.start("n1");
+        world.run_for(secs(10));
+
+        world.set_health("n1", "web", Health::Hang);
+        world.expect_within(secs(35), "the mark", |world| world.node("n1").marks.is_out);
     });
 }
 

@@ -14,7 +14,7 @@ use picored::safety::outside::Outside;
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
 
-use crate::{hours, mins, secs};
+use crate::{hours, millis, mins, secs};
 
 /// The port of the first app, on both the local and the public address.
 pub const APP_PORT: u16 = 443;
@@ -70,6 +70,8 @@ pub struct Settings {
     pub old_nodes: usize,
     /// The web servers have picored's line.
     pub hands_over: bool,
+    /// How long the test of the hand-over takes.
+    pub hand_over_test: Duration,
     /// The others have further apps, which need long tags. Those are always up, and no handler publishes them.
     pub new_nodes_have_more: bool,
     /// Other handlers, besides `dns`.
@@ -140,6 +142,7 @@ impl Default for Settings {
             parallel: 4,
             old_nodes: 0,
             hands_over: false,
+            hand_over_test: millis(30),
             new_nodes_have_more: false,
             handlers: Vec::new(),
             exec: false,

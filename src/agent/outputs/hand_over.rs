@@ -25,7 +25,8 @@ names! {
 }
 
 pub struct HandOver {
-    /// deploy has prepared a site. Otherwise only a reload starts a test.
+    /// deploy has prepared a site. Otherwise only a reload starts a test. It is assumed until the first test has ended,
+    /// which takes long with many sites.
     has_plan: bool,
     test_at: Option<Instant>,
     pause: Duration,
@@ -36,7 +37,7 @@ pub struct HandOver {
 
 impl HandOver {
     pub fn new(now: Instant) -> Self {
-        Self { has_plan: false, test_at: Some(now), pause: PAUSE_MIN, running: Vec::new(), written: None }
+        Self { has_plan: true, test_at: Some(now), pause: PAUSE_MIN, running: Vec::new(), written: None }
     }
 
     pub fn test_soon(&mut self, now: Instant) {
@@ -92,7 +93,7 @@ impl HandOver {
                 self.test_soon(now);
             }
             own.is_marked = is_out(local);
-            if own.protection == Protection::Off {
+            if !self.has_plan {
                 continue;
             }
 
