@@ -436,6 +436,8 @@ replies! {
         pub verdict: Word<Verdict>,
         /// It could take the answering node's visitors for a turn: now, or after its own maintenance.
         pub relieves: bool,
+        /// The answering node's web server may hand its visitors over to it now.
+        pub takes_over: bool,
         /// Set while it fails some of its checks.
         pub strain: Option<Word<Strain>>,
         /// The node whose `m.NODE` tag withdraws it.

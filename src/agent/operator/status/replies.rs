@@ -13,6 +13,7 @@ use crate::control;
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
 use crate::safety::copies::CopyState;
+use crate::safety::hand_over::takes_over;
 use crate::tags::Name;
 use crate::time::Instant;
 use crate::{view, wire};
@@ -108,13 +109,15 @@ impl View<'_> {
     fn app(&self, own: &OwnApp, decision: &AppDecision, verbose: bool) -> control::App {
         let (has_instance, unix_now) = (own.app.has_instance(), self.wall.unix_secs(self.now));
         let publish = decision.overall.desired.as_ref();
+        let local = decision.instance(&self.identity.node);
         let instances = decision.instances.iter().map(|instance| control::Instance {
             node: instance.node.to_string(),
             member: instance.member.into(),
             state: instance.app.into(),
             forced: instance.forced,
             verdict: instance.verdict().into(),
-            relieves: may_relieve(own, decision.instance(&self.identity.node), instance),
+            relieves: may_relieve(own, local, instance),
+            takes_over: local.is_some_and(|local| takes_over(instance, local)),
             strain: instance.strain.map(Into::into),
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),

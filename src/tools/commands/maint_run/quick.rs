@@ -6,7 +6,6 @@ use crate::control::{App, Status};
 use crate::safety::hand_over::Protection;
 use crate::tools::hand_over::plan::Plan;
 use crate::tools::hand_over::proof::Tester;
-use crate::view::Verdict;
 
 #[derive(Default)]
 pub struct Quick {
@@ -23,7 +22,9 @@ impl Quick {
         let mut quick = Self::default();
 
         for app in status.apps.iter().filter(|app| apps.contains(&app.name)) {
-            if app.hand_over.known().is_some_and(Protection::works) && has_taker(status, app) {
+            // With `--force`, or if all servers fail some requests, there may be none.
+            let has_taker = app.instances.iter().any(|other| other.takes_over);
+            if app.hand_over.known().is_some_and(Protection::works) && has_taker {
                 quick.awaited.push(app.name.clone());
             } else if is_published(app) {
                 quick.unprotected.push(app.name.clone());
@@ -42,9 +43,4 @@ impl Quick {
             .first()
             .map(|app| format!("the visitors of {app} are not handed over; see `picored doctor`"))
     }
-}
-
-/// With `--force`, or if all servers fail some requests, there may be none.
-fn has_taker(status: &Status, app: &App) -> bool {
-    app.instances.iter().any(|other| other.node != status.node && other.verdict == Verdict::Well)
 }
