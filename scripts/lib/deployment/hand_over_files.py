@@ -22,12 +22,16 @@ HOP = "127.112.105.99"
 TEST_VISITOR = "192.0.2.255"
 # The last digit of half of all addresses.
 ODD, EVEN = "[13579bdf]", "[^13579bdf]"
+# For nginx, a visitor comes by HTTPS to port 443 without a client certificate, and is neither a check nor a server. A
+# tunnel on a server sends X-Forwarded-For.
+VISITOR_FACTS = "$https $server_port $ssl_client_verify $realip_remote_addr $http_x_forwarded_for|$http_user_agent"
+VISITOR_PATTERN = r"on\s443\sNONE\s(?!(?:{servers})\s\|)[^|]*\|(?!picored)"
 
 
 def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -> Files:
     """`own` is what `picored __hand-over survey` has printed on this server, and `surveys` the same on all."""
     values = common_values(own, surveys, folder)
-    for_nginx = nginx_values(own, values["senders"].split()) | {"relay": relay.text("nginx-relay.conf", "picored_web")}
+    for_nginx = nginx_values(own, values) | {"relay": relay.text("nginx-relay.conf", "picored_web")}
     if own["trust"]["unhashed"]:
         for_nginx |= {"ca_file": f"{folder}/unhashed.pem", "hashed_folders": rows("hashed_folder", [HASHED_FOLDER])}
     for_caddy = {
@@ -86,14 +90,16 @@ def attempts(peers: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return [peer | {"attempt": number, "visitors": visitors} for number, (peer, visitors) in enumerate(order, 1)]
 
 
-def nginx_values(own: Any, senders: list[str]) -> dict[str, Any]:
+def nginx_values(own: Any, common: dict[str, Any]) -> dict[str, Any]:
     copied = own["plan"]["nginx"]
     return {
         "hop": HOP,
         "hop_pattern": one_of([HOP]),
         "local": own["local"],
         "odd": ODD,
-        "trusted": rows("network", [HOP, *senders, *copied["trusted"]]),
+        "visitor_facts": VISITOR_FACTS,
+        "visitor_pattern": VISITOR_PATTERN.format(servers=common["servers_pattern"]),
+        "trusted": rows("network", [HOP, *common["senders"].split(), *copied["trusted"]]),
         "address_headers": rows("header", copied["address_headers"]),
         "resets": rows("directive", copied["resets"]),
         "hashed_folders": [],
