@@ -29,6 +29,14 @@ fn the_file_needs_no_edit_and_keeps_records_for_which_no_server_has_an_address()
 }
 
 #[test]
+fn the_ttl_is_short_where_the_provider_allows_it() {
+    for (dns, is_short) in [("digitalocean", true), ("cloudflare", false), ("hetzner", false)] {
+        let options = Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
+        assert_eq!(variables(&options).contains("DNS_TTL=30 "), is_short, "{dns}");
+    }
+}
+
+#[test]
 fn each_provider_names_the_variable_that_its_handler_reads() {
     for (provider, secret, _) in PROVIDERS {
         let script = std::fs::read_to_string(format!("etc/handlers/{provider}")).unwrap();
