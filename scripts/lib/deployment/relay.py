@@ -63,9 +63,7 @@ class Relay:
         """Needs the staged files, and changes nothing."""
         self.survey()
         self.sites = ask_all(self.cluster.servers, "hand_over", "survey", STAGED)
-        updates = at_once(self.update_for, self.cluster.servers)
-        if self.surveys:
-            updates += at_once(self.last_update_for, leaving)
+        updates = at_once(self.update_for, self.cluster.servers) + at_once(self.last_update_for, leaving)
         self.updates = [update for update in updates if update.files]
 
     def survey(self) -> None:
@@ -78,7 +76,7 @@ class Relay:
     def last_update_for(self, server: Server) -> Update:
         """A server that leaves stays in DNS until its successor has a certificate."""
         own = ask_all([server], "renewals", CONFIG).get(server.name, ALONE)
-        peers = unique([peer for survey in self.surveys.values() for peer in survey["peers"]])
+        peers = unique([peer for survey in self.sharing.values() for peer in survey["peers"]])
         sites = ask_all([server], "hand_over", "survey", CONFIG).get(server.name)
         return self.difference(server, own | {"peers": peers}, sites)
 

@@ -133,7 +133,7 @@ class Rolling:
             say(f"{server.name}: {said}")
 
     def take_turn(self, server: Server, job: Job) -> list[str]:
-        if faults := wait_for_none(REPAIR_SECS, lambda: self.why_needed(server.ask("status"), set())):
+        if faults := wait_for_none(REPAIR_SECS, lambda: self.obstacles(server.ask("status"))):
             return faults
         at_once(lambda other: other.call("is_still_mine", MARK), self.servers)
         if job.number:
@@ -144,6 +144,14 @@ class Rolling:
         excused |= self.cluster.skipped
         skip = ["--skip", ",".join(sorted(excused))] if excused and server.name in self.journal.numbers else []
         return Turn(server, self.cluster.ssh, job).take(self.flags + skip)
+
+    def obstacles(self, status: Any) -> list[str]:
+        """The operator has agreed only to the losses that `check_quick` has named."""
+        if "--quick" in self.flags and "--force" not in self.flags and status:
+            known = hand_over.unprotected(self.statuses[status["node"]])
+            if apps := ", ".join(app for app in hand_over.unprotected(status) if app not in known):
+                return [f"it can no longer hand over {apps}; see `picored doctor` there, or leave out --quick"]
+        return self.why_needed(status, set())
 
     def why_needed(self, status: Any, repaired: set[str]) -> list[str]:
         """`maint run` would wait for an hour."""

@@ -13,7 +13,9 @@ from deployment import Failure, json_edit, plan, sites, sync, verdict
 from deployment.broken import Broken
 from deployment.facts import Facts
 from deployment.journal import Job, Journal, in_few_turns
+from deployment.relay import Relay
 from deployment.release import Release
+from deployment.rolling import Rolling
 from deployment.shell import Shell
 from deployment.turn import Turn
 from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
@@ -188,6 +190,28 @@ class Sites(unittest.TestCase):
         self.assertRegex(line, r"^a has a TTL of 300 s.* The same goes for b, c\.$")
 
 
+class Relays(unittest.TestCase):
+    def test_a_server_that_leaves_relays_to_its_successor_although_no_client_was_found(self):
+        def machine(name, peer):
+            nginx = {"trusted": [], "address_headers": [], "body_max": 1, "pages": {}, "resets": []}
+            answers = {
+                "renewals": {"is_needed": False, "renewals": [], "names": ["a.test"], "peers": [peer], "token": "t"},
+                "hand_over": {
+                    "plan": {"marks": "/marks", "peers": [], "nginx": nginx, "apache_header": None},
+                    "trust": {"private": "pem", "unhashed": None},
+                    **dict.fromkeys(["servers", "sources", "caddy_version"], []),
+                    **dict.fromkeys(["answer", "local"], ""),
+                },
+            }
+            reads = {"objects": lambda what, *_: [answers[what]], "read": lambda _: {}, "call": lambda *_: "nginx"}
+            return SimpleNamespace(name=name, **reads)
+
+        relay = Relay(SimpleNamespace(servers=[machine("stays", "192.0.2.3"), machine("new", "192.0.2.1")]))
+        relay.plan([machine("leaves", "192.0.2.1")])
+        files = {update.server.name: update.files for update in relay.updates}
+        self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/nginx.conf"])
+
+
 class Shells(unittest.TestCase):
     def test_data_arrives_whole_and_is_never_executed(self):
         shell = Shell(["sh"])
@@ -225,6 +249,18 @@ class Releases(unittest.TestCase):
     def test_after_a_reboot_deploy_waits_only_for_a_repair_that_was_to_reboot(self):
         self.assertEqual(self.after_reboot_in_failed_turn(Job("pull", reboots=False)), ([], "cut short"))
         self.assertEqual(self.after_reboot_in_failed_turn(Job("pull; reboot", reboots=True)), (["out"], ""))
+
+    def test_a_quick_release_stops_if_the_hand_over_has_broken_since_the_question(self):
+        def status(hand_over):
+            app = {"name": "web", "state": "down", "hand_over": hand_over, "instances": [{"node": "a"}]}
+            return {"node": "a", "apps": [app], "handlers": [{"app": "web"}]}
+
+        def stops(before, now):
+            rolling = Rolling.__new__(Rolling)
+            rolling.flags, rolling.statuses = ["--quick"], {"a": status(before)}
+            return bool(rolling.obstacles(status(now)))
+
+        self.assertEqual([stops("on", "broken"), stops("on", "partly"), stops("off", "off")], [True, False, False])
 
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")
