@@ -78,7 +78,7 @@ fn the_first_test_of_many_sites_delays_no_mark() {
         world.settings.hand_over_test = mins(2);
         world.crash("n1", Down::Process);
         world.start("n1");
-        world.run_for(secs(10));
+        world.run_for(secs(30));
 
         world.set_health("n1", "web", Health::Hang);
         world.expect_within(secs(35), "the mark", |world| world.node("n1").marks.is_out);
