@@ -7,6 +7,9 @@ from typing import Any
 
 from .preflight import Line
 
+# The default interval and timeout of a check.
+NEXT_CHECK_SECS = 15
+
 
 @dataclass
 class Broken:

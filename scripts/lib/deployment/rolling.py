@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, Options, confirm, hand_over, say, wait_for_none
+from . import Failure, Options, broken, confirm, hand_over, say, wait_for_none
 from .cluster import Cluster, at_once
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .server import Server
@@ -102,8 +102,11 @@ class Rolling:
         # Two releases at once could reach the servers in different orders.
         at_once(self.take_over, self.servers)
         for position, (server, job) in enumerate(plan):
-            done, rest = (", ".join(part) or "none" for part in (names[:position], names[position + 1 :]))
-            progress = f"Done: {done}. Not touched: {rest}."
+            if faults := self.wait_for_way(server):
+                progress = progress_text(names[:position], names[position:])
+                raise Failure(f"stopped before {server.name}: {'; '.join(faults)}. {progress}")
+
+            progress = progress_text(names[:position], names[position + 1 :])
             try:
                 faults = self.take_turn(server, job)
             except KeyboardInterrupt:
@@ -116,6 +119,14 @@ class Rolling:
 
         left_out = self.cluster.left_out()
         say(f"Done on {', '.join(dict.fromkeys(names))}." + (f" Left out: {left_out}." if left_out else ""))
+        if failing := wait_for_none(broken.NEXT_CHECK_SECS, self.failing_apps):
+            say(f"WARNING: the checks still fail for {'; '.join(failing)}. See `picored why`.")
+
+    def failing_apps(self) -> list[str]:
+        """A turn does not wait for an app that was down before, so a useless repair succeeds too."""
+        statuses = dict(at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers))
+        failing = {name: broken.Broken(statuses, set()).apps(name, passed=False) for name in statuses}
+        return [f"{', '.join(sorted(apps))} on {name}" for name, apps in failing.items() if apps]
 
     def check_quick(self, plan: list[tuple[Server, Job]]) -> None:
         if any(job.reboots for _, job in plan):
@@ -132,9 +143,10 @@ class Rolling:
         if said := server.call("begin", MARK, server.name, "take-over"):
             say(f"{server.name}: {said}")
 
+    def wait_for_way(self, server: Server) -> list[str]:
+        return wait_for_none(REPAIR_SECS, lambda: self.obstacles(server.ask("status")))
+
     def take_turn(self, server: Server, job: Job) -> list[str]:
-        if faults := wait_for_none(REPAIR_SECS, lambda: self.obstacles(server.ask("status"))):
-            return faults
         at_once(lambda other: other.call("is_still_mine", MARK), self.servers)
         if job.number:
             server.call("put_journal", data=self.journal.text())
@@ -158,6 +170,10 @@ class Rolling:
         if "--force" in self.flags or not (apps := served_only_by(status, repaired)):
             return []
         return [f"only {status['node']} serves {', '.join(apps)}; --force runs the command there while visitors come"]
+
+
+def progress_text(done: list[str], untouched: list[str]) -> str:
+    return f"Done: {', '.join(done) or 'none'}. Not touched: {', '.join(untouched) or 'none'}."
 
 
 def served_only_by(status: Any, repaired: set[str]) -> list[str]:

@@ -20,8 +20,6 @@ from .wanted import CONFIG, gossip_keys, page_folder, with_keys
 PATIENCE_SECS = 150
 # A handler that waits for its provider's rate limit was seen at most this long ago.
 POSTPONED_SECS = 60
-# The default interval and timeout of a check.
-NEXT_CHECK_SECS = 15
 
 
 def deploy(cluster: Cluster, release: Release, options: Options) -> None:
@@ -118,7 +116,7 @@ class Deployment:
 
         # A site may have broken so recently that its daemon has not noticed.
         if any(broken.checks_with("fail", lines) for lines in reports.values()):
-            wait_for_none(NEXT_CHECK_SECS, lambda: self.health().unnoticed(reports))
+            wait_for_none(broken.NEXT_CHECK_SECS, lambda: self.health().unnoticed(reports))
             if (now := self.broken_apps()) != before:
                 before = now
                 reports = preflight.examine(self.servers, silent, excused, before)

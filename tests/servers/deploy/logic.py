@@ -262,6 +262,15 @@ class Releases(unittest.TestCase):
 
         self.assertEqual([stops("on", "broken"), stops("on", "partly"), stops("off", "off")], [True, False, False])
 
+    def test_a_site_that_a_release_has_not_repaired_is_named(self):
+        def machine(name, passes):
+            status = {"apps": [{"name": "web", "checks": [{"last_passed": passes}]}]}
+            return SimpleNamespace(name=name, ask=lambda *_: status)
+
+        rolling = Rolling.__new__(Rolling)
+        rolling.servers = [machine("a", True), machine("b", False)]
+        self.assertEqual(rolling.failing_apps(), ["web on b"])
+
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")
 
