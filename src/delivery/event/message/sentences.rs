@@ -231,6 +231,9 @@ fn removal(server: &Server<'_>, detail: Detail) -> String {
 }
 
 fn addition(server: &Server<'_>, detail: Detail) -> String {
+    if server.instance.in_maintenance() {
+        return ", in maintenance".into();
+    }
     if !server.is_expected() {
         return format!(", but the app is {} there", server.instance.effective().as_str());
     }
