@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --reason | --skip | --status-page | --user | --wait | --zone | -n | -o)
+        -c | --config | --socket | --app | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --reason | --skip | --status-page | --ttl | --user | --wait | --zone | -n | -o)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -60,7 +60,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--dns --dns-server --zone --mail --refuse --each --status-page --nodes -o --output --join --node $global" ;;
+        init) all="--dns --dns-server --zone --ttl --mail --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;

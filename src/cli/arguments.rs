@@ -222,8 +222,8 @@ fn wrong_words(name: &str, first: &str) -> String {
 
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
-    let needs_site =
-        !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse", "each", "status-page"]);
+    let needs_site = !words.is_empty()
+        || has_any(&["dns", "dns-server", "zone", "ttl", "mail", "refuse", "each", "status-page"]);
     if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
         return Err(wrong_words("init", ""));
     }
@@ -239,12 +239,14 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         let parts = word.split(|c| !word.contains('/') && matches!(c, ',' | ' '));
         names.extend(parts.filter(|part| !part.is_empty() || word.is_empty()).map(String::from));
     }
+    let ttl = args.value("ttl").map(|secs| secs.parse()).transpose();
     Ok(init::Options {
         names,
         output: args.value("output"),
         dns: args.value("dns"),
         dns_server: args.value("dns-server"),
         zone: args.value("zone"),
+        ttl: ttl.map_err(|_| "--ttl takes whole seconds, such as 30")?,
         mail: args.list("mail"),
         each: args.has("each"),
         status_page: args.value("status-page"),

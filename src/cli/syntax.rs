@@ -8,11 +8,12 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 39] = [
+pub const OPTIONS: [CommandOption; 40] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "init", long: "dns", short: None, has_value: true },
     CommandOption { command: "init", long: "dns-server", short: None, has_value: true },
     CommandOption { command: "init", long: "zone", short: None, has_value: true },
+    CommandOption { command: "init", long: "ttl", short: None, has_value: true },
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
     CommandOption { command: "init", long: "each", short: None, has_value: false },

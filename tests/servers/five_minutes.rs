@@ -31,7 +31,7 @@ fn blocks() -> Vec<(String, String)> {
 /// The README's `init`, changed for BIND as its table says, and its deploy.
 pub fn commands_for_bind() -> [String; 2] {
     let steps = next(&mut blocks().into_iter(), "sh");
-    let for_bind = "--dns nsupdate --dns-server 192.0.2.53";
+    let for_bind = "--dns nsupdate --dns-server 192.0.2.53 --ttl 30";
     assert!(include_str!("../../README.md").contains(for_bind));
     let steps = steps.replace("\\\n", "").replace("--dns cloudflare", for_bind);
     let ["make static", init, _token, deploy] = steps.lines().collect::<Vec<_>>()[..] else {

@@ -58,9 +58,6 @@ const LEXICON: [(&str, &str); 14] = [
     ("vultr", "AUTH_TOKEN"),
 ];
 
-/// These accept a TTL of 30 s, which halves the time that a dead server's address stays in caches.
-const SHORT_TTL: [&str; 3] = ["digitalocean", "nsupdate", "powerdns"];
-
 const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show the names, write in "status_page":
   "show": ["apps", "servers"]
 "#;
@@ -75,6 +72,8 @@ pub struct Options {
     /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
     pub dns_server: Option<String>,
     pub zone: Option<String>,
+    /// In seconds. The handler's dry run tests whether the provider allows it.
+    pub ttl: Option<u32>,
     pub mail: Vec<String>,
     pub refuse: bool,
     pub each: bool,
@@ -374,7 +373,7 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
     let lacks_bare =
         names.iter().filter_map(|name| name.strip_prefix("www.")).any(|bare| !names.contains(&bare));
     let follow = if lacks_bare { r#", "DNS_FOLLOW_WWW": "1""# } else { "" };
-    let ttl = if SHORT_TTL.contains(&provider.handler) { r#", "DNS_TTL": "30""# } else { "" };
+    let ttl = options.ttl.map(|secs| format!(r#", "DNS_TTL": "{secs}""#)).unwrap_or_default();
     let names = if options.each { "{names}".into() } else { names.join(" ") };
     Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}"{ttl}{follow}"#))
 }

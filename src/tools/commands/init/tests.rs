@@ -29,11 +29,10 @@ fn the_file_needs_no_edit_and_keeps_records_for_which_no_server_has_an_address()
 }
 
 #[test]
-fn the_ttl_is_short_where_the_provider_allows_it() {
-    for (dns, is_short) in [("digitalocean", true), ("cloudflare", false), ("hetzner", false)] {
-        let options = Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
-        assert_eq!(variables(&options).contains("DNS_TTL=30 "), is_short, "{dns}");
-    }
+fn the_ttl_comes_only_by_its_option() {
+    let plain = site("www.shop.test", "fra1=203.0.113.10");
+    assert!(!variables(&plain).contains("DNS_TTL"));
+    assert!(variables(&Options { ttl: Some(30), ..plain }).contains("DNS_TTL=30 "));
 }
 
 #[test]
