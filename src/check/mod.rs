@@ -517,6 +517,10 @@ impl App {
             self.forced = None;
         }
         self.collect_failed_time(now);
+        // `grace` is for the app's start.
+        if self.verdict() == AppState::Up {
+            self.grace_until = self.grace_until.min(now);
+        }
 
         let was_down = self.hold.shown() == AppState::Down;
         let was_flaky = self.is_out_as_flaky();

@@ -249,6 +249,16 @@ fn failures_within_grace_do_not_count() {
 }
 
 #[test]
+fn grace_ends_once_the_app_is_up() {
+    let web = tcp(80);
+    let mut world = World::new(Config { grace: secs(600), ..config(vec![web.clone()]) });
+    world.answer(&web, Some(true));
+    world.run_until(AppState::Up, secs(30));
+    world.answer(&web, Some(false));
+    assert!(world.run_until(AppState::Down, secs(600)) <= secs(40));
+}
+
+#[test]
 fn a_returning_instance_is_held_and_says_for_how_long() {
     let web = tcp(80);
     let mut world = World::up_after(vec![web.clone()], secs(20));
