@@ -146,8 +146,7 @@ fn place(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Pla
 fn read_where(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
     match (section.get(&handler::WHERE, report), mode) {
         (Where::One | Where::All, Mode::Fence) => {
-            let text =
-                "must be \"self\" for mode \"fence\", because each server closes its own door; remove it";
+            let text = "must be \"self\" for mode \"fence\", because each server refuses its own visitors; remove it";
             section.field(&handler::WHERE).reject(report, text);
             Place::SelfOnly
         }
@@ -297,7 +296,7 @@ mod tests {
     fn a_fence_runs_on_its_own_node_for_one_app_and_needs_the_quorum() {
         assert_eq!(read_one(r#""mode": "fence""#), (Ok(Place::SelfOnly), Vec::new()));
         for (more, said) in [
-            (r#""where": "one""#, "its own door"),
+            (r#""where": "one""#, "its own visitors"),
             (r#""apps": []"#, "exactly one app"),
             (r#""quorum": "off""#, "safety.quorum"),
         ] {

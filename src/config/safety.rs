@@ -14,9 +14,6 @@ use crate::safety::Config;
 use crate::safety::backup::Backup;
 use crate::safety::outside::Outside;
 
-/// The interval of `"outside": "warn"`.
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
-
 pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     let section = file.child(&top::SAFETY, report);
     let (witness, witness_min) = witness(report, &section);
@@ -70,7 +67,7 @@ fn deadtime(report: &mut Report, section: &Section<'_, Safety>) -> Option<Durati
     }
 }
 
-/// Reads an app's `outside`: `"off"`, `"warn"` or an interval.
+/// Reads an app's `outside`: `"off"`, `"auto"`, `"warn"` or an interval.
 pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) -> Option<Outside> {
     let field = app.field(&app::OUTSIDE);
     let word = field.word(report);
@@ -81,14 +78,13 @@ pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) ->
     let has_digit = field.written().starts_with(|c: char| c.is_ascii_digit());
     match (word, field.spot()) {
         (Some(OutsideWord::Off), _) => None,
-        (Some(OutsideWord::Warn), _) => Some(Outside { interval: WARN_INTERVAL, removes: false }),
+        (Some(OutsideWord::Warn), _) => Some(Outside::WARN),
+        (Some(OutsideWord::Auto), _) => Some(Outside::AUTO),
         (None, Some(spot)) if !has_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
-            report.wrong_type(spot, "\"off\", \"warn\" or an interval such as \"60s\"");
+            report.wrong_type(spot, "\"off\", \"auto\", \"warn\" or an interval such as \"60s\"");
             None
         }
-        (None, _) => {
-            Some(Outside { interval: field.otherwise().get(report).unwrap_or_default(), removes: true })
-        }
+        (None, _) => Some(Outside::every(field.otherwise().get(report).unwrap_or_default())),
     }
 }
 

@@ -653,10 +653,10 @@ fn outside_is_a_word_or_an_interval_and_needs_verify() {
         config.agent.apps[0].policy.outside.map(|it| (it.interval.as_secs(), it.removes))
     };
     assert_eq!(
-        [r#""off""#, r#""warn""#, r#""2m""#].map(outside),
-        [None, Some((60, false)), Some((120, true))]
+        [r#""off""#, r#""auto""#, r#""warn""#, r#""2m""#].map(outside),
+        [None, Some((60, true)), Some((60, false)), Some((120, true))]
     );
-    let wanted = "apps.web.outside: must be \"off\", \"warn\" or an interval such as \"60s\", not";
+    let wanted = "apps.web.outside: must be \"off\", \"auto\", \"warn\" or an interval such as \"60s\", not";
     one(&app("true"), "true", &format!("{wanted} true or false"));
     one(&app(r#""on""#), r#""on""#, &format!("{wanted} \"on\""));
     let needs =

@@ -243,7 +243,7 @@ fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool,
         (RunResult::Success, Mode::Sync) => "success: the addresses would count as published",
         (RunResult::Success, Mode::Event | Mode::Serf) => "success: the event would count as delivered",
         (RunResult::Success, Mode::Picored1) => "success: the address would count as updated",
-        (RunResult::Success, Mode::Fence) => "success: the door would count as closed",
+        (RunResult::Success, Mode::Fence) => "success: this server would count as refusing visitors",
         // As Serf does it.
         (_, Mode::Serf) if timed_out => "timed out: would not be retried",
         (_, Mode::Serf) => "failed: would not be retried",

@@ -6,6 +6,8 @@
 //!
 //! One answering address counts for the whole server. If it has several, each is also observed by itself, under the
 //! name [`subject`]. That only leads to a warning.
+//!
+//! With `"auto"`, a port that is closed on most servers is taken for a choice, as of a firewall that admits only a CDN.
 
 use core::fmt::Write as _;
 use core::net::IpAddr;
@@ -32,6 +34,18 @@ pub struct Outside {
     pub interval: Duration,
     /// False for `"warn"`.
     pub removes: bool,
+    /// A probe only connects, and the reports count only while at least half of the servers are reached.
+    pub is_auto: bool,
+}
+
+impl Outside {
+    /// `"auto"`, which `init` writes.
+    pub const AUTO: Self = Self { interval: Duration::from_secs(60), removes: true, is_auto: true };
+    pub const WARN: Self = Self { removes: false, is_auto: false, ..Self::AUTO };
+
+    pub fn every(interval: Duration) -> Self {
+        Self { interval, removes: true, is_auto: false }
+    }
 }
 
 names! {
@@ -77,7 +91,7 @@ impl Observation {
         if probe.answered {
             (self.failures, self.failing_since) = (0, None);
             let answered_for = probe.began.since(*self.answers_since.get_or_insert(probe.began));
-            if !self.mark.is_some_and(Mark::is_failure) || answered_for >= hold_up {
+            if !self.is_reported() || answered_for >= hold_up {
                 self.mark = Some(Mark::Answers);
             }
             return;
@@ -93,6 +107,10 @@ impl Observation {
     /// This node has no route to the address, so it is no witness that the address works.
     pub fn handle_no_route(&mut self) {
         self.mark = Some(Mark::FirstFailed);
+    }
+
+    pub fn is_reported(&self) -> bool {
+        self.mark.is_some_and(Mark::is_failure)
     }
 
     /// The time between probes. It shrinks while the server does not answer, or has just begun to.
@@ -160,7 +178,11 @@ struct Report<'a> {
 }
 
 /// The marks of all running observers of one app, sorted by server.
-pub struct Reports<'a>(Vec<Report<'a>>);
+pub struct Reports<'a> {
+    all: Vec<Report<'a>>,
+    /// The marks were dropped, because the port is closed on most servers.
+    is_closed_by_choice: bool,
+}
 
 /// What the reports about one server add up to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -174,23 +196,49 @@ pub enum Verdict {
 }
 
 impl<'a> Reports<'a> {
-    pub fn read(app: &str, members: impl Iterator<Item = &'a Member>) -> Self {
+    pub fn read(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
         let mut reports = Vec::new();
+        let mut servers = Vec::new();
         for member in members.filter(|member| member.state.is_running() && member.heard) {
             let entries =
                 member.tags().get(Name::Observer(app)).unwrap_or_default().split(',').take(OBSERVED_MAX);
             reports.extend(entries.filter_map(|entry| Report::parse(&member.name, entry)));
+            servers.push(&*member.name);
         }
         reports.sort_by_key(|report| report.id);
         reports.dedup_by_key(|report| (report.id, report.observer));
-        Self(reports)
+
+        let reports = Self { all: reports, is_closed_by_choice: false };
+        if outside.is_some_and(|outside| outside.is_auto) && reports.are_most_closed(&servers) {
+            return Self { all: Vec::new(), is_closed_by_choice: true };
+        }
+        reports
+    }
+
+    /// Servers that were removed earlier do not decide that alone, because the others may be down for a while.
+    fn are_most_closed(&self, servers: &[&str]) -> bool {
+        let (mut reached, mut closed, mut is_news) = (0, 0, false);
+
+        for server in servers {
+            if self.has(server, Mark::Answers) {
+                reached += 1;
+            } else if self.about(server).next().is_some() {
+                closed += 1;
+                is_news |= !self.has(server, Mark::Removed);
+            }
+        }
+        closed > reached && is_news
+    }
+
+    pub fn is_closed_by_choice(&self) -> bool {
+        self.is_closed_by_choice
     }
 
     /// One answer outweighs any number of failures.
     pub fn verdict(&self, node: &str) -> Verdict {
-        let has = |mark| self.about(node).any(|report| report.mark == mark);
+        let has = |mark| self.has(node, mark);
         let failures = self.about(node).filter(|report| report.mark.is_failure()).count();
-        if has(Mark::Answers) {
+        if has(Mark::Answers) || self.is_closed_by_choice {
             Verdict::Reachable
         } else if has(Mark::Removed) || (failures >= OBSERVERS && has(Mark::FailsWhileOthersAnswer)) {
             Verdict::Remove
@@ -215,10 +263,14 @@ impl<'a> Reports<'a> {
         })
     }
 
+    fn has(&self, node: &str, mark: Mark) -> bool {
+        self.about(node).any(|report| report.mark == mark)
+    }
+
     fn about(&self, node: &str) -> impl Iterator<Item = &Report<'a>> {
         let id = id(node);
-        let first = self.0.partition_point(|report| report.id < id);
-        self.0.iter().skip(first).take_while(move |report| report.id == id)
+        let first = self.all.partition_point(|report| report.id < id);
+        self.all.iter().skip(first).take_while(move |report| report.id == id)
     }
 }
 
@@ -277,7 +329,7 @@ mod tests {
             ("-", "é", Verdict::Undecided),
         ] {
             let members = [observer("fra1", first), observer("nyc1", second)];
-            let reports = Reports::read("web", members.iter());
+            let reports = Reports::read("web", None, members.iter());
             assert_eq!(reports.verdict("par1"), verdict, "{first} {second}");
             assert_eq!(reports.verdict("fra1"), Verdict::Undecided);
         }

@@ -81,7 +81,7 @@ fn a_door_follows_the_cluster() {
     scenario("3 servers with `refuse`: one answers wrongly, and then all do", |row| {
         let mut world = start();
         for command in ["status", "why"] {
-            world.wait(command, BACK, || world.output(2, &[command]).contains("door is closed"));
+            world.wait(command, BACK, || world.output(2, &[command]).contains("refuses visitors"));
         }
         let doctor = world.net.within(2, || world.output(2, &["doctor"]));
         assert!(doctor.contains("can refuse port 80"), "{doctor}");

@@ -288,7 +288,7 @@ fn good_values(table: &Object, key: &Entry) -> Vec<Value> {
         "ca_file" | "client_cert" => vec![json!("/etc/picored/a.pem")],
         "address" => vec![json!("localhost"), json!("[::1]:8443")],
         "http" => vec![json!("http://localhost:8080?x")],
-        "outside" => vec![json!("warn"), json!("60s")],
+        "outside" => vec![json!("auto"), json!("warn"), json!("60s")],
         "checks" => vec![json!("always_up")],
         "nodes" => vec![json!({ "fra1": {} })],
         "publish_max" => vec![json!(1)],

@@ -45,6 +45,10 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
     assert!(lines(&said, "note  handler mail").len() == 1 && !folder.file("untested").exists(), "{said}");
     assert_eq!(lines(&said, "note  port n2").len(), 1, "nothing listens there yet: {said}");
     assert!(lines(&said, "note  verify n2").concat().contains("removed although web is healthy"), "{said}");
+    for page in ["\"outside\"", "\"version\"", "hand-over.md"] {
+        let notes = lines(&said, "note  protection");
+        assert_eq!(notes.iter().filter(|line| line.contains(page)).count(), 1, "{said}");
+    }
     assert!(!daemon.folder.file("state").exists(), "it has changed nothing");
 }
 

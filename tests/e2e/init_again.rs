@@ -69,6 +69,17 @@ fn each_edit_is_listed_and_the_file_stays() {
 }
 
 #[test]
+fn a_site_keeps_its_name_when_others_come() {
+    let folder = Folder::new();
+    init(PROGRAM, &folder, &format!("{SITE} {BEFORE} -o file"));
+    init(PROGRAM, &folder, &format!("b.test {SITE} --each {BEFORE} -o file"));
+    init(PROGRAM, &folder, &format!("{SITE} a.test c.test b.test --each {BEFORE} -o file"));
+
+    let sites = json!({ "web": "www.a.test a.test", "b-test": "b.test", "c-test": "c.test" });
+    assert_eq!(read(&folder)["sites"], sites);
+}
+
+#[test]
 fn a_keys_file_is_kept_and_is_no_edit() {
     let folder = Folder::new();
     init(PROGRAM, &folder, &format!("{SITE} {BEFORE} -o file"));

@@ -57,7 +57,7 @@ impl Door {
 
 pub fn handler(settings: &Settings) -> Config {
     let (mode, place, apps) = (Mode::Fence, Place::SelfOnly, vec!["web".into()]);
-    Config { name: "door".into(), mode, place, apps, timeout: secs(5), ..settings.handler() }
+    Config { name: "refuse".into(), mode, place, apps, timeout: secs(5), ..settings.handler() }
 }
 
 pub fn look(world: &mut World) {

@@ -39,9 +39,9 @@ fn a_door_stays_closed_until_the_first_passing_check_and_then_nothing_runs() {
     for_seeds(5, |seed| {
         let mut world = closed(cluster(seed, 2 + seed as usize % 3, |_| {}));
         assert_eq!(world.run_until(mins(5), |world| !is_closed(world, "n2")), None);
-        assert!(said(&mut world, "status").contains("door is closed by the handler door"));
-        assert!(world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("n2's door is closed"));
-        assert!(said(&mut world, "why").contains("http 502; its door is closed"));
+        assert!(said(&mut world, "status").contains("refuses visitors by the handler refuse"));
+        assert!(world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("n2 refuses visitors"));
+        assert!(said(&mut world, "why").contains("http 502; it refuses visitors"));
         assert!(world.count("handler-started") < 10, "renewals are not logged");
         world.set_health("n2", "web", Health::Up);
         world.expect_within(secs(5), "it opens", |world| !is_closed(world, "n2"));
@@ -169,8 +169,8 @@ fn a_door_that_the_handler_fails_to_close_is_not_called_closed() {
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(mins(1));
     let status = said(&mut world, "status");
-    assert!(status.contains("handler door failed") && !status.contains("is closed"), "{status}");
-    assert!(said(&mut world, "why").contains("its door is open: the handler fails"));
+    assert!(status.contains("handler refuse failed") && !status.contains("refuses visitors"), "{status}");
+    assert!(said(&mut world, "why").contains("it accepts visitors: the handler fails"));
     world.node_mut("n2").behaviour = Behaviour::Succeed;
     world.expect_within(mins(2), "it is tried again", |world| is_closed(world, "n2"));
 }

@@ -4,13 +4,14 @@ use picored::delivery::{Config, EventKind, Mode};
 use picored::safety::outside::Outside;
 
 use crate::failover::{assert_no_removal, at_rest, removals, restart, stall, time_until};
+use crate::node::Health;
 use crate::world::{Down, World};
 use crate::{first_seed, for_seeds, hours, mins, secs};
 
 /// A cluster with `"outside": "60s"` or `"warn"`, and a handler for the rule's events.
 fn unstarted(seed: u64, nodes: usize, removes: bool) -> World {
     let mut world = World::new(seed).nodes(nodes).app("web");
-    world.settings.outside = Some(Outside { interval: secs(60), removes });
+    world.settings.outside = Some(if removes { Outside::every(secs(60)) } else { Outside::WARN });
     let events = vec![EventKind::AppUnreachable, EventKind::AppReachable];
     let mail = Config { name: "mail".into(), mode: Mode::Event, events, ..world.settings.handler() };
     world.settings.handlers.push(mail);
@@ -56,6 +57,54 @@ fn a_server_behind_a_dropped_port_leaves_within_two_minutes_and_returns_after_ho
             assert!(texts(&mut world, "n2").iter().all(|reply| !reply.contains("cannot reach")));
             assert_eq!(removals(&world), 1);
         }
+    });
+}
+
+fn automatic(seed: u64, nodes: usize) -> World {
+    at_rest(unstarted(seed, nodes, true).with(|settings| settings.outside = Some(Outside::AUTO)))
+}
+
+#[test]
+fn auto_removes_a_server_whose_port_closes_and_keeps_it_out_while_the_others_are_down() {
+    for_seeds(5, |seed| {
+        let mut world = automatic(seed, 3);
+        world.block_apps("n2");
+        assert!(time_until(&mut world, "n2", false) <= mins(2));
+        assert_says(&mut world, "n1", "the others cannot reach n2 at tcp 10.0.0.2:443");
+
+        world.set_health("n1", "web", Health::Down);
+        world.set_health("n3", "web", Health::Down);
+        world.run_for(mins(5));
+        assert_eq!(mails(&world), ["app-unreachable web n2"]);
+    });
+}
+
+#[test]
+fn auto_says_nothing_about_a_firewall_that_admits_only_a_cdn() {
+    for_seeds(4, |seed| {
+        for (nodes, closed) in [(2, 2), (3, 3), (3, 2), (5, 5)] {
+            let mut world = unstarted(seed, nodes, true).with(|own| own.outside = Some(Outside::AUTO));
+            world.names()[..closed].iter().for_each(|name| world.block_apps(name));
+            let mut world = at_rest(world);
+
+            world.run_for(mins(20));
+            assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));
+            assert_eq!(mails(&world), [""; 0]);
+            assert_no_removal(&world);
+        }
+    });
+}
+
+#[test]
+fn auto_gives_all_addresses_back_when_such_a_firewall_comes_to_one_server_after_the_other() {
+    for_seeds(4, |seed| {
+        let mut world = automatic(seed, 3);
+        for name in world.names() {
+            world.block_apps(&name);
+            world.run_for(mins(5));
+        }
+        assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+        assert_eq!(mails(&world), ["app-unreachable web n1", "app-reachable web n1"]);
     });
 }
 

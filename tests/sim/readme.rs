@@ -4,6 +4,7 @@ use std::process::Command;
 
 use picored::delivery::{Config, Mode, Place};
 use picored::limits::{PARALLEL_MAX, RUNS_PER_PROGRAM_MAX};
+use picored::safety::outside::Outside;
 
 use crate::disk::Memory;
 use crate::settings::{Joins, Protocol, SITE, Settings, first_address, parse, witness_address};
@@ -16,6 +17,7 @@ pub fn settings(refuse: bool) -> Settings {
         apps: vec!["web".into()],
         protocol: Protocol::Https,
         retest: Some(hours(24)),
+        outside: Some(Outside::AUTO),
         parallel: PARALLEL_MAX as u8,
         joins: Joins::All,
         members: true,
@@ -24,7 +26,6 @@ pub fn settings(refuse: bool) -> Settings {
         key: Some([3; 16]),
         ..Settings::default()
     };
-    settings.handlers.extend(refuse.then(|| doors::handler(&settings)));
     settings.handlers.push(Config {
         name: "mail".into(),
         mode: Mode::Event,
@@ -34,6 +35,7 @@ pub fn settings(refuse: bool) -> Settings {
         remind: Some(hours(24)),
         ..settings.handler()
     });
+    settings.handlers.extend(refuse.then(|| doors::handler(&settings)));
     // Only the DNS handler has the larger default.
     settings.handlers.iter_mut().for_each(|handler| handler.parallel = RUNS_PER_PROGRAM_MAX as u8);
     settings

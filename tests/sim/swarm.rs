@@ -89,7 +89,7 @@ fn with_random_settings(mut world: World, recipe: &Recipe) -> World {
         settings.witnesses = if witness { 2 } else { 0 };
         settings.verify = verify;
         settings.protocol = recipe.protocol;
-        settings.outside = outside.then_some(Outside { interval: secs(30), removes: true });
+        settings.outside = outside.then_some(Outside::every(secs(30)));
         settings.patient = patient;
         settings.min_up = min_up;
         settings.all_down = all_down;

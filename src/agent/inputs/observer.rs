@@ -8,10 +8,11 @@ use crate::agent::inputs::observations::{Observations, observers};
 use crate::agent::inputs::probes::Prober;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
+use crate::check::attempt::Target;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
-use crate::safety::Reason;
-use crate::safety::outside::{self, Observation, Reports, Verdict};
+use crate::safety::outside::{self, Observation, Outside, Reports, Verdict};
 use crate::safety::verify::{Key, Purpose, Wanted};
+use crate::safety::{Reason, Verify};
 use crate::time::Instant;
 use crate::view::{Fault, Instance};
 
@@ -48,7 +49,7 @@ impl Agent {
             let before =
                 own.observer.0.as_mut().map(|it| core::mem::take(&mut it.removed)).unwrap_or_default();
             if own.policy.outside.is_some_and(|outside| outside.removes) {
-                let reports = Reports::read(own.name(), membership.members());
+                let reports = Reports::read(own.name(), own.policy.outside, membership.members());
                 let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
                     Verdict::Remove => true,
                     Verdict::Reachable => false,
@@ -74,7 +75,7 @@ impl Agent {
                 continue;
             }
             let observers = observers(&self.membership, me, &app.name);
-            let reports = Reports::read(&app.name, self.membership.members());
+            let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
             let mut observation_of = |node: Rc<str>| {
                 let kept = before.iter().position(|it| it.node == node).map(|at| before.remove(at));
                 kept.unwrap_or_else(|| Observation::new(node, now))
@@ -87,7 +88,7 @@ impl Agent {
                 observations.push(observation);
                 for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
                     let observation = observation_of(outside::subject(addr));
-                    wanted.extend(address_probe(prober, addr, &observation));
+                    wanted.extend(address_probe(prober, &reports, addr, &observation));
                     addresses.push(observation);
                 }
             }
@@ -149,7 +150,7 @@ impl Agent {
             return own.observer.0.as_ref()?.is_unreachable.then_some((Verdict::Reachable, None));
         }
 
-        let reports = Reports::read(&app.name, self.membership.members());
+        let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
         Some((reports.verdict(me), unreachable_text(me, own, &reports, instance)))
     }
 }
@@ -161,7 +162,7 @@ pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &In
         Some(observer) => (observer, "check the firewalls of both servers"),
         None => ("the others", "check the firewall, and the address that the app listens on"),
     };
-    let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(addr);
+    let target = endpoint(&own.policy.outside?, own.policy.verify.as_ref()?, addr);
     Some(match *instance.node == *me {
         true => format!("{who} cannot reach {target} here; {advice}"),
         false => format!("{who} cannot reach {} at {target}", instance.node),
@@ -191,27 +192,59 @@ fn probes(
     let (Some(outside), Some(verify)) = (&own.policy.outside, &own.policy.verify) else {
         return [None, None];
     };
-    let every = observation.interval(outside, own.policy.hold_up);
     let probe = prober.endpoint(instance, Purpose::Observed);
-    let second = observation.failing_since.map(|since| {
+    let first = probe.and_then(|probe| as_observed(own, reports, observation, probe));
+    let every = observation.interval(outside, own.policy.hold_up);
+
+    let second = observation.failing_since.filter(|_| !reports.is_closed_by_choice()).map(|since| {
         let others = app.instances.iter().filter(|it| *it.node != *me && it.node != instance.node);
         let reachable = others.filter(|it| it.is_good() && reports.verdict(&it.node) == Verdict::Reachable);
         let addrs = reachable.flat_map(|it| &it.addrs);
         // An answer over IPv4 says nothing about this node's IPv6.
         let addrs = addrs.filter(|addr| instance.addrs.iter().any(|it| it.is_ipv4() == addr.is_ipv4()));
-        let targets = Vec::from_iter(addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr))).into();
+        let targets = addrs.take(OTHER_ADDRESSES_MAX).map(|addr| endpoint(outside, verify, *addr));
+        let targets = Vec::from_iter(targets).into();
         let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
         Wanted { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
     });
-    let first = probe.map(|probe| Wanted { since: observation.since, every, ..probe });
     [first, second.filter(|it| !it.targets.is_empty())]
 }
 
-fn address_probe(prober: Prober<'_>, addr: IpAddr, observation: &Observation) -> Option<Wanted> {
-    let Prober { own, app, .. } = prober;
-    let key = Key::node(&app.name, &observation.node, Purpose::Observed);
+fn address_probe(
+    prober: Prober<'_>,
+    reports: &Reports<'_>,
+    addr: IpAddr,
+    observation: &Observation,
+) -> Option<Wanted> {
+    let key = Key::node(&prober.app.name, &observation.node, Purpose::Observed);
     let probe = prober.probe(key, observation.since, &mut core::iter::once(addr))?;
-    Some(Wanted { every: observation.interval(own.policy.outside.as_ref()?, own.policy.hold_up), ..probe })
+    as_observed(prober.own, reports, observation, probe)
+}
+
+/// Gives a probe of `verify` the pace and the kind of this rule.
+fn as_observed(
+    own: &OwnApp,
+    reports: &Reports<'_>,
+    observation: &Observation,
+    probe: Wanted,
+) -> Option<Wanted> {
+    let outside = own.policy.outside?;
+    let every = if reports.is_closed_by_choice() && observation.is_reported() {
+        outside.interval
+    } else {
+        observation.interval(&outside, own.policy.hold_up)
+    };
+
+    let mut probe = Wanted { since: observation.since, every, ..probe };
+    if outside.is_auto {
+        probe.request = None;
+        probe.healthy_peers = Vec::new().into();
+    }
+    Some(probe)
+}
+
+fn endpoint(outside: &Outside, verify: &Verify, addr: IpAddr) -> Target {
+    if outside.is_auto { verify.port_at(addr) } else { verify.target(addr) }
 }
 
 /// The most addresses of other servers that one probe tries. One answer is enough.

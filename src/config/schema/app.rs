@@ -93,6 +93,7 @@ names! {
     /// What `outside` takes instead of an interval.
     pub enum OutsideWord {
         Off = "off",
+        Auto = "auto",
         Warn = "warn",
     }
 }

@@ -33,7 +33,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
             note(format!("handlers.{}.retest", handler.name), text.into());
         }
         if let Some(why) = never_closes(config, handler) {
-            note(format!("handlers.{}", handler.name), format!("never closes the door: {why}"));
+            note(format!("handlers.{}", handler.name), format!("never refuses visitors: {why}"));
         }
         variables(handler, &mut note);
     }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::geteuid;
 
-use super::{advice, init};
+use super::{advice, init, unused_keys};
 use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
@@ -51,7 +51,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         problems = Vec::new();
         if is_server(&config) { &mut problems } else { &mut config.notes }.push(unlisted);
     }
-    add_notes(&mut config);
+    add_notes(&mut config, path);
     // The daemon does not start if the state path names something other than a file.
     let state = StateFile::new(Path::new(&*config.state).into()).problem();
     problems.extend(state.map(|text| Problem::unplaced("", text)));
@@ -69,7 +69,8 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
 }
 
 /// Adds the warnings that the daemon does not log.
-pub fn add_notes(config: &mut Config) {
+pub fn add_notes(config: &mut Config, path: &Path) {
+    config.notes.extend(unused_keys::notes(path));
     config.notes.extend(logs_nowhere(config));
     config.notes.extend(publishes_private(config));
     config.notes.extend(advice::notes(config));

@@ -17,6 +17,7 @@ mod requests;
 mod screen;
 mod stuck_daemon;
 mod table;
+mod unused_keys;
 mod uptime;
 mod why;
 mod withdraw;

@@ -187,7 +187,7 @@ impl fmt::Display for Problem<'_> {
             Self::Handler(handler, fault) => of_handler(f, handler, *fault),
             Self::DoorClosed { node, handler } => write!(
                 f,
-                "{}'s door is closed by the handler {handler}, so visitors go to the other servers",
+                "{} refuses visitors by the handler {handler}, so they go to the other servers",
                 node.unwrap_or("this server")
             ),
             Self::Certificate { app, nodes, left } => write!(

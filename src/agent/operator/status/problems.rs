@@ -196,7 +196,7 @@ impl<'a> View<'a> {
     /// Adds the instances that are neither down nor well.
     fn faults(&'a self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
         let (app, overall) = (&*decision.name, &decision.overall);
-        let reports = Reports::read(app, self.membership.members());
+        let reports = Reports::read(app, own.policy.outside, self.membership.members());
         for instance in &decision.instances {
             let node = &instance.node;
             let is_out = || overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));

@@ -98,7 +98,7 @@ impl View<'_> {
         let mut known = difference(&in_sets, &decision.addresses(&|_| true));
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
-        let reports = Reports::read(own.name(), self.membership.members());
+        let reports = Reports::read(own.name(), own.policy.outside, self.membership.members());
         known.iter().map(|entry| self.why_address(own, decision, &reports, entry)).collect()
     }
 
@@ -158,15 +158,17 @@ impl View<'_> {
         let is_down =
             app.instance(&entry.node).is_some_and(|it| it.effective() == AppState::Down && !it.forced);
         match fences().any(|it| it.door == Some(Door::Closed)) {
-            true if has_substitute || app.substitutes.is_empty() => "; its door is closed",
+            true if has_substitute || app.substitutes.is_empty() => "; it refuses visitors",
             _ if !is_down || fences().next().is_none() => "",
-            _ if !own.app.answers_wrongly() => "; its door is open: only a wrong status or body closes it",
-            _ if self.rules.may_act.is_err() => "; its door is open: this node may not act",
-            _ if !has_substitute => {
-                "; its door is open: no other server of this address family is up and published"
+            _ if !own.app.answers_wrongly() => {
+                "; it accepts visitors: only a wrong status or body makes it refuse"
             }
-            _ if fences().any(|it| it.failures_in_a_row > 0) => "; its door is open: the handler fails",
-            _ => "; its door is open: no other server has confirmed yet that it is up",
+            _ if self.rules.may_act.is_err() => "; it accepts visitors: this node may not act",
+            _ if !has_substitute => {
+                "; it accepts visitors: no other server of this address family is up and published"
+            }
+            _ if fences().any(|it| it.failures_in_a_row > 0) => "; it accepts visitors: the handler fails",
+            _ => "; it accepts visitors: no other server has confirmed yet that it is up",
         }
     }
 

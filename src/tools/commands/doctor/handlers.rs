@@ -103,7 +103,7 @@ fn dry_run(
         delivery::fence::set_ports(&mut run, config.bind.first().map_or(0, |addr| addr.port()), ports);
     }
     let advice = match handler.mode {
-        Mode::Fence => "This server could not close its door. Correct that, or remove the handler.",
+        Mode::Fence => "This server could not refuse visitors. Correct that, or remove the handler.",
         Mode::Event => {
             "This server could send no alert. Correct that, and try `picored test-handler NAME --send`."
         }

@@ -7,6 +7,7 @@ mod handlers;
 mod host;
 mod names;
 mod ports;
+mod protections;
 pub mod renewals;
 mod report;
 mod verify;
@@ -16,6 +17,7 @@ use std::path::Path;
 
 use super::check_config;
 use crate::check;
+use crate::check::attempt::Outcome;
 use crate::check::version::{self, Reading};
 use crate::config::Config;
 use crate::driver::blocking;
@@ -61,6 +63,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         if let Some(renewals) = &renewals {
             renewals::test(&mut report, &config, renewals);
             hand_over::test(&mut report, path);
+            protections::missing(&mut report, path, &config);
         }
     }
     report.finish()
@@ -88,7 +91,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
     }
     report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
     programs.iter().flatten().for_each(|problem| report.fail(problem.to_string().trim(), ""));
-    check_config::add_notes(&mut config);
+    check_config::add_notes(&mut config, path);
     config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
     Some(config)
 }
@@ -115,10 +118,7 @@ fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config>
             let text = format!("{}: {}", check.target, outcome.text());
             match outcome.passed() {
                 true => report.ok(&text),
-                false => report.fail(&text,
-                    "This server would not be published. Start the app, or check a page that answers 2xx without a \
-                     redirect.",
-                ),
+                false => report.fail(&text, advice_for(&outcome)),
             }
         }
         if report.failures == failures_before {
@@ -127,6 +127,14 @@ fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config>
         }
     }
     passed
+}
+
+fn advice_for(outcome: &Outcome) -> &'static str {
+    match outcome {
+        Outcome::Closed(_) => "Start the web server or the app, and let it listen there.",
+        Outcome::Wrong(_) => "Repair the app, or check a page that answers 2xx without a redirect.",
+        _ => "Correct that. Until then, this server would not be published.",
+    }
 }
 
 /// An unreadable version stops no failover, and the next release may bring the file. So it is only a note.

@@ -37,6 +37,7 @@ names! {
         Verify = "verify",
         Renewal = "renewal",
         HandOver = "hand-over",
+        Protection = "protection",
     }
 }
 

@@ -3,6 +3,7 @@
 //! init leaves a stamp in the file, so any options may replace one that was not edited since. In a file with edits or
 //! without a stamp, an edit looks like an earlier option. There, only the servers and what follows from them may go.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -27,6 +28,9 @@ const RELEASED_COMMENT: &str = concat!(
 
 pub struct Earlier(Value);
 
+/// For each DNS name, the name of its site.
+pub type SiteNames = BTreeMap<String, String>;
+
 impl Earlier {
     pub fn read(path: &str) -> Result<Self, String> {
         let (text, _) = files::read_config(Path::new(path))?;
@@ -39,6 +43,21 @@ impl Earlier {
         KEYS.iter().find_map(setting).ok_or("this file has no \"keys\" to keep".into())
     }
 
+    pub fn site_names(&self) -> SiteNames {
+        let mut sites = Vec::from_iter(members(&self.0["sites"]).map(|(site, names)| (&**site, names)));
+        for (_, handler) in members(&self.0["handlers"]) {
+            sites.extend(handler["apps"][0].as_str().map(|app| (app, &handler["env"]["DNS_NAME"])));
+        }
+
+        let mut found = SiteNames::new();
+        for (site, names) in sites.into_iter().filter(|(site, _)| !is_comment(site)) {
+            for name in names.as_str().unwrap_or_default().split_whitespace() {
+                found.insert(name.trim_end_matches('.').to_ascii_lowercase(), site.into());
+            }
+        }
+        found
+    }
+
     /// Fails with a list of the settings that the `new` file would lose. It has no values, because they may be secrets.
     pub fn check_replacement(&self, path: &str, new: &str) -> Result<(), String> {
         let lost = self.lost_by(&json::read(new).unwrap_or_default());
@@ -49,8 +68,8 @@ impl Earlier {
         let lines: String = lost.iter().map(|setting| format!("  {}\n", visible(setting))).collect();
         Err(format!(
             "{} was not replaced, because these options would lose or change what it has in:\n{lines}\
-             To keep that, edit the file instead: a server is one line in \"nodes\". To give it up, delete it from \
-             the file, and run init again.",
+             To keep that, edit the file instead: a server is one line in \"nodes\", and a site one in \"sites\". To \
+             give it up, delete it from the file, and run init again.",
             typed(path)
         ))
     }
@@ -171,9 +190,10 @@ fn drop_derived(old: &mut Value) {
     remove_if_equal(old, "/safety", "witness", &list(families::released_witnesses(&nodes, name_server)));
 }
 
-/// Drops what versions 0.3 and 0.4 wrote differently for the same options.
+/// Drops what released versions wrote differently for the same options.
 fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
+    remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
 
     // Version 0.3 checked at localhost, and guessed the zone.
     let mut checks = new["apps"]["web"]["checks"].clone();

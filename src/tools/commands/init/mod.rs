@@ -21,7 +21,7 @@ use crate::driver::os::exit;
 use crate::text::{cut, typed};
 use crate::tools::dns::limits;
 use crate::wire::base64;
-use earlier::Earlier;
+use earlier::{Earlier, SiteNames};
 use nodes::Node;
 use site::Site;
 
@@ -127,8 +127,10 @@ fn has_content(path: &str) -> bool {
 /// Returns a valid file, and the text that says what is left to do.
 fn file(options: &Options) -> Result<(String, String), String> {
     let keys = format!("[\"{}\"]", keygen(None)?);
+    let earlier = options.output.as_deref().filter(|path| has_content(path));
+    let site_names = earlier.and_then(|path| Earlier::read(path).ok()).map(|file| file.site_names());
     let (mut text, mut next) = match options.names.is_empty() {
-        false => finished(options, &keys)?,
+        false => finished(options, &keys, &site_names.unwrap_or_default())?,
         true => (commented(options, &keys), String::new()),
     };
     for warning in limits::slow_failovers(&validate(&text, &keys)?) {
@@ -219,7 +221,7 @@ impl<'a> Provider<'a> {
     }
 }
 
-fn finished(options: &Options, keys: &str) -> Result<(String, String), String> {
+fn finished(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(String, String), String> {
     let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
     let provider = Provider::named(dns.trim())?;
     let Provider { handler, secrets, source, .. } = &provider;
@@ -229,7 +231,7 @@ fn finished(options: &Options, keys: &str) -> Result<(String, String), String> {
     let sites = options.names.iter().map(|name| Site::parse(name)).collect::<Result<Vec<_>, _>>()?;
     let ((list, checked), web, dns) = match (options.each, options.refuse) {
         (true, true) => return Err("with --each, --refuse would close the port for all sites".into()),
-        (true, false) => (each(&sites)?, "{site}", "dns-{site}"),
+        (true, false) => (each(&sites, earlier)?, "{site}", "dns-{site}"),
         (false, _) => ((String::new(), checked(&sites)?.clone()), "web", "dns"),
     };
     let mut handlers = vec![format!(
@@ -242,7 +244,7 @@ fn finished(options: &Options, keys: &str) -> Result<(String, String), String> {
     handlers.extend(options.refuse.then(|| {
         let port = checked.port;
         format!(
-            r#""door": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
+            r#""refuse": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
         )
     }));
     let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
@@ -299,7 +301,7 @@ fn finished(options: &Options, keys: &str) -> Result<(String, String), String> {
 }
 
 /// Returns the key `sites`, and the page to check at each `{host}`.
-fn each(all: &[Site]) -> Result<(String, Site), String> {
+fn each(all: &[Site], earlier: &SiteNames) -> Result<(String, Site), String> {
     let (mut rest, mut lines, mut common) = (all.to_vec(), String::new(), None);
     while let Some(Site { bare, .. }) = rest.first().cloned() {
         let group: Vec<Site> = rest.iter().filter(|site| site.bare == bare).cloned().collect();
@@ -312,9 +314,15 @@ fn each(all: &[Site]) -> Result<(String, Site), String> {
         for Site { name, .. } in &group {
             names.extend(names.split(' ').all(|known| known != name).then(|| format!(" {name}")));
         }
-        let key = cut(&bare, 56).replace('.', "-"); // leaves room for `dns-` and a number
-        let number = if lines.contains(&quote(&key)) { format!("_{}", rest.len()) } else { String::new() };
-        lines += &format!(",\n    \"{key}{number}\": \"{names}\"");
+        // A site's history is kept under its name.
+        let is_free = |key: &String| !lines.contains(&quote(key));
+        let kept = group.iter().find_map(|site| earlier.get(&site.name)).cloned().filter(is_free);
+        let key = kept.unwrap_or_else(|| {
+            let key = cut(&bare, 56).replace('.', "-"); // leaves room for `dns-` and a number
+            let is_new = is_free(&key) && !earlier.values().any(|known| *known == key);
+            if is_new { key } else { format!("{key}_{}", rest.len()) }
+        });
+        lines += &format!(",\n    {}: \"{names}\"", quote(&key));
     }
     let page = common.ok_or("--each needs the names of the sites")?;
     Ok((format!("\n  \"sites\": {{{}\n  }},", &lines[1..]), page))
@@ -341,7 +349,7 @@ fn app(site: &Site) -> String {
         false => format!(r#""http": {url}, "host": "{name}{port}""#),
     };
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
-    format!(r#""checks": [{{ {check} }}]{verify}"#)
+    format!(r#""checks": [{{ {check} }}]{verify}, "outside": "auto""#)
 }
 
 fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {

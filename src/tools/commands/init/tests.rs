@@ -273,7 +273,7 @@ fn each_site_takes_one_line() {
 fn the_largest_files_are_accepted_and_one_more_gets_one_refusal() {
     for (sites, servers) in [(64, 16), (1, 512)] {
         let text = file(&many(sites, servers)).unwrap().0;
-        let text = text.replace(r#""checks""#, r#""outside": "60s", "min_up": "100%", "checks""#);
+        let text = text.replace(r#""checks""#, r#""min_up": "100%", "checks""#);
         let config = Config::parse(&text, "n1", Ok(()), &mut |_| Ok(String::new())).unwrap();
         assert_eq!((config.agent.apps.len(), config.servers.len()), (sites, servers));
         assert_eq!(super::super::advice::notes(&config).len(), 1, "one warning about min_up");
