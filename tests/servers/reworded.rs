@@ -58,7 +58,7 @@ fn deploy_shows_the_plan_and_restarts_when_needed_with_every_message_reworded() 
     };
     let said = deploy("first");
     assert!(said.contains("~N1__INSTALLED") && !said.contains("NEXT"), "{said}");
-    assert!(said.contains("\n  ok    user          ~ROOT_CAN_WRITE"), "{said}");
+    assert!(said.contains("  note  n1: file: ~"), "{said}");
     assert!(said.contains("What would change:\n  add the site web\n"), "{said}");
     assert!(said.contains("among 192.0.2.11\n  dns ~FOR_WEB__THE_PLAN\n"), "{said}");
 

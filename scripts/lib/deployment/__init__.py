@@ -1,14 +1,14 @@
 """The modules of scripts/deploy. They need Python 3.9 and its standard library, on the operator's machine only.
 
-Decisions, without SSH:  wanted (the file), json_edit, facts (a server as it is), plan (the difference), sync,
-                         sites (which come or go), broken (which were down before),
-                         verdict (is it done?), zone (advice), journal (releases),
+Decisions, without SSH:  wanted (the file), json_edit, second_site (copies the first), facts (a server as it is),
+                         plan (the difference), sync, sites (which come or go), broken (which were down before),
+                         reach (closed web ports), verdict (is it done?), zone (advice), journal (releases),
                          template, snippets and hand_over_files (what web servers include)
 Access:                  terminal (questions), shell (one connection), ssh, login, server (calls deploy-here),
                          release (what is installed), program (runs picored here or on a server)
 The order of the work:   cluster (logs in), preflight (doctor), relay (writes those files), hand_over (tests it),
-                         steps (a deploy),
-                         departures (names that leave), rolling (--run), turn (on one server), status (--status)
+                         steps (a deploy), departures (names that leave), rolling (--run), turn (on one server),
+                         publish (--publish), removal (--uninstall), status (--status)
 """
 
 import pathlib

@@ -61,7 +61,10 @@ class Journal:
         number = self.newest()
         while number > self.numbers.get(name, number):
             if not (job := self.jobs.get(number)):
-                raise Failure(f"{name} has missed a release whose command is no longer known; update it with --run")
+                raise Failure(
+                    f"{name} has missed a release whose command is no longer known; update it by hand, and run "
+                    "`picored caught-up` there"
+                )
             if not missed or missed[0].command != job.command:
                 missed.insert(0, job)
             number = min(job.after, number - 1)

@@ -31,6 +31,12 @@ def with_strings(content: bytes, replacements: dict[str, str]) -> bytes:
     return "".join([*parts, text[position:]]).encode()
 
 
+def members_of(section: Any, kind: type) -> dict[str, Any]:
+    """Leaves out the comments of a parsed object, and what is damaged in a server's file."""
+    items = section.items() if isinstance(section, dict) else {}.items()
+    return {name: value for name, value in items if isinstance(value, kind) and not name.startswith("//")}
+
+
 def members(text: str) -> Iterator[tuple[str, range]]:
     """Each key of the outermost object, and where its value is."""
     position = next_token(text, text.index("{") + 1)

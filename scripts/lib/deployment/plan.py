@@ -10,6 +10,7 @@ from typing import Any
 
 from . import Failure
 from .facts import Facts
+from .json_edit import members_of
 from .release import Release
 from .wanted import CONFIG, Entry, Files, Wanted, entries_in, gossip_keys, settings
 
@@ -142,20 +143,14 @@ def programs(files: Files) -> dict[str, list[str]]:
 def expanded(files: Files, section: str) -> dict[str, Any]:
     """The entries of a section such as "apps", with a copy of each template for each site."""
     config, entries = settings(files), {}
-    for name, entry in members(config.get(section), dict).items():
+    for name, entry in members_of(config.get(section), dict).items():
         if "{site}" not in name:
             entries[name] = entry
             continue
-        for site, names in members(config.get("sites"), str).items():
+        for site, names in members_of(config.get("sites"), str).items():
             if words := " ".join(re.findall(r"[\w.*-]+", names)):
                 entries[for_site(name, site, words)] = json.loads(for_site(json.dumps(entry), site, words))
     return entries
-
-
-def members(section: Any, kind: type) -> dict[str, Any]:
-    """Leaves out comments, and what is damaged in a server's file."""
-    items = section.items() if isinstance(section, dict) else {}.items()
-    return {name: value for name, value in items if isinstance(value, kind) and not name.startswith("//")}
 
 
 def for_site(text: str, site: str, names: str) -> str:

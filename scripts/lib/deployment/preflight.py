@@ -15,7 +15,8 @@ from .wanted import CONFIG, Files, parsed
 INSTALLED = "/etc/picored/"
 # As in deploy-here.
 UNPACKED = "/etc/picored/.deploy/release/"
-LISTED_MAX = 8
+# One fault may fail every site.
+LISTED_MAX = 4
 
 
 @dataclass
@@ -50,14 +51,23 @@ def examine(
 
     def report(server: Server) -> tuple[str, list[Line]]:
         lines = read(*server.attempt("doctor", *sorted(broken[server.name])))
-        lines = [line for line in lines if line.test != "verify" or not broken.get(line.name)]
         lines = [line for line in lines if line.test not in ("port", "verify") or line.name not in {*excused, *silent}]
         if server.name in silent and all(line.verdict != "fail" for line in lines):
             lines.append(Line("fail", silent[server.name].decode(errors="replace").strip(), "port"))
         # The plan says which supervisor a server without one gets.
         return server.name, [line for line in lines if (line.test, line.verdict) != ("supervisor", "note")]
 
-    return dict(at_once(report, servers))
+    reports = dict(at_once(report, servers))
+    # A site that fails on its own server says nothing about the way there.
+    failing = {name for name, lines in reports.items() if broken[name] or has_failed(lines, "check")}
+    return {
+        name: [line for line in lines if line.test != "verify" or line.name not in failing]
+        for name, lines in reports.items()
+    }
+
+
+def has_failed(lines: list[Line], test: str) -> bool:
+    return any((line.test, line.verdict) == (test, "fail") for line in lines)
 
 
 def read(code: int, output: bytes) -> list[Line]:
@@ -70,35 +80,59 @@ def read(code: int, output: bytes) -> list[Line]:
 
 
 def show(reports: dict[str, list[Line]]) -> None:
-    """Ends the run if a test has failed."""
-    for name, lines in reports.items():
-        say(f"\n{name}:")
-        # With many servers, these lines would hide the others.
-        routine = [line for line in lines if line.verdict == "ok" and line.test in ("port", "verify")]
-        # So would these with many sites. The plan shows what each handler has said.
-        passed = [line for line in lines if line.verdict == "ok" and (line.test in ("check", "name") or line.app)]
-        counted = passed if len(passed) > LISTED_MAX else []
-        untested = [line for line in lines if line.verdict == "note" and line.app]
+    """Prints what has not passed. `picored doctor` on a server has the rest."""
+    notes = {name: [summarized(line) for line in lines if line.verdict == "note"] for name, lines in reports.items()}
+    show_alike("note", notes)
+    show_alike("FAIL", {name: [line for line in lines if line.verdict == "fail"] for name, lines in reports.items()})
+
+    if not failed_servers(reports):
+        say(f"All tests have passed on {', '.join(reports)}.")
+
+
+def blaming_certificates(reports: dict[str, list[Line]], servers: list[str]) -> dict[str, list[Line]]:
+    """Replaces the failed checks of the `servers` that lack a certificate."""
+    result = dict(reports)
+    for name in servers:
+        others = [line for line in reports[name] if (line.test, line.verdict) != ("check", "fail")]
+        result[name] = [Line("fail", "no certificate for the site yet, so its check fails"), *others]
+    return result
+
+
+def summarized(line: Line) -> Line:
+    """The plan shows what each handler has said."""
+    return (
+        Line("note", "some are not tested yet, to keep within the provider's rate limit", "handler")
+        if line.app
+        else line
+    )
+
+
+def show_alike(verdict: str, reports: dict[str, list[Line]]) -> None:
+    """One row for each text, with its servers. The rows with the same advice get it once."""
+    causes: dict[tuple[str, str], dict[str, list[str]]] = {}
+    for server, lines in reports.items():
         for line in lines:
-            if line not in counted + routine + untested:
-                row(line.verdict.replace("fail", "FAIL"), f"{line.test} {line.name}", line.text)
-            if line.advice:
-                row("", "", line.advice)
-        for test in "check", "name", "handler":
-            if count := sum(line.test == test for line in counted):
-                row("ok", test, f"{count} passed")
-        if untested:
-            row("note", "handler", f"{len(untested)} not tested yet, to keep within the provider's rate limit")
-        for test in "port", "verify":
-            if names := [line.name for line in routine if line.test == test]:
-                row("ok", test, f"reaches {', '.join(dict.fromkeys(names))}")
-    if failed := [name for name, lines in reports.items() if any(line.verdict == "fail" for line in lines)]:
+            text = f"{line.test} {line.name}".strip() + f": {line.text}" if line.test else line.text
+            causes.setdefault((line.test, line.advice), {}).setdefault(text, []).append(server)
+
+    for (_, advice), rows in causes.items():
+        shown = list(rows)[:LISTED_MAX] if advice else rows
+        for text in shown:
+            say(f"  {verdict}  {', '.join(dict.fromkeys(rows[text]))}: {text}")
+        if more := len(rows) - len(shown):
+            say(f"        And {more} more like that.")
+        if advice:
+            say(f"        {advice}")
+
+
+def failed_servers(reports: dict[str, list[Line]]) -> list[str]:
+    return [name for name, lines in reports.items() if any(line.verdict == "fail" for line in lines)]
+
+
+def failure(reports: dict[str, list[Line]], next_step: str) -> Failure:
+    """`next_step` is empty if the lines with FAIL say what to do."""
+    failed = failed_servers(reports)
+    if not next_step:
         way = f" To change only the others, use --skip {','.join(failed)}." if len(failed) < len(reports) else ""
-        raise Failure(
-            f"a test failed on {' '.join(failed)}: see FAIL above. DNS was not touched. Every server keeps its old "
-            f"file.{way}"
-        )
-
-
-def row(verdict: str, what: str, text: str) -> None:
-    say(f"  {verdict:4}  {what:12}  {text}")
+        next_step = f" mend what FAIL says, and deploy again.{way}"
+    return Failure(f"a test failed on {' '.join(failed)}: DNS was not touched. Next:{next_step}")

@@ -13,6 +13,7 @@ from typing import Any
 from . import Failure, Options, confirm, hand_over_files, say, wait_for_none
 from .cluster import Cluster, at_once
 from .plan import unique
+from .preflight import Line, has_failed
 from .server import Server
 from .snippets import CHALLENGES, FOLDER, PEERS_MAX, Snippets, in_url
 from .wanted import CONFIG, Files
@@ -58,6 +59,8 @@ class Relay:
         self.sites: dict[str, Any] = {}
         self.updates: list[Update] = []
         self.failures: list[str] = []
+        # False after a dry run, or a "no".
+        self.is_written = True
 
     def plan(self, leaving: list[Server]) -> None:
         """Needs the staged files, and changes nothing."""
@@ -101,14 +104,43 @@ class Relay:
         """A new server needs the relay to get a certificate, and the certificate to pass its tests."""
         if not self.surveys:
             return
-        if self.updates and self.offer(options):
+        self.is_written = not self.updates or self.offer(options)
+        if self.is_written:
             self.write()
         self.updates = []
-        self.warn()
+
+    def without_certificate(self, reports: dict[str, list[Line]]) -> list[str]:
+        """The servers whose checks fail, and that have yet to get the certificate that another one renews."""
+        renewed = {name: {renewal["name"] for renewal in survey["renewals"]} for name, survey in self.surveys.items()}
+        anywhere = {name for names in renewed.values() for name in names}
+        return [name for name in renewed if anywhere and not renewed[name] and has_failed(reports[name], "check")]
+
+    def next_step(self, waiting: list[str]) -> str:
+        """After a failed test. It is empty unless a certificate is missing."""
+        if not waiting:
+            return ""
+        if not self.is_written:
+            return f" deploy again, and let it write the relay, which {', '.join(waiting)} need to get a certificate."
+
+        steps = []
+        faults = [fault for survey in self.surveys.values() for fault in survey["faults"]]
+        if lacking := unique([fault["server"] for fault in faults if fault["lacks_include"]]):
+            lines = unique([line for survey in self.sites.values() for line in survey["lines"]])
+            steps.append(
+                f"On {', '.join(lacking)}, add picored's line to the web server, and reload it:"
+                + "".join(f"\n       {line}" for line in lines or self.includes())
+            )
+        steps += self.failures + unique(
+            [f"{one['server']}: {one['text']}" for one in faults if not one["lacks_include"]]
+        )
+        steps.append(f"Get the certificate on {', '.join(waiting)}, as you did on the first server (certificates.md).")
+        return "".join(f"\n  {number}. {step}" for number, step in enumerate([*steps, "Deploy again."], 1))
+
+    def includes(self) -> list[str]:
+        return unique([line for survey in self.surveys.values() for line in survey["includes"]])
 
     def offer(self, options: Options) -> bool:
         say("\nCertificates are renewed over HTTP, so each server must pass the CA's requests on to the others.")
-        say("What would change first, without touching DNS:")
         for step in self.steps():
             say(f"  {step}")
         if options.is_dry_run or options.is_confirmed:
@@ -137,6 +169,8 @@ class Relay:
             say("      If you have one, as in a container, its renewals will fail: see certificates.md.")
 
     def confirm_faults(self, options: Options) -> None:
+        if self.surveys:
+            self.warn()
         if self.faults() and not options.is_confirmed and not options.is_dry_run:
             confirm("Go on although renewals would fail?")
 

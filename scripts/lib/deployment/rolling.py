@@ -24,16 +24,18 @@ class Rolling:
     options: Options
     # For `picored maint run`.
     flags: list[str]
+    # Those that take part. They are sorted into the order of their turns.
+    servers: list[Server]
 
     def __post_init__(self) -> None:
         self.cluster.check_skipped(set())
-        self.statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.cluster.servers))
+        self.statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
         if stopped := ",".join(name for name, status in self.statuses.items() if not status):
             raise Failure(f"picored does not run on {stopped}; make a plain deploy first, or add --skip {stopped}")
 
-        texts = at_once(lambda server: server.call("marked", "releases"), self.cluster.servers)
+        texts = at_once(lambda server: server.call("marked", "releases"), self.servers)
         self.journal = Journal.of(texts, self.statuses)
-        self.servers = sorted(self.cluster.servers, key=lambda one: (self.rank(one.name), self.is_well(one.name)))
+        self.servers = sorted(self.servers, key=lambda one: (self.rank(one.name), self.is_well(one.name)))
 
     def is_well(self, name: str) -> bool:
         """A well server gets no turn until an impaired one is repaired, if that is the only other."""
@@ -48,29 +50,47 @@ class Rolling:
         is_out = any(app["state"] in ("down", "maint") for app in status["apps"])
         return OUT if is_out or name in self.journal.behind() else SERVING
 
-    def run(self, command: str, reboots: bool, is_release: bool) -> None:
-        names = ", then ".join(server.name for server in self.servers)
+    def announce(self, servers: list[Server], work: str) -> None:
+        names = ", then ".join(server.name for server in servers)
         drain = "hand the visitors over" if "--quick" in self.flags else "leave DNS, wait for the last visitors"
-        say(f"On {names}: {drain}, run `{command}`, and return.")
+        say(f"On {names}: {drain}, {work}, and return.")
 
+    def run(self, command: str, reboots: bool, is_release: bool) -> None:
+        self.announce(self.servers, f"run `{command}`")
         for name, status in self.statuses.items():
             if earlier := turns(status):
                 what = "has failed" if earlier[0].get("failed") else "has not ended"
                 say(f"Note: an earlier turn on {name} {what}. This command must make up for what that did.")
 
         job = Job(command, reboots or ends_with_reboot(command))
-        if is_release and not only_reboots(command) and self.journal.numbers:
-            self.warn_of_old_copies(command)
-            job = self.journal.add(command, job.reboots)
-        self.take_turns([(server, job) for server in self.servers])
+        if not is_release or only_reboots(command) or not self.journal.numbers:
+            self.take_turns([(server, job) for server in self.servers])
+            return
 
-    def warn_of_old_copies(self, command: str) -> None:
-        last = self.journal.jobs.get(self.journal.newest())
-        if (behind := ", ".join(self.journal.behind())) and (not last or last.command != command):
-            say(f"Note: {behind} missed a release. Unless this command makes up for that, use --catch-up first.")
         if names := self.cluster.left_out():
             say(f"Note: {names} will have an old copy until you deploy with --catch-up.")
             say("      If this command does not change the site, add --no-release.")
+        release = self.journal.add(command, job.reboots)
+        self.take_turns([(server, turn) for server in self.servers for turn in self.turns_for(server.name, release)])
+
+    def turns_for(self, name: str, release: Job) -> list[Job]:
+        """A release makes its server count as current, so those that the server has missed come first."""
+        status = self.statuses[name]
+        # The new command is the repair of the last one, which may never succeed there.
+        if turns(status) and not is_old_copy(status):
+            return [release]
+
+        try:
+            missed = self.journal.missed_by(name)
+        except Failure as error:
+            say(f"Note: {error}. Until then it keeps its old copy.")
+            return [Job(release.command, release.reboots)]
+
+        if missed and missed[-1].command == release.command:
+            missed.pop()
+        for job in missed:
+            say(f"On {name} first, because it has missed that release: `{job.command}`")
+        return in_few_turns([*missed, release]) if missed else [release]
 
     def catch_up(self) -> None:
         plan = []
@@ -86,6 +106,11 @@ class Rolling:
             say(f"{', '.join(self.statuses)}: no release of --run is missing.")
 
     def take_turns(self, plan: list[tuple[Server, Job]]) -> None:
+        if self.begin(plan):
+            self.carry_out(plan)
+
+    def begin(self, plan: list[tuple[Server, Job]]) -> bool:
+        """Tests the plan, and asks. Returns False in a dry run."""
         names = [server.name for server, _ in plan]
         for position, name in enumerate(names):
             if faults := self.why_needed(self.statuses[name], set(names[:position])):
@@ -95,12 +120,16 @@ class Rolling:
         if "--quick" in self.flags:
             self.check_quick(plan)
         if self.options.is_dry_run:
-            return
+            return False
         if not self.options.is_confirmed:
             confirm("Begin?")
 
         # Two releases at once could reach the servers in different orders.
         at_once(self.take_over, self.servers)
+        return True
+
+    def carry_out(self, plan: list[tuple[Server, Job]]) -> None:
+        names = [server.name for server, _ in plan]
         for position, (server, job) in enumerate(plan):
             if faults := self.wait_for_way(server):
                 progress = progress_text(names[:position], names[position:])
@@ -172,8 +201,13 @@ class Rolling:
         return [f"only {status['node']} serves {', '.join(apps)}; --force runs the command there while visitors come"]
 
 
+def is_old_copy(status: Any) -> bool:
+    return any(app.get("copy") in ("out", "stands-in") for app in status["apps"])
+
+
 def progress_text(done: list[str], untouched: list[str]) -> str:
-    return f"Done: {', '.join(done) or 'none'}. Not touched: {', '.join(untouched) or 'none'}."
+    first, rest = (", ".join(dict.fromkeys(names)) or "none" for names in (done, untouched))
+    return f"Done: {first}. Not touched: {rest}."
 
 
 def served_only_by(status: Any, repaired: set[str]) -> list[str]:

@@ -3,9 +3,10 @@
 import pathlib
 from typing import Any
 
-from . import say
+from . import Failure, say
 from .cluster import at_once, log_in
 from .journal import Journal
+from .second_site import with_templates
 from .server import Server
 from .ssh import Ssh
 from .wanted import CONFIG, Files, read_entries, settings
@@ -33,7 +34,7 @@ def show(file: pathlib.Path, skipped: set[str], ssh: Ssh) -> int:
     for error in lost.values():
         say(str(error))
 
-    wanted = as_written({CONFIG: file.read_bytes()})
+    wanted = as_written({CONFIG: own_copy(file)})
     behind = [line for line in at_once(lambda server: why_behind(server, wanted), servers) if line]
     behind += [
         f"{name}: it lacks the last release. Unless that is under way, use --catch-up." for name in without_release
@@ -43,6 +44,14 @@ def show(file: pathlib.Path, skipped: set[str], ssh: Ssh) -> int:
 
     code = max(codes.values(), default=UNKNOWN)
     return code if len(codes) == len(entries) and not behind else max(code, WARNING)
+
+
+def own_copy(file: pathlib.Path) -> bytes:
+    """picored has not checked the file. A faulty one differs from the servers' anyway."""
+    try:
+        return with_templates(file.read_bytes())
+    except (Failure, LookupError, TypeError, AttributeError):
+        return file.read_bytes()
 
 
 def why_behind(server: Server, wanted: Any) -> str:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import Failure, Options, broken, confirm, hand_over, plan, preflight, say, sync, verdict, wait_for_none
+from . import Failure, Options, broken, confirm, hand_over, plan, preflight, reach, say, sync, verdict, wait_for_none
 from .cluster import Cluster, at_once, unreachable
 from .departures import Departures
 from .facts import Facts
@@ -27,13 +27,11 @@ def deploy(cluster: Cluster, release: Release, options: Options) -> None:
     reports = deployment.test()
     relay = deployment.relay
     is_growing = any(not deployment.facts[server.name].members for server in cluster.servers)
-    try:
-        preflight.show(reports)
-    except Failure:
+    waiting = relay.without_certificate(reports)
+    preflight.show(preflight.blaming_certificates(reports, waiting))
+    if preflight.failed_servers(reports):
         relay.write_ahead(options)
-        if is_growing and relay.faults():
-            raise Failure("a test failed: see FAIL and WARNING above. DNS was not touched.") from None
-        raise
+        raise preflight.failure(reports, relay.next_step(waiting))
     if is_growing:
         relay.write_ahead(options)
         relay.confirm_faults(options)
@@ -108,7 +106,14 @@ class Deployment:
         # A server that has missed a change of the key cannot answer until it gets the new one.
         key = set(self.rotation.keys[:1])
         apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
-        return self.examine(self.cluster.skipped | apart)
+        return reach.judged(self.examine(self.cluster.skipped | apart), self.must_answer())
+
+    def must_answer(self) -> set[str]:
+        """The servers that would be published for the first time. A running one is the business of `outside`."""
+        apps = plan.expanded(self.wanted.files[self.servers[0].name], "apps")
+        if any(app.get("outside") == "off" for app in apps.values()):
+            return set()
+        return {server.name for server in self.servers if not self.facts[server.name].members}
 
     def examine(self, excused: set[str]) -> dict[str, list[preflight.Line]]:
         silent, before = preflight.listen(self.servers), self.broken_apps()
@@ -188,8 +193,6 @@ class Deployment:
             say(f"  {text}")
         records = self.servers[0].objects("records", f"{CONFIG}.new")
         advice = verdict.advice(records, self.addresses)
-        if closed := plan.unique([line.name for line in lines if (line.test, line.verdict) == ("verify", "note")]):
-            advice.append(f"A crash of picored on {', '.join(closed)} would remove a healthy server: see verify above.")
         advice += plan.unique([line.text for line in lines if line.test == "limit"])
         for text in advice + self.omissions():
             say(f"Note: {text}")

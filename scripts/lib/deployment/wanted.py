@@ -9,6 +9,7 @@ from typing import Any
 
 from . import Failure
 from .json_edit import with_member
+from .second_site import with_templates
 
 CONFIG = "/etc/picored.json"
 BAD_CONFIGURATION = 78
@@ -34,7 +35,7 @@ class Wanted:
     @staticmethod
     def read(file: pathlib.Path, listing: str) -> Wanted:
         """`listing` is the output of `picored __list`, which has checked the file."""
-        text = file.read_bytes()
+        text = with_templates(file.read_bytes())
         config = settings({CONFIG: text})
         lines = [line.split(" ", 1) for line in listing.splitlines()]
         wanted = Wanted([], {})

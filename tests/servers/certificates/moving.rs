@@ -40,7 +40,7 @@ fn a_site_with_caddy_moves_in_and_renews() {
 fn moves_in_and_renews(web: Web) {
     let Some(net) = site_on_one_server(web) else { return };
     let desk = net.at("desk");
-    desk.run("python3 /srv/picored/tests/servers/certificates/visitor.py >~/visits 2>&1 &");
+    desk.run("python3 /srv/picored/tests/servers/certificates/visitor.py example.com www.example.com >~/visits 2>&1 &");
     wait_for_visit(desk, "203.0.113.10");
 
     follow_readme(&net, web);
@@ -88,7 +88,7 @@ fn site_on_one_server(web: Web) -> Option<Net> {
     Some(net)
 }
 
-fn start_pebble(net: &Net) {
+pub fn start_pebble(net: &Net) {
     let desk = net.at("desk");
     let settings = json!({ "pebble": {
         "listenAddress": "198.18.0.1:14000", "managementListenAddress": "198.18.0.1:15000",
@@ -121,12 +121,13 @@ fn follow_readme(net: &Net, web: Web) {
 
     if web == Web::Caddy {
         let (_, said) = deploy("--dry-run");
-        assert!(said.contains("write the relay") && said.contains(WARNING), "{said}");
+        assert!(said.contains("write the relay") && said.contains("no certificate"), "{said}");
         net.at("fra1").run("test ! -e /etc/picored-acme");
     }
 
     let (code, said) = deploy("");
-    assert!(code == 1 && said.contains(WARNING) && said.contains(web.include_line()), "{said}");
+    let line = web.include_line().replace("picored-acme", "picored-web");
+    assert!(code == 1 && said.contains("nyc1, par1: no certificate") && said.contains(&line), "{said}");
     wait_for_dns(net, &["fra1"]);
 
     let step = "Add it on every server, get the new servers' certificates, and deploy again.";
@@ -209,13 +210,13 @@ fn retire_par1(net: &Net, web: Web) {
     web.test_configuration(net.at("par1"));
 }
 
-fn wait_for_visit(desk: &Machine, address: &str) {
+pub fn wait_for_visit(desk: &Machine, address: &str) {
     wait_for(&format!("a visit to {address}"), || {
         desk.try_run(&format!("grep -q {address} ~/visits")).then_some(())
     });
 }
 
-fn wait_for_dns(net: &Net, servers: &[&str]) {
+pub fn wait_for_dns(net: &Net, servers: &[&str]) {
     let hosts = THREE.lines().filter_map(|line| line.split_once(' '));
     let mut wanted: Vec<_> =
         hosts.filter(|(_, name)| servers.contains(name)).map(|(address, _)| address).collect();

@@ -1,10 +1,11 @@
-"""Requests both names at every address that DNS has ever answered. A failure is a line that does not end in OK."""
+"""Requests the given names at every address that DNS has ever answered. A failure is a line that does not end in OK."""
 
 import http.client
 import pathlib
 import socket
 import ssl
 import subprocess
+import sys
 import time
 
 TLS = ssl.create_default_context(cafile=pathlib.Path.home() / "root.pem")
@@ -35,7 +36,7 @@ def look_up(name: str) -> list[str]:
 
 targets: set[tuple[str, str]] = set()
 while True:
-    targets |= {(name, address) for name in ("example.com", "www.example.com") for address in look_up(name)}
+    targets |= {(name, address) for name in sys.argv[1:] for address in look_up(name)}
     for _ in range(5):
         for name, address in targets:
             print(time.strftime("%T"), name, address, get(name, address), flush=True)

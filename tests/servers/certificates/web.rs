@@ -150,7 +150,7 @@ fn serials(server: &Machine) -> Option<[String; 2]> {
     Some([serial("example.com")?, serial("www.example.com")?])
 }
 
-const CERTBOT: &str = "server = https://ca.example.com:14000/dir
+pub const CERTBOT: &str = "server = https://ca.example.com:14000/dir
 non-interactive = true
 agree-tos = true
 register-unsafely-without-email = true

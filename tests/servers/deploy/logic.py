@@ -9,13 +9,15 @@ import unittest
 from types import SimpleNamespace
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
-from deployment import Failure, json_edit, plan, sites, sync, verdict
+from deployment import Failure, json_edit, plan, reach, sites, sync, verdict
 from deployment.broken import Broken
 from deployment.facts import Facts
 from deployment.journal import Job, Journal, in_few_turns
+from deployment.preflight import Line
 from deployment.relay import Relay
 from deployment.release import Release
 from deployment.rolling import Rolling
+from deployment.second_site import with_templates
 from deployment.shell import Shell
 from deployment.turn import Turn
 from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
@@ -190,6 +192,45 @@ class Sites(unittest.TestCase):
         self.assertRegex(line, r"^a has a TTL of 300 s.* The same goes for b, c\.$")
 
 
+class SecondSites(unittest.TestCase):
+    def file(self, sites, url="https://www.a.test/up", **more):
+        app = {"checks": [{"https": url}], "fall": 5, **more}
+        dns = {"run": ["/dns"], "apps": ["web"], "env": {"DNS_NAME": "a.test www.a.test", "DNS_ZONE": "a.test"}}
+        text = files("a", sites=sites, apps={"web": app}, handlers={"mail": {"run": ["/mail"]}, "dns": dns})[CONFIG]
+        return {CONFIG: with_templates(text)}
+
+    def test_a_line_in_sites_copies_the_first_site_with_its_edits(self):
+        file = self.file({"b": "b.test www.b.test"}, version="/srv/www.a.test/v")
+        apps, handlers = plan.expanded(file, "apps"), plan.expanded(file, "handlers")
+        self.assertEqual(apps["b"], {"checks": [{"https": "https://b.test/up"}], "fall": 5, "version": "/srv/b.test/v"})
+        self.assertEqual(handlers["dns-b"], {"run": ["/dns"], "apps": ["b"], "env": {"DNS_NAME": "b.test www.b.test"}})
+        self.assertEqual((list(apps), with_templates(file[CONFIG])), (["web", "b"], file[CONFIG]))
+
+    def test_the_first_sites_version_is_not_the_others(self):
+        self.assertNotIn("version", plan.expanded(self.file({"b": "b.test"}, version="/srv/v"), "apps")["b"])
+
+    def test_a_copy_that_would_be_wrong_is_refused(self):
+        for listed in {"web": "b.test"}, {"b": "WWW.a.test"}:
+            self.assertRaisesRegex(Failure, "an app already", self.file, listed)
+        self.assertRaisesRegex(Failure, "wrong site", self.file, {"b": "b.test"}, "https://data.test/")
+
+
+class Ports(unittest.TestCase):
+    def verdicts(self, closed, new="abc"):
+        def seen_by(me):
+            return [Line("note" if name in closed else "ok", "", "verify", name) for name in "abc" if name != me]
+
+        reports = reach.judged({name: seen_by(name) for name in "abc"}, set(new))
+        return {name: line.verdict for name in reports for line in reports[name] if line.verdict != "ok"}
+
+    def test_only_a_new_server_that_nobody_reaches_stops_a_deploy(self):
+        self.assertEqual([self.verdicts(""), self.verdicts("bc")], [{}, {"b": "fail", "c": "fail"}])
+        self.assertEqual(self.verdicts("c", new="a"), {"c": "note"})
+
+    def test_a_firewall_that_admits_only_a_cdn_does_not(self):
+        self.assertEqual(self.verdicts("abc"), dict.fromkeys("abc", "note"))
+
+
 class Relays(unittest.TestCase):
     def test_a_server_that_leaves_relays_to_its_successor_although_no_client_was_found(self):
         def machine(name, peer):
@@ -270,6 +311,18 @@ class Releases(unittest.TestCase):
         rolling = Rolling.__new__(Rolling)
         rolling.servers = [machine("a", True), machine("b", False)]
         self.assertEqual(rolling.failing_apps(), ["web on b"])
+
+    def test_a_release_comes_after_those_that_the_server_has_missed(self):
+        def commands(missed="echo missed", copy=None, has_failed=False):
+            rolling = Rolling.__new__(Rolling)
+            rolling.statuses = {"b": {"apps": [{"copy": copy}], "overrides": [{"turn": True}] * has_failed}}
+            rolling.journal = Journal({}, {"a": 0, "b": 0})
+            rolling.journal.numbers["a"] = rolling.journal.add(missed, reboots=False).number
+            [turn] = rolling.turns_for("b", rolling.journal.add("echo new", reboots=False))
+            return subprocess.check_output(["sh", "-c", turn.command], text=True).split()
+
+        self.assertEqual([commands(), commands(copy="out", has_failed=True)], [["missed", "new"]] * 2)
+        self.assertEqual([commands("echo new"), commands(has_failed=True)], [["new"]] * 2)
 
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")

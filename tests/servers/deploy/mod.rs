@@ -7,6 +7,7 @@ mod life;
 mod logins;
 mod names;
 mod page;
+mod publishing;
 mod rolling;
 mod sites;
 mod ssh_config;

@@ -52,12 +52,10 @@ fn a_site_with_a_redirect_and_a_cname_moves_in_and_each_certificate_is_watched()
     init(desk, WWW, nodes);
     let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
     assert!(code == 1 && said.contains("a test failed on par1:"), "{said}");
-    assert!(
-        said.contains("not for shop.example.com") && said.contains("shop.example.com: would add"),
-        "{said}"
-    );
+    assert!(said.contains("not for shop.example.com"), "{said}");
 
     certify(desk, par1, BARE, BARE);
+    assert!(deploy(desk, "--dry-run").contains("shop.example.com: would add"));
     init(desk, &format!("{BARE} {WWW} --mail root"), nodes);
     let said = deploy(desk, "");
     assert_eq!(answers(desk, WWW, "A"), both);

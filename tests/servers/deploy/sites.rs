@@ -12,12 +12,12 @@ fn twenty_sites_from_one_init_get_all_their_names_into_dns() {
 
     net.at("par1").run("nginx -s stop");
     let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
-    let counts = ["  FAIL", "If picored crashes on par1"].map(|text| said.matches(text).count());
-    assert_eq!((code, counts), (1, [8, 2]), "one fault is not told for every site: {said}");
+    let counts = ["  FAIL", "Start the web server", "firewall"].map(|text| said.matches(text).count());
+    assert_eq!((code, counts), (1, [4, 1, 0]), "one fault is not told for every site: {said}");
     net.at("par1").run("nginx");
 
     let said = deploy(desk, "");
-    assert_eq!(said.matches("20 passed").count(), 6, "{said}");
+    assert!(said.contains("All tests have passed on fra1, nyc1, par1"), "{said}");
     let answers = desk.run(&format!("dig +noall +answer @192.0.2.53 {}", names.join(" ")));
     for name in names {
         let lines = answers.lines().filter(|line| line.starts_with(&name));
