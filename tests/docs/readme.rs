@@ -30,6 +30,7 @@ fn files_in(directory: &str) -> Vec<PathBuf> {
 fn every_shipped_handler_has_an_example() {
     let pages = [
         include_str!("../../etc/docs/dns.md"),
+        include_str!("../../etc/docs/alerts.md"),
         include_str!("../../etc/docs/handlers.md"),
         include_str!("../../etc/docs/lexicon.md"),
         include_str!("../../etc/docs/refuse.md"),
@@ -37,8 +38,18 @@ fn every_shipped_handler_has_an_example() {
     .concat();
     for handler in files_in("etc/handlers").iter().filter(|file| file.extension().is_none()) {
         let name = handler.file_name().unwrap().display();
-        assert!(pages.contains(&format!("\"/etc/picored/handlers/{name}\"")), "{name}");
+        // `tests/handlers/examples.rs` runs each provider of the table in dns.md.
+        let (path, row) = (format!("\"/etc/picored/handlers/{name}\""), format!("\n| `{name}` |"));
+        assert!(pages.contains(&path) || pages.contains(&row), "{name}");
     }
+}
+
+#[test]
+fn the_manual_stays_short() {
+    let words = |page: &PathBuf| fs::read_to_string(page).map_or(0, |text| text.split_whitespace().count());
+    let readme = words(&"README.md".into());
+    let all = readme + files_in("etc/docs").iter().map(words).sum::<usize>();
+    assert!(readme <= 900 && all <= 22_000, "the README has {readme} words, and the manual {all}");
 }
 
 /// The anchor that Markdown viewers give a heading.
@@ -51,7 +62,8 @@ fn anchor(heading: &str) -> String {
 fn every_link_leads_to_a_file_and_a_heading() {
     let mut pages = files_in("etc/docs");
     pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
-    pages.extend(["README.md", "tests/README.md", "tests/FIGURES.md"].map(PathBuf::from));
+    let others = ["README.md", "src/README.md", "src/dns/README.md", "tests/README.md", "tests/FIGURES.md"];
+    pages.extend(others.map(PathBuf::from));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());

@@ -1,4 +1,4 @@
-//! The examples in `etc/docs/dns.md` and `etc/docs/handlers.md` work as printed.
+//! The examples of handlers and checks in `etc/docs/` work as printed.
 //!
 //! A real picored runs each DNS example against a real BIND, Knot or PowerDNS that is configured from the
 //! page, or against the mock of the cloud APIs. Only addresses, paths, secrets and the zone's name are
@@ -20,6 +20,11 @@ use serde_json::{Value, json};
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const DNS: &str = include_str!("../../etc/docs/dns.md");
 const HANDLERS: &str = include_str!("../../etc/docs/handlers.md");
+const OTHERS: [&str; 3] = [
+    include_str!("../../etc/docs/alerts.md"),
+    include_str!("../../etc/docs/checks.md"),
+    include_str!("../../etc/docs/refuse.md"),
+];
 const SECRET: &str = "cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=";
 const PUBLISHED: &str = "203.0.113.10";
 /// The zone before picored's first run.
@@ -28,14 +33,16 @@ const ZONE: &str = "$ORIGIN example.test.\n$TTL 3600\n@ SOA ns hostmaster 1 3600
 
 #[test]
 fn every_json_example_is_valid_configuration() {
-    for page in [DNS, HANDLERS, include_str!("../../etc/docs/refuse.md")] {
+    for page in [DNS, HANDLERS].into_iter().chain(OTHERS) {
         assert!(!blocks(page, "json").is_empty());
         for section in page.split("\n## ") {
             for example in blocks(section, "json") {
-                let base = json!({"keys": [SECRET], "apps": {"web": {"checks": [{"tcp": "127.0.0.1:80"}]}}});
+                let apps = json!({"web": {"checks": [{"tcp": "127.0.0.1:80"}]}});
+                let base = json!({"keys": [SECRET], "publish": [PUBLISHED], "apps": apps});
                 let mut env_file = |path: &str| {
-                    assert!(section.contains(&format!("`{path}`")), "the text does not mention {path}");
-                    Ok(blocks(section, "env")[0].to_owned())
+                    let name = path.trim_start_matches("/etc/picored/");
+                    assert!(page.contains(&format!("`{name}`")), "the text does not mention {name}");
+                    Ok(String::new())
                 };
                 let parsed = Config::parse(&merge(base, example).to_string(), "fra1", Ok(()), &mut env_file);
                 assert!(parsed.is_ok(), "{example}: {:#?}", parsed.err());
@@ -46,10 +53,13 @@ fn every_json_example_is_valid_configuration() {
 
 #[test]
 fn the_other_examples_use_scripts_and_settings_that_exist() {
-    // The `https` check needs no script.
-    for example in blocks(HANDLERS, "json").into_iter().filter(|it| !it.contains("\"https\":")) {
+    let examples = [HANDLERS].into_iter().chain(OTHERS).flat_map(|page| blocks(page, "json"));
+    for example in examples.flat_map(|example| example.split("\"/etc/picored/").skip(1)) {
         let mut strings = example.split('"');
-        let path = strings.find_map(|word| word.strip_prefix("/etc/picored/")).expect("a script");
+        let path = strings.next().expect("a path");
+        if path.ends_with(".env") || path.ends_with("my-dns") {
+            continue;
+        }
         let script = fs::read_to_string(format!("{ROOT}/etc/{path}")).expect(path);
         for setting in strings.filter(|word| word.contains('_') && *word == word.to_uppercase()) {
             let is_read = ["-", ":-"].iter().any(|rest| script.contains(&format!("${{{setting}{rest}")));
@@ -63,17 +73,17 @@ fn the_bind_example_and_the_manual_dry_run_work() {
     if !installed(&["named", "dig", "nsupdate"]) {
         return;
     }
-    let example = Example::new("BIND and Knot", SECRET);
+    let example = Example::of_provider("nsupdate", "BIND and Knot", SECRET);
     let port = example.port;
     let _named = example.serve(&mut bind::command(
         &example.dir,
         ([127, 0, 0, 1], port).into(),
         &example.block("conf"),
     ));
-    example.replaces_the_records(port, &[("DNS_PORT", port.to_string())]);
+    example.replaces_the_records(port, &[("DNS_SERVER", "127.0.0.1".into()), ("DNS_PORT", port.to_string())]);
 
     let before = records(port);
-    let by_hand = example.localize(blocks(section("Testing a handler"), "sh")[1]);
+    let by_hand = example.localize(blocks(section(DNS, "How picored knows that it works"), "sh")[0]);
     let output = succeeds(Command::new("sh").args(["-c", &by_hand]).env("DNS_PORT", port.to_string()));
     assert!(output.ends_with("www.example.test: would add A 198.51.100.7\n"), "{output}");
     assert_eq!(records(port), before);
@@ -84,13 +94,13 @@ fn the_knot_example_works() {
     if !installed(&["knotd", "dig", "nsupdate"]) {
         return;
     }
-    let example = Example::new("BIND and Knot", SECRET);
+    let example = Example::of_provider("nsupdate", "BIND and Knot", SECRET);
     let (dir, port) = (example.dir.path.display(), example.port);
     let options =
         format!("server:\n  rundir: {dir}\n  listen: 127.0.0.1@{port}\ndatabase:\n  storage: {dir}\n");
     let config = example.dir.write("knot.conf", &(options + &example.block("yaml")));
     let _knotd = example.serve(program("knotd").arg("-c").arg(config));
-    example.replaces_the_records(port, &[("DNS_PORT", port.to_string())]);
+    example.replaces_the_records(port, &[("DNS_SERVER", "127.0.0.1".into()), ("DNS_PORT", port.to_string())]);
 }
 
 #[test]
@@ -103,7 +113,7 @@ fn the_powerdns_example_works() {
             "PowerDNS's sqlite3 backend is not installed; scripts/dev/setup installs it",
         );
     };
-    let example = Example::new("PowerDNS", SECRET);
+    let example = Example::of_provider("powerdns", "PowerDNS", SECRET);
     let (dir, port) = (example.dir.path.display(), free_port());
     let options = format!(
         "launch=gsqlite3\ngsqlite3-database={dir}/db\nsocket-dir={dir}\nsecurity-poll-suffix=\n\
@@ -114,7 +124,8 @@ fn the_powerdns_example_works() {
     succeeds(program("sqlite3").arg(format!("{dir}/db")).stdin(schema));
     succeeds(program("pdnsutil").args([&config, "load-zone", "example.test", &zone]));
     let _pdns = example.serve(program("pdns_server").arg(config));
-    example.replaces_the_records(port, &[]);
+    let url = example.section.split_whitespace().find(|word| word.starts_with("http://")).expect("a URL");
+    example.replaces_the_records(port, &[("POWERDNS_URL", example.localize(url))]);
 }
 
 #[test]
@@ -149,7 +160,7 @@ fn cloud_example_works(heading: &str, api_path: &str, old_record: &Value) {
         return;
     }
     let cloud = heading.to_lowercase();
-    let example = Example::new(heading, &format!("{cloud}-token-of-the-tests"));
+    let example = Example::of_provider(&cloud, "Common settings", &format!("{cloud}-token-of-the-tests"));
     example.dir.write("seed.json", &json!({&cloud: [old_record]}).to_string());
     example.dir.write("plan.json", "{}");
     let (script, port) = (format!("{ROOT}/tests/handlers/api/clouds.py"), example.port.to_string());
@@ -164,11 +175,12 @@ fn cloud_example_works(heading: &str, api_path: &str, old_record: &Value) {
 }
 
 #[test]
-fn the_own_handler_example_works_and_dns_md_lists_its_variables() {
+fn the_own_handler_example_works_and_the_manual_lists_its_variables() {
     if !installed(&["curl"]) {
         return;
     }
-    let example = Example::new("Your own handler", SECRET);
+    let own = section(HANDLERS, "Your own handler");
+    let example = Example::new(own, blocks(own, "json")[0].into(), own, SECRET);
     let script = example.dir.path.join("handlers/my-dns");
     executable(&script, &example.block("sh"));
     let stored = imaginary_api(example.port);
@@ -188,7 +200,10 @@ fn the_own_handler_example_works_and_dns_md_lists_its_variables() {
     let variables: Vec<_> = shown.split(['"', '=']).filter(|word| word.starts_with("PICORED_")).collect();
     assert!(!variables.is_empty(), "{shown}");
     for variable in variables {
-        assert!(example.section.contains(&format!("`{variable}`")), "{variable} is not documented");
+        assert!(
+            include_str!("../../etc/man/picored.json.5").contains(&format!("\\fB{variable}\\fR")),
+            "{variable} is not documented"
+        );
     }
     node.dry_run_notices_a_wrong_secret();
 }
@@ -216,18 +231,30 @@ fn imaginary_api(port: u16) -> Arc<Mutex<String>> {
     stored
 }
 
-/// One section of dns.md, with a directory that stands for `/etc/picored` and a port for the provider.
+/// One section of a page, with a directory that stands for `/etc/picored` and a port for the provider.
 struct Example {
     section: &'static str,
+    json: String,
+    env_line: &'static str,
     secret: String,
     dir: Folder,
     port: u16,
 }
 
 impl Example {
-    fn new(heading: &str, secret: &str) -> Example {
+    /// The handler in dns.md, changed to this provider, with its line for `dns.env` from the table.
+    fn of_provider(provider: &str, heading: &str, secret: &str) -> Example {
+        let row = DNS.lines().find(|line| line.starts_with(&format!("| `{provider}` |"))).expect(provider);
+        Self::new(section(DNS, heading), blocks(DNS, "json")[0].replace("cloudflare", provider), row, secret)
+    }
+
+    /// `about_secret` has the line for `dns.env`, as code.
+    fn new(section: &'static str, json: String, about_secret: &'static str, secret: &str) -> Example {
+        let env_line = about_secret.split('`').find(|code| code.ends_with("SECRET")).expect("a secret");
         let example = Example {
-            section: section(heading),
+            section,
+            json,
+            env_line,
             secret: secret.into(),
             dir: Folder::public(),
             port: free_port(),
@@ -236,7 +263,7 @@ impl Example {
             Command::new("cp").arg("-r").arg(Path::new(ROOT).join("etc/handlers")).arg(&example.dir.path),
         );
         example.dir.write("example.test", ZONE);
-        let env_file = example.dir.write("dns.env", &example.block("env"));
+        let env_file = example.dir.write("dns.env", &example.localize(env_line));
         fs::set_permissions(env_file, fs::Permissions::from_mode(0o600)).unwrap();
         example
     }
@@ -290,10 +317,7 @@ impl Example {
             "state": self.dir.path.join("picored.state"), "control": self.dir.path.join("socket"),
             "apps": {"web": {"checks": [{"tcp": address}], "rise": 1}},
         });
-        let mut config = merge(base, &self.block("json"));
-        if let Some(witness) = config.pointer_mut("/safety/witness") {
-            *witness = json!([format!("tcp://{address}")]);
-        }
+        let mut config = merge(base, &self.localize(&self.json));
         for (name, value) in local {
             config["handlers"]["dns"]["env"][name] = json!(value);
         }
@@ -343,7 +367,7 @@ impl Node<'_> {
     }
 
     fn dry_run_notices_a_wrong_secret(&self) {
-        let right = self.example.block("env");
+        let right = self.example.localize(self.example.env_line);
         let wrong = right.replace(&self.example.secret, "d3Jvbmcgd3Jvbmcgd3Jvbmc=");
         for (env_file, succeeded) in [(wrong, false), (right, true)] {
             self.example.dir.write("dns.env", &env_file);
@@ -353,8 +377,8 @@ impl Node<'_> {
     }
 }
 
-fn section(heading: &str) -> &'static str {
-    DNS.split("\n## ").find(|section| section.lines().next() == Some(heading)).expect(heading)
+fn section(page: &'static str, heading: &str) -> &'static str {
+    page.split("\n## ").find(|section| section.lines().next() == Some(heading)).expect(heading)
 }
 
 /// The contents of the code blocks in one language.

@@ -9,6 +9,7 @@ use crate::bare;
 use crate::machines::{Net, wait_for, wait_up_to};
 use crate::site::{DEPLOY, FILTER, NAMED, THREE, dns, furnished};
 
+pub const FOR_BIND: &str = "--dns nsupdate --dns-server 192.0.2.53 --ttl 30";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
 
 /// Returns the code blocks of the README's setup section, as (language, text).
@@ -28,12 +29,11 @@ fn blocks() -> Vec<(String, String)> {
     found
 }
 
-/// The README's `init`, changed for BIND as its table says, and its deploy.
+/// The README's `init`, changed for BIND as it says, and its deploy.
 pub fn commands_for_bind() -> [String; 2] {
     let steps = next(&mut blocks().into_iter(), "sh");
-    let for_bind = "--dns nsupdate --dns-server 192.0.2.53 --ttl 30";
-    assert!(include_str!("../../README.md").contains(for_bind));
-    let steps = steps.replace("\\\n", "").replace("--dns cloudflare", for_bind);
+    assert!(include_str!("../../README.md").contains(FOR_BIND));
+    let steps = steps.replace("\\\n", "").replace("--dns cloudflare", FOR_BIND);
     let ["make static", init, _token, deploy] = steps.lines().collect::<Vec<_>>()[..] else {
         panic!("{steps}")
     };
@@ -48,7 +48,7 @@ fn next(blocks: &mut std::vec::IntoIter<(String, String)>, language: &str) -> St
 }
 
 /// Each mistake: the server, the commands that make and undo it there, and what `scripts/deploy` must say.
-const MISTAKES: [(&str, &str, &str, &str); 5] = [
+const MISTAKES: [(&str, &str, &str, &str); 6] = [
     (
         "par1",
         "sed -i 's|location /|location = / { return 302 /login; } &|' /etc/nginx/nginx.conf",
@@ -74,6 +74,7 @@ const MISTAKES: [(&str, &str, &str, &str); 5] = [
         "mv /root/sendmail /usr/local/sbin",
         "no sendmail is installed",
     ),
+    ("nyc1", "FILTER iif eth0 tcp dport 443 reject", "nft flush ruleset", "no other server reaches it"),
     ("nyc1", "pkill -x cron", "cron", "cron is not running"),
 ];
 
@@ -108,7 +109,7 @@ fn mistakes_with_secrets(net: &Net) {
     par1.run("chmod 600 /etc/picored/dns.env");
     desk.run("cd /srv/picored; scripts/install --user picored root@par1");
     let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
-    let report = said.split("\npar1:\n").nth(1).unwrap_or_default();
+    let report = said.split("  FAIL  par1: ").nth(1).unwrap_or_default();
     assert!(
         code == 1 && report.contains("dns.env: permission denied") && report.contains("runs as picored"),
         "{said}"
@@ -126,22 +127,24 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     let Some(net) = furnished(THREE) else { return };
     let (desk, name_server) = (net.at("desk"), net.at("dns"));
     let mut blocks = blocks().into_iter();
-    let [_, events, zone, secret_line] =
-        ["sh", "sh", "text", "sh"].map(|language| next(&mut blocks, language));
+    let [_, events] = ["sh", "sh"].map(|language| next(&mut blocks, language));
     assert!(blocks.next().is_none(), "the README has a block that this test does not run");
 
-    // BIND, as the README's table and its last steps say.
-    name_server.run("tsig-keygen picored >/etc/bind.key");
-    name_server.write("/etc/named.conf", &format!("{NAMED}include \"/etc/bind.key\";\n{zone}\n"));
+    // BIND, as the page that the README links says.
+    let page = include_str!("../../etc/docs/dns.md");
+    let named_conf =
+        page.split("```").find_map(|block| block.strip_prefix("conf\n")).expect("BIND's settings");
+    let secret_line = page.split('`').find(|code| code.starts_with("DNS_TSIG=")).expect("its secret");
+    let secret = name_server.run("tsig-keygen picored | sed -n 's/.*secret \"\\(.*\\)\";/\\1/p'");
+    name_server.write("/etc/named.conf", &format!("{NAMED}{}", named_conf.replace("SECRET", secret.trim())));
     name_server.run("named -u root -c /etc/named.conf");
-    let secret = name_server.run("sed -n 's/.*secret \"\\(.*\\)\";/\\1/p' /etc/bind.key");
     wait_for("BIND to answer", || desk.try_run("dig +time=1 @192.0.2.53 example.com SOA").then_some(()));
     let [init, deploy] = commands_for_bind();
     let said = desk.run(&format!("cd /srv/picored\n{{ {init}; }} 2>&1"));
     assert!(said.contains("dns.env") && said.contains("DNS_TSIG="), "{said}");
     assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
     desk.run("grep -q '\"https\": \"https://www.example.com/' ~/picored.json");
-    desk.run(&secret_line.replace("SECRET", secret.trim()));
+    desk.write("~/dns.env", &secret_line.replace("SECRET", secret.trim()));
 
     mistakes_with_secrets(&net);
     for (server, make, undo, cause) in MISTAKES {
@@ -168,6 +171,10 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     wait_for("past events", || desk.try_run("grep -q . ~/events").then_some(()));
     net.at("par1").run("nginx -s stop");
     wait_up_to(Duration::from_secs(120), "par1 to go from DNS", || {
+        assert!(
+            !net.at("par1").code("picored status -v").1.contains("does not count yet"),
+            "`grace` is over"
+        );
         (dns(desk) == ["192.0.2.5", "203.0.113.10"]).then_some(())
     });
     for event in ["web is down at par1", "web should point to 192.0.2.5, 203.0.113.10"] {

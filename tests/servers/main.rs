@@ -11,6 +11,7 @@ mod bare;
 mod certificates;
 mod copies;
 mod deploy;
+mod first_cluster;
 mod five_minutes;
 mod follow;
 mod hand_over;

@@ -99,7 +99,7 @@ fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
 
 #[test]
 fn one_file_gives_each_server_its_addresses_and_apps() {
-    let mut blocks = code_blocks(include_str!("../../etc/docs/running.md"));
+    let mut blocks = code_blocks(include_str!("../../etc/docs/deploy.md"));
     let nodes = blocks.find(|block| block.starts_with("\"nodes\"")).expect("the page has an example");
     let Some(mut cluster) = Cluster::start(&[]) else { return };
     let config = cluster.config.as_object_mut().expect("an object");
@@ -302,7 +302,7 @@ pub fn recipe<const N: usize>(heading: &str) -> [&'static str; N] {
     code_blocks(section).collect::<Vec<_>>().try_into().expect("the test uses every block")
 }
 
-fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
+pub fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
     markdown.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').expect("a block has lines").1)
 }
 

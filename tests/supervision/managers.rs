@@ -196,7 +196,7 @@ fn under_systemd_the_drop_in_for_mail_gives_handlers_a_tmp_of_their_own() {
     if !can_test(&["systemctl"]) {
         return;
     }
-    let page = shipped("etc/docs/handlers.md");
+    let page = shipped("etc/docs/alerts.md");
     let setting = page.split('`').find(|code| code.starts_with("TemporaryFileSystem=")).expect("a drop-in");
     let script = "test ! -e /tmp/logs && mktemp /tmp/mail.XXXXXX && stat -f -c %T /tmp";
     let config =

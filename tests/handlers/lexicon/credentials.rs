@@ -5,6 +5,7 @@ use std::process::Command;
 use super::{CURRENT, HELPERS, is_installed};
 
 const MANUAL: &str = include_str!("../../../etc/docs/lexicon.md");
+const TRIED: &str = include_str!("README.md");
 /// Two settings, and other names for the key and its secret.
 const OPTIONAL: [&str; 4] = [
     "LEXICON_ROUTE53_PRIVATE_ZONE",
@@ -33,9 +34,9 @@ fn init_and_the_manual_name_the_variables_that_the_library_reads() {
     }
 }
 
-/// Those in the manual's table of what was tried. For PowerDNS, `init` takes picored's own handler.
+/// Those in the table of what was tried. For PowerDNS, `init` takes picored's own handler.
 fn counted_providers() -> Vec<&'static str> {
-    let table = MANUAL.lines().skip_while(|line| !line.starts_with("| Provider | Tried against"));
+    let table = TRIED.lines().skip_while(|line| !line.starts_with("| Provider | Tried against"));
     let first_cells = table.skip(2).map_while(|row| row.split('|').nth(1));
     let names = first_cells.flat_map(|cell| cell.split(',')).map(|name| name.trim_matches([' ', '`']));
 

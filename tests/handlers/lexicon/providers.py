@@ -1,6 +1,6 @@
 """A stand-in for the APIs of twelve providers: providers.py PORT FOLDER
 
-It answers the requests that the library's source makes, and is no proof of what the services do. lexicon.md says where
+It answers the requests that the library's source makes, and is no proof of what the services do. README.md says where
 the spellings and limits come from. All APIs share the zones example.test and other.test.
 
 Every request reads FOLDER/state.json and writes it back:

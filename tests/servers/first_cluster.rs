@@ -1,0 +1,179 @@
+//! Follows `etc/docs/first-cluster.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
+
+use serde_json::json;
+
+use crate::certificates::moving::{start_pebble, wait_for_dns, wait_for_visit};
+use crate::certificates::web::{CERTBOT, PROGRAMS};
+use crate::five_minutes::FOR_BIND;
+use crate::machines::{Machine, Net, wait_for};
+use crate::recipes::code_blocks;
+use crate::site::{self, ADDRESSES, THREE};
+
+const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
+const SITE: &str = "/etc/nginx/sites-enabled/www.example.com";
+/// Of the first deploy, which finds only that certificates are missing.
+const WORDS_MAX: usize = 250;
+
+struct Page {
+    init: &'static str,
+    version: &'static str,
+    copy: &'static str,
+    deploy: &'static str,
+    nginx: &'static str,
+    certbot: &'static str,
+    status: &'static str,
+    sites: &'static str,
+    release: &'static str,
+    rollback: &'static str,
+}
+
+#[test]
+fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_rollback() {
+    let blocks = Vec::from_iter(code_blocks(include_str!("../../etc/docs/first-cluster.md")));
+    let [_apt, init, version, copy, deploy, nginx, certbot, status, sites, release, rollback] =
+        blocks.try_into().expect("the test uses every block");
+    let page = Page { init, version, copy, deploy, nginx, certbot, status, sites, release, rollback };
+
+    let Some(net) = site_on_one_server(&page) else { return };
+    let desk = net.at("desk");
+    desk.run("python3 /srv/picored/tests/servers/certificates/visitor.py www.example.com >~/visits 2>&1 &");
+    wait_for_visit(desk, "203.0.113.10");
+
+    move_to_three_servers(&net, &page);
+    add_a_second_site(&net, &page);
+    release_and_roll_back(desk, &page);
+
+    desk.run("pkill -x python3");
+    assert_eq!(desk.code("grep -v ' OK$' ~/visits").1, "", "requests were lost");
+}
+
+fn site_on_one_server(page: &Page) -> Option<Net> {
+    Net::new(&[&PROGRAMS[..], &["php", "rsync"]].concat())?;
+    let net = site::with_bind(THREE, "shop A 203.0.113.10")?;
+    net.at("dns").run("sed -i '/AAAA/d; s/198.18.0.99/203.0.113.10/' /var/lib/bind/example.com");
+    site::new_dns_key(&net);
+    start_pebble(&net);
+
+    for server in SERVERS.map(|name| net.at(name)) {
+        wait_for("port 80 to be free", || (!server.try_run("pkill -x nginx")).then_some(()));
+        server.run("rm -rf /etc/letsencrypt");
+        server.write("/etc/letsencrypt/cli.ini", CERTBOT);
+        server.write("/etc/nginx/nginx.conf", NGINX);
+        server.run(
+            "mkdir -p /var/www/html /run/php; $(ls /usr/sbin/php-fpm* | head -n 1)
+             ln -s /run/php/php*-fpm.sock /run/php/php-fpm.sock; nginx",
+        );
+    }
+
+    let fra1 = net.at("fra1");
+    let before = page.nginx.replace("include /etc/picored-web/nginx.conf;", "");
+    fra1.write(SITE, &before.replace("/var/www/www.example.com/current", "/var/www/html"));
+    fra1.run(&format!("printf '{}' >/var/www/html/index.php", index("first")));
+    fra1.run(page.certbot);
+    net.at("desk").write("~/site/index.php", &index("first"));
+    Some(net)
+}
+
+fn move_to_three_servers(net: &Net, page: &Page) {
+    let [desk, fra1] = ["desk", "fra1"].map(|name| net.at(name));
+    let is_needed = |line: &&str| *line != "make static" && !line.contains("CLOUDFLARE_API_TOKEN");
+    let init = Vec::from_iter(page.init.lines().filter(is_needed)).join("\n");
+    succeeds(desk, &init.replace("--dns cloudflare", FOR_BIND));
+    insert(desk, page.version, "\"checks\"");
+    // There is no Internet here for the other witnesses.
+    site::edit(desk, |file| file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]));
+
+    succeeds(desk, page.copy);
+    fra1.run(&format!("sed -i 's|/var/www/html|/var/www/www.example.com/current|' {SITE}"));
+    fra1.reload("nginx");
+
+    let (code, said) = types(desk, page.deploy);
+    assert!(code == 1 && said.matches("FAIL").count() == 1 && !said.contains("firewall"));
+    assert!(said.split_whitespace().count() <= WORDS_MAX && said.ends_with("Deploy again.\n"));
+    wait_for_dns(net, &["fra1"]);
+
+    fra1.run(&format!("sed -i '/^server {{/a include /etc/picored-web/nginx.conf;' {SITE}"));
+    fra1.reload("nginx");
+    for server in ["par1", "nyc1"].map(|name| net.at(name)) {
+        server.write(SITE, page.nginx);
+        server.run(page.certbot);
+    }
+
+    let said = succeeds(desk, page.deploy);
+    assert!(said.contains("The hand-over works") && !said.contains("WARNING"));
+    wait_for_dns(net, &SERVERS);
+    succeeds(desk, page.status);
+    ADDRESSES.into_iter().for_each(|address| wait_for_visit(desk, address));
+}
+
+fn add_a_second_site(net: &Net, page: &Page) {
+    let desk = net.at("desk");
+    let for_shop =
+        |text: &str| text.replace("www.example.com", "shop.example.com").replace("~/site", "~/shop");
+    desk.write("~/shop/index.php", &index("shop"));
+    desk.run("cp ~/site/health.php ~/shop");
+
+    succeeds(desk, &for_shop(page.copy));
+    for server in SERVERS.map(|name| net.at(name)) {
+        server.write(&for_shop(SITE), &for_shop(page.nginx));
+        server.run(&for_shop(page.certbot));
+    }
+    insert(desk, page.sites, "\"apps\": {");
+
+    let said = succeeds(desk, page.deploy);
+    assert!(
+        said.contains("add the site shop") && !said.contains("remove the site") && !said.contains("WARNING")
+    );
+    assert_eq!(site::answers(desk, "shop.example.com A"), ADDRESSES);
+    assert_eq!(pages(desk, "shop"), ["shop OK"; 3]);
+    succeeds(desk, page.status);
+}
+
+fn release_and_roll_back(desk: &Machine, page: &Page) {
+    desk.write("~/site/index.php", &index("second"));
+    let said = succeeds(desk, page.release);
+    assert!(!said.contains("get errors") && !said.contains("WARNING"));
+    assert_eq!(pages(desk, "www"), ["second OK"; 3]);
+
+    let earlier = said.split_whitespace().next_back().expect("the ID");
+    succeeds(desk, &page.rollback.replace("ID", earlier));
+    assert_eq!(pages(desk, "www"), ["first OK"; 3]);
+}
+
+fn index(release: &str) -> String {
+    format!("<?php echo \"{release} OK\";")
+}
+
+/// What each server answers.
+fn pages(desk: &Machine, site: &str) -> [String; 3] {
+    let curl = "curl -sS --cacert ~/root.pem --connect-to";
+    ADDRESSES.map(|address| desk.run(&format!("{curl} ::{address}: https://{site}.example.com/")))
+}
+
+fn insert(desk: &Machine, text: &str, before: &str) {
+    let file = desk.run("cat ~/picored.json");
+    desk.write("~/picored.json", &file.replacen(before, &format!("{text}{before}"), 1));
+}
+
+/// The operator answers each question with yes.
+fn types(desk: &Machine, commands: &str) -> (i32, String) {
+    let (code, said) = desk.code(&format!("cd /srv/picored; yes | {{ set -e; {commands}\n}} 2>&1"));
+    println!("$ {commands}{said}");
+    (code, said)
+}
+
+#[track_caller]
+fn succeeds(desk: &Machine, commands: &str) -> String {
+    let (code, said) = types(desk, commands);
+    assert_eq!(code, 0);
+    said
+}
+
+const NGINX: &str = "user www-data;
+events { }
+pid /run/nginx.pid;
+error_log /var/log/nginx/error.log;
+http {
+    include /etc/nginx/sites-enabled/*;
+}
+";
