@@ -15,9 +15,16 @@ demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and
 	cargo build --release --locked --no-default-features
 	@scripts/dev/demo
 
-test: ## run all tests (see tests/README.md)
+# `make test test-rest` runs both in one schedule, in which the simulator uses the time that the others wait.
+test: ## run the tests that prove the product (see tests/README.md)
 	@scripts/dev/setup test
-	@scripts/dev/test
+	@scripts/dev/test $(if $(filter test-rest,$(MAKECMDGOALS)),--all)
+
+test-rest: ## run all other tests
+ifeq ($(filter test,$(MAKECMDGOALS)),)
+	@scripts/dev/setup test
+	@scripts/dev/test --rest
+endif
 
 quick: ## run the tests that need no other programs and no waiting
 	@scripts/dev/setup build
@@ -121,7 +128,7 @@ many: ## measure up to 64 sites on three servers, and up to 256 servers (PARTS=s
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/many $(PARTS)
 
-providers: ## compare the DNS providers' handlers with those of 0.4, under rate limits (PROVIDERS=, SITES=, VERSIONS=)
+providers: ## measure failovers at five DNS providers, under their rate limits (PROVIDERS=, SITES=)
 	@scripts/dev/setup test
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/providers
@@ -130,7 +137,7 @@ install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/insta
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
 
 help: ## print this list
-	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
+	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test quick handlers certificates interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help
+.PHONY: all demo test test-rest quick handlers certificates interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help
