@@ -104,7 +104,10 @@ fn a_minority_opens_its_door_although_it_has_a_healthy_server() {
     let mut world = closed(cluster(first_seed(), 5, |_| {}));
     world.partition(&["n1", "n2"]);
     world.run_for(mins(2));
-    assert!(!is_closed(&world, "n2") && said(&mut world, "why").contains("open: this node may not act"));
+    assert!(
+        !is_closed(&world, "n2")
+            && said(&mut world, "why").contains("accepts visitors: this node may not act")
+    );
 }
 
 /// In a large cluster, gossip needs much longer than the lapse to show that all others are gone.
