@@ -6,12 +6,14 @@ also in the release's file .version, from which picored knows a server that has 
 
 from __future__ import annotations
 
+import difflib
 import hashlib
 import os
 import pathlib
 import re
 import shlex
 import shutil
+import stat
 from collections import Counter
 
 from . import Failure, Options, say
@@ -24,7 +26,9 @@ from .turn import turns
 from .wanted import CONFIG
 
 VERSION_FILE = ".version"
-LEFT_OUT = (".git", VERSION_FILE)
+IN_CURRENT = f"/current/{VERSION_FILE}"
+# This is left out in all folders.
+GIT = ".git"
 # A checkout gives all files the same new time, so only their content can be compared. The web server must read them.
 RSYNC = ["rsync", "-rlptz", "--checksum", "--delete", "--chmod=u+rwX,go+rX,go-w"]
 
@@ -33,6 +37,8 @@ class Publication:
     def __init__(self, cluster: Cluster, options: Options, source: str, root: str) -> None:
         if not re.fullmatch(r"(/[\w-][\w.-]*){2,}/?", root, re.ASCII):
             raise Failure(f"--to {root}: name a folder on the servers, such as /var/www/www.example.com", 64)
+        if os.path.basename(root.rstrip("/")) in ("current", "releases"):
+            raise Failure(f"--to {root}: name the folder above it, in which deploy makes current and releases", 64)
         self.cluster, self.options, self.root = cluster, options, root.rstrip("/")
 
         self.folder = None if is_id(source) and not os.path.exists(source) else pathlib.Path(source)
@@ -53,7 +59,11 @@ class Publication:
             return
         if not self.folder:
             names = ", ".join(server.name for server in self.lacking)
-            raise Failure(f"there is no folder {self.id} here, and no such release on {names}; nothing was changed")
+            kept = filter(is_id, self.lacking[0].attempt("ls", "-t", f"{self.root}/releases")[1].decode().split())
+            raise Failure(
+                f"there is no folder {self.id} here, and no such release on {names}; nothing was changed. "
+                f"{self.lacking[0].name} has: {', '.join(kept) or 'none'}"
+            )
         if not shutil.which("rsync"):
             raise Failure("install rsync on this machine; nothing was changed")
         if names := ", ".join(server.name for server in self.lacking if server.attempt("command", "-v", "rsync")[0]):
@@ -61,9 +71,14 @@ class Publication:
 
     def run(self, flags: list[str], command: str | None) -> None:
         """`command` runs after each switch."""
-        if self.lacking:
+        if self.folder and self.lacking:
             names = ", ".join(server.name for server in self.lacking)
             say(f"Copy {self.folder} to {self.release} on {names}.")
+            if private := private_files(self.folder):
+                say(f"Note: all users of the servers can then read private files, such as {private[0]}.")
+        if not any(self.current.values()):
+            say(f"Note: {self.root} has no release yet. Visitors get this one only if the web server serves `current`.")
+            self.warn_of_other_folders()
 
         switch = switch_command(self.root, self.id)
         job = Job(f"{switch} && {shlex.join(['sh', '-c', command])}" if command else switch, reboots=False)
@@ -81,6 +96,14 @@ class Publication:
         say(f"{self.root}/current is release {self.id}.{way_back(earlier)}")
         if names := self.cluster.left_out():
             say(f"Note: when {names} is back, publish again. picored keeps an old copy out of DNS until then.")
+
+    def warn_of_other_folders(self) -> None:
+        """A new site is published before the file has it, so this is no error."""
+        versions = versions_on(self.cluster.servers[0])
+        roots = [path.removesuffix(IN_CURRENT) for path in versions if path.endswith(IN_CURRENT)]
+        if roots and self.root not in roots:
+            nearest = difflib.get_close_matches(self.root, roots, n=1, cutoff=0)[0]
+            say(f"WARNING: no site of picored is in that folder. Unless this is a new site, write --to {nearest}")
 
     def is_in_use(self) -> bool:
         for server in self.cluster.servers:
@@ -117,9 +140,8 @@ class Publication:
             rolling.carry_out(plan)
 
     def check_version(self, server: Server) -> None:
-        path = f"{self.root}/current/{VERSION_FILE}"
-        apps = expanded(server.read([CONFIG]), "apps")
-        if not any(app.get("version") == path for app in apps.values()):
+        path = self.root + IN_CURRENT
+        if path not in versions_on(server):
             raise Failure(
                 f'a server that misses this release would go unnoticed. Add "version": "{path}" to the site\'s app, '
                 "and deploy first; nothing was changed"
@@ -131,7 +153,7 @@ class Publication:
         part = f"{self.release}.part"
         server.call("mkdir", "-p", part)
 
-        options = [f"--exclude=/{name}" for name in LEFT_OUT]
+        options = [f"--exclude={GIT}", f"--exclude=/{VERSION_FILE}"]
         if is_id(self.current[server.name]):
             options.append(f"--link-dest={self.root}/releases/{self.current[server.name]}")
         code = self.cluster.ssh.rsync(server.shell, [*RSYNC, *options, f"{self.folder.absolute()}/"], f"{part}/")
@@ -140,6 +162,10 @@ class Publication:
         if release_id(self.folder) != self.id:
             raise Failure(f"{self.folder} has changed during the copy; every server keeps its release.")
         server.call("finish_release", self.root, self.id)
+
+
+def versions_on(server: Server) -> list[str]:
+    return [app["version"] for app in expanded(server.read([CONFIG]), "apps").values() if "version" in app]
 
 
 def is_id(text: str) -> bool:
@@ -161,7 +187,7 @@ def way_back(earlier: list[str]) -> str:
 def release_id(folder: pathlib.Path) -> str:
     if not folder.is_dir():
         raise Failure(f"--publish {folder}: there is no such folder", 64)
-    if not (paths := paths_in(folder, LEFT_OUT)):
+    if not (paths := [path for path in paths_in(folder) if path != folder / VERSION_FILE]):
         raise Failure(f"--publish {folder}: the folder is empty; nothing was changed", 64)
 
     digest = hashlib.sha256()
@@ -170,12 +196,16 @@ def release_id(folder: pathlib.Path) -> str:
     return digest.hexdigest()[:12]
 
 
-def paths_in(folder: pathlib.Path, left_out: tuple[str, ...] = ()) -> list[pathlib.Path]:
+def paths_in(folder: pathlib.Path) -> list[pathlib.Path]:
     paths = []
     for path in sorted(folder.iterdir()):
-        if path.name not in left_out:
+        if path.name != GIT:
             paths += [path, *(paths_in(path) if path.is_dir() and not path.is_symlink() else [])]
     return paths
+
+
+def private_files(folder: pathlib.Path) -> list[pathlib.Path]:
+    return [path.relative_to(folder) for path in paths_in(folder) if not path.lstat().st_mode & stat.S_IROTH]
 
 
 def description(path: pathlib.Path) -> bytes:
@@ -188,4 +218,4 @@ def description(path: pathlib.Path) -> bytes:
     with path.open("rb") as file:
         while block := file.read(1 << 20):
             digest.update(block)
-    return (b"program " if path.stat().st_mode & 0o100 else b"file ") + digest.hexdigest().encode()
+    return (b"program " if path.stat().st_mode & stat.S_IXUSR else b"file ") + digest.hexdigest().encode()

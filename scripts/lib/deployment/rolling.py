@@ -39,16 +39,14 @@ class Rolling:
 
     def is_well(self, name: str) -> bool:
         """A well server gets no turn until an impaired one is repaired, if that is the only other."""
-        instances = [one for app in self.statuses[name]["apps"] for one in app["instances"] if one["node"] == name]
-        return all(one.get("verdict", "well") == "well" for one in instances)
+        return own_verdicts(self.statuses[name]) <= {"well"}
 
     def rank(self, name: str) -> int:
         """No other server gets a turn while one has it, and one that is out takes nothing away."""
         status = self.statuses[name]
         if turns(status):
             return IN_TURN
-        is_out = any(app["state"] in ("down", "maint") for app in status["apps"])
-        return OUT if is_out or name in self.journal.behind() else SERVING
+        return OUT if is_out(status) or name in self.journal.behind() else SERVING
 
     def announce(self, servers: list[Server], work: str) -> None:
         names = ", then ".join(server.name for server in servers)
@@ -199,6 +197,16 @@ class Rolling:
         if "--force" in self.flags or not (apps := served_only_by(status, repaired)):
             return []
         return [f"only {status['node']} serves {', '.join(apps)}; --force runs the command there while visitors come"]
+
+
+def own_verdicts(status: Any) -> set[str]:
+    instances = [one for app in status["apps"] for one in app["instances"] if one["node"] == status["node"]]
+    return {one.get("verdict", "well") for one in instances}
+
+
+def is_out(status: Any) -> bool:
+    """A server that nobody reaches still passes its own checks."""
+    return any(app["state"] in ("down", "maint") for app in status["apps"]) or "unreachable" in own_verdicts(status)
 
 
 def is_old_copy(status: Any) -> bool:

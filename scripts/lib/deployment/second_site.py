@@ -27,9 +27,10 @@ def with_templates(text: bytes) -> bytes:
     name, handler = first_dns_handler(handlers, sites)
     names = dns_names(handler["env"]["DNS_NAME"])
     for site, its_names in sites.items():
-        if site in apps or set(names) & set(dns_names(its_names)):
+        if taken := {site} & set(apps) or set(names) & set(dns_names(its_names)):
             raise Failure(
-                f'"sites" has {site}, which is an app already. List only the further sites there; nothing was changed'
+                f'"sites" has {min(taken)}, which belongs to an app already. List only the further sites there; '
+                "nothing was changed"
             )
 
     env = {key: value for key, value in handler["env"].items() if key not in OF_ONE_ZONE}

@@ -16,7 +16,7 @@ from deployment.journal import Job, Journal, in_few_turns
 from deployment.preflight import Line
 from deployment.relay import Relay
 from deployment.release import Release
-from deployment.rolling import Rolling
+from deployment.rolling import Rolling, is_out
 from deployment.second_site import with_templates
 from deployment.shell import Shell
 from deployment.turn import Turn
@@ -210,12 +210,17 @@ class SecondSites(unittest.TestCase):
         self.assertNotIn("version", plan.expanded(self.file({"b": "b.test"}, version="/srv/v"), "apps")["b"])
 
     def test_a_copy_that_would_be_wrong_is_refused(self):
-        for listed in {"web": "b.test"}, {"b": "WWW.a.test"}:
-            self.assertRaisesRegex(Failure, "an app already", self.file, listed)
+        for listed, taken in ({"web": "b.test"}, "web"), ({"b": "WWW.a.test"}, "www.a.test"):
+            self.assertRaisesRegex(Failure, f"has {taken}, which belongs to an app already", self.file, listed)
         self.assertRaisesRegex(Failure, "wrong site", self.file, {"b": "b.test"}, "https://data.test/")
 
 
 class Ports(unittest.TestCase):
+    def test_a_release_does_not_wait_for_a_server_that_nobody_reaches(self):
+        instances = [{"node": "a", "verdict": "well"}, {"node": "b", "verdict": "unreachable"}]
+        apps = [{"state": "up", "instances": instances}]
+        self.assertEqual([is_out({"node": name, "apps": apps}) for name in "ab"], [False, True])
+
     def verdicts(self, closed, new="abc"):
         def seen_by(me):
             return [Line("note" if name in closed else "ok", "", "verify", name) for name in "abc" if name != me]

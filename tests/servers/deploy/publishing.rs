@@ -22,9 +22,12 @@ fn set_up(net: &Net) {
     let desk = net.at("desk");
     desk.write("~/site/page", "first");
     desk.write("~/site/.git/config", "private");
+    desk.write("~/site/a b/.git/config", "private");
     desk.write("~/site/a b/it's same", "same");
-    deploy(desk, &format!("{PUBLISH} ~/site"));
-    net.at("par1").run("cd /var/site/current; test ! -e .git && su -s /bin/sh www-data -c 'cat page a*/*'");
+    desk.run("chmod -R go+rX ~/site; chmod 600 ~/site/page");
+    assert!(deploy(desk, &format!("{PUBLISH} ~/site")).contains("private files, such as page"));
+    net.at("par1").run("cd /var/site/current; su -s /bin/sh www-data -c 'cat page a*/*'");
+    assert_eq!(net.at("par1").run("find /var/site -name .git"), "");
 
     for server in SERVERS.map(|name| net.at(name)) {
         server.run("sed -i '/8080/s|return 200 OK;|root /var/site/current; try_files /page =500;|' /etc/nginx/nginx.conf");
@@ -36,6 +39,7 @@ fn set_up(net: &Net) {
 
     edit(desk, |file| file["apps"]["web"]["version"] = json!("/var/site/current/.version"));
     deploy(desk, "");
+    assert!(deploy(desk, "--dry-run --publish ~/site --to /var/stie").contains("write --to /var/site"));
 }
 
 fn a_bad_release_stops_at_one_server(net: &Net) {
@@ -46,6 +50,8 @@ fn a_bad_release_stops_at_one_server(net: &Net) {
     assert_eq!(pages(net), ["", "first", "first"]);
 
     let earlier = said.split_whitespace().next_back().expect("the way back");
+    let (code, said) = desk.code(&format!("{DEPLOY} {PUBLISH} 0123456789ab 2>&1"));
+    assert!(code == 1 && said.contains(earlier), "{said}");
     assert!(deploy(desk, &format!("{PUBLISH} {earlier}")).contains("Done on fra1."));
     assert!(pages(net) == ["first"; 3] && dns(desk) == ADDRESSES);
 }
