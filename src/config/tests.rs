@@ -127,8 +127,8 @@ fn the_example_is_parsed_as_written() {
         (dns.mode, dns.place, dns.env.len(), dns.user.as_deref()),
         (Mode::Sync, Place::One, 4, Some("nobody"))
     );
-    for told in [mail, chat] {
-        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 18, 1));
+    for (told, events) in [(mail, 0), (chat, 3)] {
+        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, events, 1));
     }
     let programs: Vec<&str> = config.programs.iter().map(|program| program.text.as_str()).collect();
     assert_eq!(

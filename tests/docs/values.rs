@@ -296,6 +296,7 @@ fn good_values(table: &Object, key: &Entry) -> Vec<Value> {
         "deadtime" => vec![json!("off")],
         "debounce" | "resync" | "half_delay" => vec![json!("3s")],
         "interval" | "fastinter" | "timeout" | "rise" | "fall" => vec![json!(7)],
+        "events" => vec![json!(["app-down", "site-down"])],
         "label" => vec![json!("blue")],
         "where" => vec![json!("all"), json!("self")],
         "quorum" => vec![json!("off")],
