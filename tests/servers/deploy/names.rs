@@ -20,7 +20,7 @@ www.shop CNAME shop"#;
 
 /// Each name has a certificate file, which nginx reads for each connection.
 const NGINX: &str = "user root; events { } pid /run/nginx.pid; error_log /var/log/nginx/error.log;
-http { log_format hosts $host; access_log /var/log/hosts hosts;
+http { log_format hosts $host$uri; access_log /var/log/hosts hosts;
     ssl_certificate /etc/nginx/$ssl_server_name.pem; ssl_certificate_key site.key;
     server { listen 443 ssl; server_name shop.example.com; return 301 https://www.$host$request_uri; }
     server { listen 443 ssl; server_name www.shop.example.com; return 200 OK; } }\n";
@@ -77,8 +77,9 @@ fn a_site_with_a_redirect_and_a_cname_moves_in_and_each_certificate_is_watched()
     wait_for_mail(par1, "shop.example.com fails");
     let (code, status) = fra1.code("picored status");
     assert!(code == 1 && status.contains("on par1, shop.example.com fails"), "{status}");
-    let requests = fra1.run("sort -u /var/log/hosts");
-    assert_eq!(requests.trim(), WWW, "the checks remember the redirect");
+    // The test of the hand-over asks each name.
+    let requests = fra1.run("grep -vF /.picored-web/test/ /var/log/hosts | sort -u");
+    assert_eq!(requests.trim(), format!("{WWW}/"), "the checks remember the redirect");
     assert_eq!(answers(desk, WWW, "A"), both);
 
     // The fault stops no deploy, because that makes nothing worse.
