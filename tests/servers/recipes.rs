@@ -395,9 +395,11 @@ impl Cluster {
     fn configure(&self, command: &str) {
         let mut config = self.config.clone();
         for app in config["apps"].as_object_mut().expect("the README has apps").values_mut() {
-            app["interval"] = json!("2s");
-            app["rise"] = json!(1);
-            app["grace"] = json!("0s");
+            if app["checks"] != "always_up" {
+                app["interval"] = json!("2s");
+                app["rise"] = json!(1);
+                app["grace"] = json!("0s");
+            }
             app["hold_up"] = json!("1s");
         }
         for server in self.servers() {

@@ -21,7 +21,9 @@ fn dns_is_right_after_each_step() {
     let Some(net) = with_bind(&format!("{THREE}\n{OSA1} osa1"), "") else { return };
     let desk = net.at("desk");
     init(desk, SITE, NODES);
-    desk.run("sed -i 's|http://{addr}|http://127.0.0.1|' ~/picored.json"); // as version 0.3 wrote it
+    // As version 0.3 wrote it.
+    desk.run("sed -i 's|http://{addr}|http://127.0.0.1|' ~/picored.json");
+    edit(desk, |file| drop(file["apps"]["web"].as_object_mut().expect("an app").remove("outside")));
     deploy(desk, released(desk));
     assert_eq!(dns(desk), ADDRESSES);
     net.at("par1").run("nginx -s stop");

@@ -1,7 +1,7 @@
 //! Servers as people rent them, and what the plan says about a site that is not ready.
 
 use crate::machines::{Net, wait_for};
-use crate::site::{ADDRESSES, DEPLOY, FILTER, THREE, dns, init, with_bind};
+use crate::site::{ADDRESSES, DEPLOY, FILTER, THREE, dns, edit, init, with_bind};
 
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
 const ADMIN: &str = "mkdir -p /home /etc/sudoers.d; useradd -m -N -s /usr/bin/SHELL operator1
@@ -56,14 +56,15 @@ fn any_login_works_over_one_connection_and_an_interruption_leaves_no_secret() {
         "{refusal}"
     );
     init(desk, site, "fra1=203.0.113.10,par1=operator1@198.51.100.7,nyc1=operator1@192.0.2.5");
+    // nyc1's firewall is meant to be closed.
+    edit(desk, |file| file["apps"]["web"]["outside"] = "off".into());
     desk.run("/srv/picored/target/static/picored-x86_64 -c ~/picored.json check-config");
 
     let plan = deploy_up_to_the_question(&net);
-    for note in
-        ["example.com points to", "shop.example.com has a TTL of 3600 s", "A crash of picored on nyc1 would"]
-    {
+    for note in ["example.com points to", "shop.example.com has a TTL of 3600 s"] {
         assert!(plan.contains(&format!("Note: {note}")) && !plan.contains("pass word"), "{plan}");
     }
+    assert_eq!(plan.matches("If picored crashes on nyc1").count(), 1, "{plan}");
     let has_files = |name: &&str| net.at(name).try_run("ls -d /etc/picored* || pgrep picored");
     assert!(SERVERS.iter().all(has_files));
     desk.run("pkill -9 -x ssh; pkill -9 -x script");
