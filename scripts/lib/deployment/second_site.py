@@ -11,6 +11,7 @@ from typing import Any
 
 from . import Failure
 from .json_edit import members_of, with_member
+from .zone import split_names
 
 # These are true of the first site only. Without them, the handler finds each name's zone.
 OF_ONE_ZONE = ("DNS_ZONE", "CLOUDFLARE_ZONE_ID")
@@ -25,9 +26,9 @@ def with_templates(text: bytes) -> bytes:
         return text
 
     name, handler = first_dns_handler(handlers, sites)
-    names = dns_names(handler["env"]["DNS_NAME"])
+    names = split_names(handler["env"]["DNS_NAME"])
     for site, its_names in sites.items():
-        if taken := {site} & set(apps) or set(names) & set(dns_names(its_names)):
+        if taken := {site} & set(apps) or set(names) & set(split_names(its_names)):
             raise Failure(
                 f'"sites" has {min(taken)}, which belongs to an app already. List only the further sites there; '
                 "nothing was changed"
@@ -62,7 +63,3 @@ def app_template(apps: Any, app: str, names: list[str]) -> Any:
     if "{host}" not in template.get("version", "{host}"):
         del template["version"]
     return template
-
-
-def dns_names(text: str) -> list[str]:
-    return [name.rstrip(".").lower() for name in text.split()]

@@ -9,7 +9,7 @@ from typing import Any
 from . import Failure
 from .plan import expanded
 from .wanted import Files, settings
-from .zone import is_proxied, listed
+from .zone import is_proxied, listed, split_names
 
 
 @dataclass(frozen=True)
@@ -83,7 +83,7 @@ def dns_names(handler: Any, files: Files) -> list[str]:
     secrets = files.get(handler.get("env_file"), b"").decode(errors="replace")
     in_secrets = re.search(r"""(?m)^\s*(?:export\s+)?DNS_NAME\s*=\s*["']?([^"'#\n]*)""", secrets)
     text = in_secrets[1] if in_secrets else handler.get("env", {}).get("DNS_NAME", "")
-    return [name.rstrip(".").lower() for name in text.split()]
+    return split_names(text)
 
 
 def addresses_in(files: Files, app: str = "") -> dict[str, str]:

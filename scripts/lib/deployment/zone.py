@@ -85,3 +85,8 @@ def of_spf(text: str, ours: set[str]) -> Iterator[str]:
 
 def listed(addresses: Iterable[str]) -> str:
     return ", ".join(sorted(addresses)) or "no address"
+
+
+def split_names(text: str) -> list[str]:
+    """The DNS names in a setting such as DNS_NAME, in a form that can be compared."""
+    return [name.rstrip(".").lower() for name in text.split()]
