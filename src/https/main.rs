@@ -5,6 +5,7 @@ mod certificate;
 mod client_cert;
 mod errors;
 mod file;
+mod provider;
 mod trust;
 
 use core::time::Duration;
@@ -58,9 +59,7 @@ fn run() -> Result<String, Outcome> {
         || untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"));
     let (mut target, timeout, trusted) = parse_request(&text).ok_or_else(unreadable)?;
     let tls = &target.tls.clone().ok_or_else(unreadable)?;
-    // It is deprecated for lack of post-quantum key exchange. Web servers also offer the classic kinds.
-    #[allow(deprecated)]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = provider::provider();
     let client_cert = Arc::new(ClientCert::load(tls.client_cert.as_deref(), &provider).map_err(untried)?);
     let algorithms = provider.signature_verification_algorithms;
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 use std::io::ErrorKind;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use picored::driver::net::error_text;
 use ureq::http;
@@ -65,10 +65,7 @@ impl<'a> Direct<'a> {
             roots = trust::roots(self.environment).map_err(|why| Failure::Tls(Fault::Setting(why)))?;
         }
 
-        // It is deprecated for lack of post-quantum key exchange. Servers also offer the classic kinds.
-        #[allow(deprecated)]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider);
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(super::provider::provider());
 
         let config = Agent::config_builder()
             .tls_config(tls.root_certs(RootCerts::Specific(roots.into())).build())

@@ -7,6 +7,9 @@ mod direct;
 #[cfg(feature = "https")]
 mod eyeballs;
 #[cfg(feature = "https")]
+#[path = "../../https/provider.rs"]
+mod provider;
+#[cfg(feature = "https")]
 mod proxy;
 #[cfg(feature = "https")]
 mod trust;

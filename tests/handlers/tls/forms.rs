@@ -77,6 +77,19 @@ impl Nginx {
 }
 
 #[test]
+fn the_cheapest_key_exchange_that_the_server_allows_is_used() {
+    for (allowed, used) in
+        [("auto", "X25519"), ("prime256v1:secp384r1", "prime256v1"), ("secp384r1", "secp384r1")]
+    {
+        let settings = format!("ssl_ecdh_curve {allowed}; return 200 $ssl_curve;");
+        let Some(nginx) = Nginx::start(&settings) else { return };
+
+        let said = nginx.check(json!({ "any_certificate": true, "body_contains": used }));
+        assert!(said.starts_with(PASS), "{allowed}: {said}");
+    }
+}
+
+#[test]
 fn a_client_certificate_works_or_is_explained() {
     let asks = "ssl_client_certificate ca.crt; ssl_verify_client on; ssl_verify_depth 2;";
     let Some(nginx) = Nginx::start(asks) else { return };
