@@ -222,10 +222,17 @@ pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
     if !metadata.is_file() {
         return Err(io::Error::other("is not a regular file"));
     }
+
+    let too_long = || io::Error::other(format!("is longer than {max} bytes"));
+    if metadata.len() > max as u64 {
+        return Err(too_long());
+    }
+
+    // The file may grow meanwhile, and those in /proc report no length.
     let mut bytes = Vec::new();
     file.take(max as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > max {
-        return Err(io::Error::other(format!("is longer than {max} bytes")));
+        return Err(too_long());
     }
     let text = String::from_utf8(bytes).map_err(|_| io::Error::other("is not UTF-8 text"))?;
     Ok((text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text), metadata))
