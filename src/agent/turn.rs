@@ -53,6 +53,7 @@ impl Agent {
     pub(super) fn finish_frequent(&mut self, now: Instant) {
         self.drain_membership(now);
         self.advance_pings(now);
+        self.dirty |= self.rules.awaits_ping != self.membership.awaits_ping();
         if self.dirty && now >= self.rests_until {
             self.run_pass(now);
             self.rests_until = now + self.rest();

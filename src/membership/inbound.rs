@@ -22,6 +22,8 @@ pub(super) struct Inbound {
     accused_probes: u32,
     /// The probes that only TCP has answered.
     tcp_probes: u32,
+    /// See [`Membership::await_ping`].
+    is_ping_awaited: bool,
 }
 
 impl Inbound {
@@ -41,6 +43,16 @@ impl Membership {
     pub fn unreachable_at(&self) -> Option<SocketAddr> {
         let is_unreachable = self.inbound.accused_probes >= ACCUSED_PROBES && self.has_running_peers();
         is_unreachable.then_some(self.config.advertise)
+    }
+
+    /// Only the next ping from a peer ends [`Membership::awaits_ping`].
+    pub fn await_ping(&mut self) {
+        self.inbound.is_ping_awaited = true;
+    }
+
+    /// False while no peer is alive that could send it.
+    pub fn awaits_ping(&self) -> bool {
+        self.inbound.is_ping_awaited && self.running_peers().any(|peer| peer.state == State::Alive)
     }
 
     /// Without UDP, only the table of `node` can show that this node is accused.

@@ -128,6 +128,24 @@ fn neither_a_reboot_nor_an_outage_of_the_line_brings_the_old_address_back() {
     });
 }
 
+/// After these outages the node sees its peers again before its self-check fails.
+#[test]
+fn a_node_that_returns_with_another_address_does_not_act_for_a_moment() {
+    for_seeds(2, |seed| {
+        for off_secs in (12..30).step_by(2) {
+            let mut world = cluster(seed, 3, false);
+            let old = change_address(&mut world, "n2");
+            world.partition(&["n2"]);
+            world.cut_from_internet("n2");
+            world.run_for(secs(off_secs));
+            world.heal();
+
+            world.expect_within(secs(90 - off_secs), "the removal", |world| !is_published(world, old));
+            assert_stays_out(&mut world, old);
+        }
+    });
+}
+
 #[test]
 fn a_node_that_always_sends_from_another_address_returns_by_udp_or_tcp_alone() {
     for_seeds(4, |seed| {

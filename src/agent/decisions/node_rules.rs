@@ -27,7 +27,7 @@ impl Agent {
         let joined = self.membership.is_joined() && self.membership.knows_somebody();
         let has_majority = !self.rules.config.quorum || self.rules.votes.has_majority();
         self.rules.settle.update(now, joined, has_majority);
-        let quorum = self.check_quorum(now);
+        let quorum = self.check_quorum(now).and_then(|()| self.check_reached());
         // Once this wait is over, an app without a check result blocks only its own jobs.
         self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
         let silent = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
@@ -54,7 +54,17 @@ impl Agent {
             Err(reason) if reason.is_no_quorum() || self.rules.self_check.check().is_err() => None,
             Err(_) => self.rules.acts_since,
         };
+        if self.rules.may_act.is_ok() && may_act.is_err() {
+            self.membership.await_ping();
+        }
         self.rules.may_act = may_act;
+        self.rules.awaits_ping = self.membership.awaits_ping();
+    }
+
+    /// A node that has lost the right to act stays without it, for the same reason, until a peer pings it. It may have
+    /// come back with another address. Then it sees its peers several probes before its self-check fails.
+    fn check_reached(&self) -> Result<(), Reason> {
+        if self.membership.awaits_ping() { self.rules.may_act.clone() } else { Ok(()) }
     }
 
     /// Whether to log that `reason` blocks this node. `report_quorum` logs the loss of quorum.

@@ -47,6 +47,8 @@ pub struct NodeRules {
     pub has_settled: bool,
     /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     pub(super) awaits_checks: bool,
+    /// What `Membership::awaits_ping` said in the last pass.
+    pub awaits_ping: bool,
     pub may_withdraw: bool,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,
@@ -70,6 +72,7 @@ impl NodeRules {
             acts_since: None,
             has_settled: false,
             awaits_checks: true,
+            awaits_ping: false,
             may_withdraw: false,
             reported_quorum: None,
         }
