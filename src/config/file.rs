@@ -94,7 +94,7 @@ fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Pro
                 let at = offset(text, key.get());
                 let bad_key = |_| error_at(text, at, "this key is not a valid string");
                 let key = string(key.get()).map_err(bad_key)?;
-                if !key.starts_with("//") {
+                if !json::is_comment(&key) {
                     entries.push(Entry { at, key, value: read(text, value.get(), depth + 1)? });
                 }
             }

@@ -7,6 +7,7 @@ use core::fmt;
 
 use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
+use serde_json::Value;
 
 /// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
 pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
@@ -22,6 +23,17 @@ pub fn text(value: &impl Serialize) -> String {
 pub fn text_in(mut buffer: Vec<u8>, value: &impl Serialize) -> String {
     let _ = serde_json::to_writer(&mut buffer, value);
     String::from_utf8(buffer).unwrap_or_default()
+}
+
+/// JSON has no comments, so the configuration file uses keys for them.
+pub fn is_comment(key: &str) -> bool {
+    key.starts_with("//")
+}
+
+/// The members of an object, without the comments. Any other value has none.
+pub fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let all = object.as_object().into_iter().flatten();
+    all.map(|(key, value)| (key.as_str(), value)).filter(|(key, _)| !is_comment(key))
 }
 
 /// Serializes an iterator as a list, without holding all its items at once.

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::config::{Problem, fold};
 use crate::driver::disk::files;
-use crate::encoding::json;
+use crate::encoding::json::{self, members};
 
 const CHECK_TIMING: [&str; 9] =
     ["interval", "fastinter", "timeout", "rise", "fall", "grace", "flaky", "overload", "untested_names"];
@@ -67,12 +67,6 @@ impl Notes {
             self.0.push(Problem::unplaced(&format!("{path}{key}"), format!("has no effect {why}")));
         }
     }
-}
-
-/// Without the comments.
-fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let all = object.as_object().into_iter().flatten();
-    all.map(|(name, value)| (name.as_str(), value)).filter(|(name, _)| !name.starts_with("//"))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::families;
 use super::nodes::Node;
 use crate::driver::disk::files;
 use crate::encoding::hash::Fnv;
-use crate::encoding::json;
+use crate::encoding::json::{self, is_comment, members};
 use crate::text::{typed, visible};
 
 /// A comment with two hashes: of all settings, and of the servers' names and addresses.
@@ -44,13 +44,13 @@ impl Earlier {
     }
 
     pub fn site_names(&self) -> SiteNames {
-        let mut sites = Vec::from_iter(members(&self.0["sites"]).map(|(site, names)| (&**site, names)));
+        let mut sites = Vec::from_iter(members(&self.0["sites"]));
         for (_, handler) in members(&self.0["handlers"]) {
             sites.extend(handler["apps"][0].as_str().map(|app| (app, &handler["env"]["DNS_NAME"])));
         }
 
         let mut found = SiteNames::new();
-        for (site, names) in sites.into_iter().filter(|(site, _)| !is_comment(site)) {
+        for (site, names) in sites {
             for name in names.as_str().unwrap_or_default().split_whitespace() {
                 found.insert(name.trim_end_matches('.').to_ascii_lowercase(), site.into());
             }
@@ -110,7 +110,7 @@ fn settings_hash(file: &Value) -> String {
 fn servers_hash(file: &Value) -> String {
     let mut hash = Fnv::start();
     hash.field(json::text(&file["join"]).as_bytes());
-    for (name, node) in members(&file["nodes"]).filter(|(name, _)| !is_comment(name)) {
+    for (name, node) in members(&file["nodes"]) {
         hash.field(name.as_bytes()).field(json::text(&node["publish"]).as_bytes());
     }
     format!("{:08x}", hash.hash())
@@ -220,20 +220,12 @@ fn guessed_zone(name: &str) -> String {
 
 fn nodes_of(file: &Value) -> Vec<Node> {
     let mut nodes = Vec::new();
-    for (name, node) in members(&file["nodes"]).filter(|(name, _)| !is_comment(name)) {
+    for (name, node) in members(&file["nodes"]) {
         let addrs = node["publish"].as_array().into_iter().flatten();
         let addrs = addrs.filter_map(|addr| addr.as_str()?.parse().ok()).collect();
-        nodes.push(Node { name: name.clone(), addrs, ssh: None });
+        nodes.push(Node { name: name.into(), addrs, ssh: None });
     }
     nodes
-}
-
-fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    object.as_object().into_iter().flatten()
-}
-
-fn is_comment(key: &str) -> bool {
-    key.starts_with("//")
 }
 
 /// `parent` is a JSON pointer.
