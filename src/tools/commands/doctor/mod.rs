@@ -79,8 +79,12 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
                 LoadErrorKind::Unreadable(why) => vec![format!("{}: {why}", path.display())],
                 LoadErrorKind::Problems(problems) => problems.iter().map(ToString::to_string).collect(),
             };
-            let advice =
-                format!("Correct that. picored runs as {user}, who must be able to read each of its files.");
+            let advice = match user {
+                "root" => "Correct that.".into(),
+                _ => format!(
+                    "Correct that. picored runs as {user}, who must be able to read each of its files."
+                ),
+            };
             texts.iter().for_each(|text| report.fail(text.trim(), &advice));
             return None;
         }
