@@ -119,6 +119,7 @@ impl Web {
 
     /// The first attempt must succeed: Caddy makes its second only after the minute that this waits.
     pub fn renew(self, server: &Machine) {
+        let _log = CaddysLog(server);
         let old = serials(server).expect("it has a certificate");
         if self == Self::Caddy {
             // Caddy has no command to renew. It meets the same challenges for a certificate that is missing.
@@ -136,6 +137,17 @@ impl Web {
             Self::Apache => "apache2ctl -t",
             Self::Caddy => "cd /etc/caddy; caddy validate --config Caddyfile",
         });
+    }
+}
+
+/// Shows the end of that log if the test fails.
+struct CaddysLog<'a>(&'a Machine);
+
+impl Drop for CaddysLog<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            println!("Caddy on {}:\n{}", self.0.name, self.0.code("tail -n 40 /var/log/caddy.log").1);
+        }
     }
 }
 
