@@ -65,6 +65,21 @@ fn without_changes_and_back_to_0_5() {
     without_changes_and_back("0.5", "An upgrade from 0.5 without failures, then a downgrade");
 }
 
+#[test]
+fn runner_first_from_0_6() {
+    runner_first("0.6", "An upgrade from 0.6 while web servers fail, the runner first");
+}
+
+#[test]
+fn runner_last_from_0_6() {
+    runner_last("0.6", "An upgrade from 0.6 while web servers fail, the runner last");
+}
+
+#[test]
+fn without_changes_and_back_to_0_6() {
+    without_changes_and_back("0.6", "An upgrade from 0.6 without failures, then a downgrade");
+}
+
 fn runner_first(version: &'static str, what: &'static str) {
     upgrade_scenario(version, what, |cluster| {
         let [runner, second, third] = cluster.runner_and_others();

@@ -22,9 +22,17 @@ fn read(folder: &Folder) -> Value {
 }
 
 #[test]
-fn an_unedited_file_of_this_or_a_released_version_takes_other_servers() {
-    for program in [Some(PROGRAM.into()), support::released("0.3"), support::released("0.5")].iter().flatten()
-    {
+fn an_unedited_file_of_this_or_the_last_version_takes_other_servers() {
+    takes_other_servers([Some(PROGRAM.into()), support::released("0.6")]);
+}
+
+#[test]
+fn an_unedited_file_of_older_versions_takes_other_servers() {
+    takes_other_servers(["0.3", "0.5"].map(support::released));
+}
+
+fn takes_other_servers(programs: [Option<std::path::PathBuf>; 2]) {
+    for program in programs.iter().flatten() {
         for site in [SITE, "http://www.a.co.uk/up --dns gandi", ""] {
             let folder = Folder::new();
             let printed = init(program, &folder, &format!("{site} {BEFORE}")).stdout;
