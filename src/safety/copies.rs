@@ -45,10 +45,9 @@ impl Version {
     }
 
     pub fn is_behind(self, other: Self) -> bool {
-        match (self.content, other.content) {
-            (Some(own), Some(other)) => own.hash != other.hash && own.number < other.number,
-            _ => self.release < other.release,
-        }
+        let contents = self.content.zip(other.content);
+        self.release < other.release
+            || contents.is_some_and(|(own, other)| own.hash != other.hash && own.number < other.number)
     }
 
     /// The contents differ, and nothing tells which is newer.
@@ -270,6 +269,11 @@ impl OwnCopy {
 
         self.content = Some(Content { number, hash });
         self.has_read = true;
+    }
+
+    /// Whether the content has its place among the others'. It has none on a new server, or after the loss of its state.
+    pub fn is_numbered(&self) -> bool {
+        self.content.is_some_and(|content| content.number >= STEP)
     }
 
     /// The operator says that this copy is the newest.

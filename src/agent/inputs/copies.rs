@@ -54,11 +54,20 @@ impl Agent {
         }
 
         let peers = peers(&self.membership, me, own.name());
+        let has_past = own.copy.is_numbered() || self.identity.release > 0;
         match own.app.version() {
             Reading::Pending => return own.copy.pause(),
             Reading::Unused => own.copy.content = None,
             Reading::Unreadable => {}
+            // A release that is taken back must not make the content before it the newest.
+            Reading::Hash(_) if self.operator.overrides.list().any(|entry| entry.is_unproven(own.name())) => {
+            }
             Reading::Hash(hash) => own.copy.handle_content(hash, &peers),
+        }
+
+        // A server without a past cannot know which commands it has had, so its content speaks for them.
+        if !has_past && own.copy.is_numbered() {
+            self.identity.release = copies::newest(&peers).release;
         }
 
         let has_failed = own.app.state() == AppState::Down && !own.can_serve();

@@ -79,6 +79,12 @@ impl Override {
         }
     }
 
+    /// Whether a command may have changed `app`, and has not succeeded yet.
+    pub fn is_unproven(&self, app: &str) -> bool {
+        self.is_turn_of(Some(app))
+            && self.turn.is_some_and(|turn| turn.work != Work::Manual && !turn.stage.awaits_checks())
+    }
+
     pub fn has_failed(&self) -> bool {
         self.turn.is_some_and(|turn| turn.stage.has_failed())
     }
