@@ -114,6 +114,34 @@ fn a_server_that_was_off_stays_out_until_its_turn_has_caught_it_up() {
 }
 
 #[test]
+fn an_equal_version_does_not_make_up_for_a_missed_command() {
+    let mut world = cluster(first_seed(), 3, Way::Rsync);
+    may_be_kept_out(&mut world, "n1");
+    world.crash("n1", Down::Machine);
+    world.run_for(mins(3));
+    for name in ["n2", "n3"] {
+        tell(&mut world, name, json!({"cmd": "release", "number": 7}));
+    }
+    world.start("n1");
+    assert_stays_out(&mut world, "n1");
+}
+
+#[test]
+fn an_old_copy_stays_old_after_a_release_that_was_taken_back() {
+    let mut world = cluster(first_seed(), 3, Way::Rsync);
+    miss_release(&mut world, &["n1"], &["n2", "n3"]);
+    assert_stays_out(&mut world, "n1");
+
+    crate::release_mails::drain(&mut world, "n1", secs(1));
+    for version in ["three", world.node("n1").site_version] {
+        world.node_mut("n1").site_version = version;
+        world.run_for(secs(30));
+    }
+    tell(&mut world, "n1", json!({"cmd": "end-turn"}));
+    assert_stays_out(&mut world, "n1");
+}
+
+#[test]
 fn a_server_stays_out_after_a_cut_or_a_suspension_of_any_length() {
     for (absent, other) in [("n1", "n3"), ("n3", "n1")] {
         for (is_cut, length) in [(true, secs(0)), (true, mins(5)), (false, secs(0))] {

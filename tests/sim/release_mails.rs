@@ -80,6 +80,34 @@ fn a_failed_turn_is_an_alarm_until_a_repair_has_succeeded() {
 }
 
 #[test]
+fn a_release_that_is_taken_back_within_seconds_is_still_mailed() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 2 + seed as usize % 2, 1);
+        drain(&mut world, "n2", secs(5));
+        ask(&mut world, "n2", &json!({"cmd": "end-turn", "reason": "exit 3"}));
+        world.run_for(secs(1));
+        finish(&mut world, "n2", json!({"cmd": "end-turn"}));
+
+        let mails = read(&mut world, 5);
+        assert!(mails.concat().contains("failed its turn (exit 3)"), "{mails:?}");
+        mailbox::judge(&world);
+    });
+}
+
+#[test]
+fn the_mail_about_a_site_that_is_down_names_a_server_that_a_failed_turn_keeps_out() {
+    let mut world = cluster(first_seed(), 2, 1);
+    fail_turn(&mut world, "n2");
+    world.run_for(mins(2));
+    world.crash("n1", Down::Machine);
+    world.run_for(mins(3));
+
+    let alarm = world.outside.mails.iter().find(|mail| mail.told.summary.starts_with("SITE DOWN"));
+    let is_named = alarm.is_some_and(|mail| mail.told.text.contains("n2 stays out after its failed turn"));
+    assert!(is_named, "{}", mailbox::list(&world.outside.mails));
+}
+
+#[test]
 fn a_failed_turn_is_news_about_a_server_that_was_down_before() {
     let mut world = cluster(first_seed(), 3, 1);
     world.set_health("n2", "web", Health::Wrong);
@@ -204,7 +232,7 @@ fn expect_silent_releases(world: &mut World) {
 }
 
 /// Takes the turn as `maint run` does, with `--skip` for each dead server.
-fn drain(world: &mut World, node: &str, ttl: Duration) {
+pub fn drain(world: &mut World, node: &str, ttl: Duration) {
     let mut dead = world.names();
     dead.retain(|node| !world.node(node).is_running());
 

@@ -36,12 +36,31 @@ impl Message<'_> {
             lines.push(FAILED_TURN_ADVICE.into());
         }
 
+        lines.extend(self.way_out(shown));
+
         let published =
             if self.world.has_many_apps() { self.published_by_set() } else { self.published_by_app() };
         if !published.is_empty() {
             lines.push(format!("published: {}", visible(&published)));
         }
         lines
+    }
+
+    /// Names a running server that a failed turn keeps out while its site is down.
+    fn way_out(&self, shown: &[&Item]) -> Option<String> {
+        let is_down = |app: &str| {
+            shown.iter().any(|item| {
+                item.is_firing() && item.event.kind == EventKind::SiteDown && item.event.app_name() == app
+            })
+        };
+        let is_running = |node: &str| self.world.member(node).is_some_and(|member| member.state.is_running());
+
+        let mut failed = self.outages.iter().filter(|alarm| alarm.is_failed_turn());
+        let alarm = failed.find(|alarm| is_down(alarm.app_name()) && is_running(&alarm.node))?;
+        Some(format!(
+            "{} stays out after its failed turn. If its copy works, `picored maint off` there brings the site back.",
+            visible(&alarm.node)
+        ))
     }
 
     /// Such as `web on par1, since 2026-07-14 09:26:53 UTC: 3/3 failed: HTTP 502`.

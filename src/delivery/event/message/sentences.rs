@@ -156,6 +156,10 @@ impl Message<'_> {
 
     /// Such as `par1 was down for 3 min (HTTP 502)`.
     fn past_state(&self, event: &Occurrence, detail: Detail) -> String {
+        if self.unreported_alarm(event).unwrap_or(event).is_failed_turn() {
+            return format!("{} failed its turn{}", event.node, detail.aside(&short_cause(event)));
+        }
+
         let state = match event.kind.topic() {
             _ if event.is_planned() => "was in maintenance",
             EventKind::AppDown | EventKind::NodeFailed => "was down",
