@@ -70,7 +70,7 @@ _picored() {
         why) all="--json $global" ;;
         uptime) all="--json --page $global" ;;
         app) all="--for $global" ;;
-        maint) all="--app --node --for --reason --wait --drain --quick --reboot --skip --force $global" ;;
+        maint) all="--app --node --for --reason --wait --drain --quick --any-page --reboot --skip --force $global" ;;
         sync) all="--dry-run --force --json $global" ;;
         test-handler) all="--send --event --app --node --json $global" ;;
         keygen) all="--from-raw $global" ;;

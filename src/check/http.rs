@@ -232,21 +232,25 @@ fn fail(reason: &str) -> Phase {
 }
 
 /// 101 is final (RFC 9110, 15.2.2): nothing in HTTP follows it.
-fn is_interim(code: u16) -> bool {
+pub fn is_interim(code: u16) -> bool {
     (100..=199).contains(&code) && code != 101
 }
 
-/// Returns `None` if more data is needed.
-fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
-    // Tolerate the malformed headers that curl tolerates.
+/// It tolerates the malformed headers that curl tolerates.
+pub fn parser() -> httparse::ParserConfig {
     let mut parser = httparse::ParserConfig::default();
     parser
         .allow_spaces_after_header_name_in_responses(true)
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true);
+    parser
+}
+
+/// Returns `None` if more data is needed.
+fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
-    match parser.parse_response(&mut response, bytes) {
+    match parser().parse_response(&mut response, bytes) {
         Ok(httparse::Status::Partial) => Ok(None),
         Ok(httparse::Status::Complete(len)) => {
             let code = response.code.unwrap_or(0);
@@ -260,7 +264,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
 }
 
 /// Determines how the body is delimited (RFC 9112, 6.3).
-fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'static str> {
+pub fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'static str> {
     let values = |name: &'static str| {
         headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
     };
@@ -328,7 +332,7 @@ pub fn proxy_line(from: SocketAddr, to: SocketAddr) -> String {
 /// The longest wait for the rest of an answer. An endless page must not hold up its check.
 const REST_MAX: Duration = Duration::from_secs(1);
 /// About ten times the number of headers in a typical response.
-const HEADERS_MAX: usize = 100;
+pub const HEADERS_MAX: usize = 100;
 
 #[cfg(test)]
 mod tests;

@@ -316,6 +316,12 @@ impl App {
         self.update_state(now);
     }
 
+    pub fn run_checks_by(&mut self, time: Instant) {
+        for check in &mut self.checks {
+            check.schedule.run_by(time);
+        }
+    }
+
     pub fn forget_flaps(&mut self) {
         self.hold.forget_flaps();
     }

@@ -172,8 +172,15 @@ impl Schedule {
     /// run of a streak may come early, so that `fall` failures always span the same time.
     pub fn run_early(&mut self, now: Instant, passes: bool) {
         let is_first = !self.is_changing() && passes != (self.state == AppState::Up);
-        if let (true, Phase::Waiting { run_at }) = (is_first, &mut self.phase) {
-            *run_at = now.min(*run_at);
+        if is_first {
+            self.run_by(now);
+        }
+    }
+
+    /// Brings the next run forward to this time, unless one is under way.
+    pub fn run_by(&mut self, time: Instant) {
+        if let Phase::Waiting { run_at } = &mut self.phase {
+            *run_at = time.min(*run_at);
         }
     }
 

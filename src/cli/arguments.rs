@@ -312,6 +312,7 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
             is_quick: args.has("quick"),
             reboots: args.has("reboot") || maint_run::is_reboot(command),
             force,
+            any_page: args.has("any-page"),
         };
         if options.is_quick && options.reboots {
             return Err("--quick needs a running web server, so it cannot be used for a reboot".into());
@@ -321,8 +322,11 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
             Request::TakeTurn { app, for_secs, reason, by: None, run: None, skip, force, release: false };
         return Ok(Command::MaintRun { turn, options });
     }
-    if args.has("drain") || args.has("quick") || args.has("reboot") || force {
-        return Err("--drain, --quick, --reboot and --force are for `picored maint run -- COMMAND`".into());
+    if args.has("drain") || args.has("quick") || args.has("reboot") || args.has("any-page") || force {
+        return Err(
+            "--drain, --quick, --reboot, --any-page and --force are for `picored maint run -- COMMAND`"
+                .into(),
+        );
     }
     let Some(wait) = wait else {
         if skip.is_some() {

@@ -15,8 +15,8 @@ use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::tools::commands::doctor::renewals;
 use crate::tools::commands::{self, check_config, last_run, records};
-use crate::tools::hand_over;
 use crate::tools::workers::{audit, exec, resolve, store, version};
+use crate::tools::{hand_over, visit};
 use arguments::{Action, Invocation};
 
 pub fn main() -> ExitCode {
@@ -29,6 +29,7 @@ pub fn main() -> ExitCode {
         Some(RESOLVE) => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
         Some(AUDIT) => audit::run(&path(args)),
         Some(HAND_OVER) => hand_over::run(args),
+        Some(visit::VISIT) => visit::run(args),
         Some(STORE) => store::run(args),
         Some(READ_FILE) => version::run(&path(args)),
         Some(check_config::LIST) => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),

@@ -8,7 +8,7 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 40] = [
+pub const OPTIONS: [CommandOption; 41] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "init", long: "dns", short: None, has_value: true },
     CommandOption { command: "init", long: "dns-server", short: None, has_value: true },
@@ -39,6 +39,7 @@ pub const OPTIONS: [CommandOption; 40] = [
     CommandOption { command: "maint", long: "wait", short: None, has_value: true },
     CommandOption { command: "maint", long: "drain", short: None, has_value: true },
     CommandOption { command: "maint", long: "quick", short: None, has_value: false },
+    CommandOption { command: "maint", long: "any-page", short: None, has_value: false },
     CommandOption { command: "maint", long: "reboot", short: None, has_value: false },
     CommandOption { command: "maint", long: "skip", short: None, has_value: true },
     CommandOption { command: "maint", long: "force", short: None, has_value: false },
@@ -65,7 +66,7 @@ pub const USAGES: [(&str, &str); 11] = [
     ("app", "APP up|down|auto [--for TIME]"),
     (
         "maint",
-        "on|off|run [COMMAND...] [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME] [--drain TIME] [--quick] [--reboot] [--skip NODES] [--force]",
+        "on|off|run [COMMAND...] [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME] [--drain TIME] [--quick] [--any-page] [--reboot] [--skip NODES] [--force]",
     ),
     ("sync", "[HANDLER] [--dry-run] [--force]"),
     ("test-handler", "NAME [--send] [--event E] [--app A] [--node N]"),

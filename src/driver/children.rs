@@ -107,7 +107,7 @@ pub struct Job<'a> {
     /// Arguments for the trampoline.
     args: Vec<OsString>,
     env: &'a [(Box<str>, Box<str>)],
-    pub(super) stdin: Vec<u8>,
+    pub stdin: Vec<u8>,
 }
 
 impl<'a> Job<'a> {

@@ -24,6 +24,7 @@ use picored::driver::net::{error_text, lacks_resources};
 use picored::limits::CONFIG_FILE_MAX;
 use picored::text::passwords::hidden;
 use picored::time::duration;
+use picored::tools::visit::page::{Recorder, WITH_ANSWER};
 use ring::digest;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -42,22 +43,30 @@ const USAGE: &str =
     "picored runs this program for each check of the kind \"https\". To try a check, run `picored doctor`.";
 
 fn main() -> ExitCode {
+    let mut answer = None;
     let (text, code) = match std::env::args_os().nth(1) {
-        None if !io::stdin().is_terminal() => (run().unwrap_or_else(|failure| reply(&failure, None)), 0),
+        None if !io::stdin().is_terminal() => {
+            (run(&mut answer).unwrap_or_else(|failure| reply(&failure, None)), 0)
+        }
         Some(word) if word == "--version" => (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), 0),
         word => (format!("{USAGE}\n"), if word.is_some_and(|word| word == "--help") { 0 } else { 64 }),
     };
     let _ = io::stdout().write_all(text.as_bytes());
+    if let Some(answer) = answer {
+        let _ = io::stdout().write_all(&answer);
+    }
     code.into()
 }
 
-/// Returns the reply. An error means that the request was not begun.
-fn run() -> Result<String, Outcome> {
+/// Returns the reply. An error means that the request was not begun. See [`WITH_ANSWER`] for `answer`.
+fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
     let mut text = String::new();
     let _ = io::stdin().take(4 * CONFIG_FILE_MAX as u64).read_to_string(&mut text);
+    *answer = text.starts_with(WITH_ANSWER).then(|| vec![0]);
     let unreadable =
         || untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"));
-    let (mut target, timeout, trusted) = parse_request(&text).ok_or_else(unreadable)?;
+    let (mut target, timeout, trusted) =
+        parse_request(text.trim_start_matches(WITH_ANSWER)).ok_or_else(unreadable)?;
     let tls = &target.tls.clone().ok_or_else(unreadable)?;
     let provider = provider::provider();
     let client_cert = Arc::new(ClientCert::load(tls.client_cert.as_deref(), &provider).map_err(untried)?);
@@ -68,7 +77,7 @@ fn run() -> Result<String, Outcome> {
         // Each name may have a chain of its own, and a `Trust` verifies only one.
         let trust = Arc::new(Trust::open(tls, Trusted(trusted.0.clone()), algorithms).map_err(untried)?);
         let mut session = session(&target, provider.clone(), trust.clone(), client_cert.clone())?;
-        match ask(&mut session, &target, limit) {
+        match ask(&mut session, &target, limit, answer.as_mut()) {
             Ok(Answer::Redirect(next)) => target = next,
             Ok(Answer::Final(outcome)) | Err(outcome) => {
                 break (redirect::noted(&target, outcome), session, trust);
@@ -163,14 +172,20 @@ fn connect(session: &mut ClientConnection, target: &HttpTarget, limit: Limit) ->
     Ok(connection)
 }
 
-fn ask(session: &mut ClientConnection, target: &HttpTarget, limit: Limit) -> Result<Answer, Outcome> {
+fn ask(
+    session: &mut ClientConnection,
+    target: &HttpTarget,
+    limit: Limit,
+    bytes: Option<&mut Vec<u8>>,
+) -> Result<Answer, Outcome> {
     let connection = connect(session, target, limit)?;
     let mut socket = &connection;
     let mut exchange = Exchange::new(target);
     let outcome = if is_handshake_only(target) {
         Ok(Outcome::Pass("connected".into()))
     } else {
-        connection.exchange(&mut rustls::Stream::new(session, &mut socket), &mut exchange)
+        let stream = rustls::Stream::new(session, &mut socket);
+        connection.exchange(&mut Recorder { stream, bytes }, &mut exchange)
     };
     session.send_close_notify();
     let _ = session.write_tls(&mut socket);

@@ -10,4 +10,5 @@ pub mod hand_over;
 mod history_files;
 mod status_page;
 mod users;
+pub mod visit;
 pub mod workers;

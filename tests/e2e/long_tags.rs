@@ -22,7 +22,7 @@ const MANY: usize = 10;
 const HANDLER: &str = "#!/bin/sh\necho \"$PICORED_APP $PICORED_UP_ADDRS\" >> \"$1/history\"\n";
 
 #[test]
-fn an_upgrade_to_many_sites_removes_only_servers_that_fail() {
+fn an_upgrade_of_older_versions_to_many_sites_removes_only_servers_that_fail() {
     let Some(old) = released("0.3") else { return };
     let mut sites = Sites::new(3);
     let join: Vec<_> = sites.nodes.iter().map(|node| node.addr.to_string()).collect();

@@ -64,7 +64,7 @@ impl Agent {
             }
             Request::KeepTurn { run, app, secs, lapse } => {
                 let until = now + Duration::from_secs(secs.min(control::MAINT_SECS));
-                let kept = self.keep_turn(Lease { run, app: app.map(Into::into), until, lapse });
+                let kept = self.keep_turn(now, Lease { run, app: app.map(Into::into), until, lapse });
                 self.reply(client, reply_line(&kept));
             }
             Request::CancelTurn { app } => {

@@ -1,5 +1,7 @@
 //! How a turn goes on and ends. `rolling.rs` gives it, and `tools/commands/maint_run/machine.rs` leads through it.
 
+use core::time::Duration;
+
 use super::turn_state::{Before, Stage};
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
@@ -7,8 +9,13 @@ use crate::agent::operator::overrides::{Lease, Override};
 use crate::control::{Lapse, TurnKept};
 use crate::time::Instant;
 
+/// `maint run` ignores a result from the first second after its command.
+const CHECK_AFTER: Duration = Duration::from_secs(2);
+/// Between the checks of many apps.
+const CHECK_SPACING: Duration = Duration::from_millis(150);
+
 impl Agent {
-    pub(super) fn keep_turn(&mut self, lease: Lease) -> TurnKept {
+    pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease) -> TurnKept {
         let overrides = &mut self.operator.overrides;
         if overrides.lease.as_ref().is_some_and(|current| current.run != lease.run) {
             return TurnKept { is_held: false, needed: None };
@@ -16,6 +23,15 @@ impl Agent {
 
         if overrides.lease.as_ref().is_none_or(|current| current.lapse != lease.lapse) {
             self.store.note_change();
+        }
+
+        // The command has just ended, and the server need not stay out for a whole interval.
+        if lease.lapse == Lapse::Return
+            && overrides.lease.as_ref().is_some_and(|current| current.lapse == Lapse::Fail)
+        {
+            for (own, count) in self.apps.iter_mut().zip(0..) {
+                own.app.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
+            }
         }
 
         let mut is_held = false;

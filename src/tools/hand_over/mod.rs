@@ -19,7 +19,7 @@ use crate::encoding::json;
 use plan::Plan;
 use proof::Tester;
 pub use survey::names_of_app;
-pub use web_servers::{Line, caddy_has_line, lines};
+pub use web_servers::{Line, WebServers, caddy_has_line, lines};
 
 #[inline(never)]
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {

@@ -92,13 +92,21 @@ pub fn caddy_has_line() -> bool {
 }
 
 pub fn apache_header() -> Option<String> {
+    apache_values("RemoteIPHeader").into_iter().next()
+}
+
+/// The first argument of each such directive.
+fn apache_values(directive: &str) -> Vec<String> {
     let paths = APACHE_FILES.iter().flat_map(|pattern| matching(pattern.as_ref()));
     let text = paths.filter_map(|path| fs::read_to_string(path).ok()).collect::<Vec<_>>().join("\n");
 
-    text.lines().find_map(|line| {
-        let (name, header) = line.trim().split_once(char::is_whitespace)?;
-        name.eq_ignore_ascii_case("RemoteIPHeader").then(|| header.trim().to_owned())
-    })
+    let mut values = Vec::new();
+    for mut words in text.lines().map(str::split_whitespace) {
+        if words.next().is_some_and(|name| name.eq_ignore_ascii_case(directive)) {
+            values.extend(words.next().map(String::from));
+        }
+    }
+    values
 }
 
 impl WebServers {
@@ -142,6 +150,30 @@ impl WebServers {
             body_max,
             pages,
         }
+    }
+
+    /// The directive with which nginx caches the application's pages for this name.
+    pub fn page_cache(&self, name: &str) -> Option<&'static str> {
+        let servers = blocks_named(name, self.nginx.children("server"));
+        ["fastcgi_cache", "proxy_cache", "uwsgi_cache"].into_iter().find(|cache| {
+            let mut found = servers
+                .iter()
+                .flat_map(|server| [server.find(cache), self.in_effect(server, cache)].concat());
+            found.any(|one| one.word(1) != "off")
+        })
+    }
+
+    /// The paths under which a web server serves a folder of another name, without their last slash.
+    pub fn aliases(&self) -> BTreeSet<String> {
+        let mut blocks = self.nginx.find("location");
+        blocks.retain(|location| !location.children("alias").is_empty());
+        blocks.extend(self.caddy.find("handle_path"));
+
+        let mut paths = apache_values("Alias");
+        paths.extend(blocks.iter().filter_map(|block| block.words.last().cloned()));
+
+        let paths = paths.iter().map(|path| path.trim_matches('"')).filter(|path| path.starts_with('/'));
+        paths.map(|path| path.trim_end_matches(['*', '/']).into()).collect()
     }
 
     pub fn flaws(&self, plan: &Plan, name: &str) -> Vec<Flaw> {
@@ -204,8 +236,15 @@ impl WebServers {
     }
 }
 
-/// The blocks that have this name and picored's line. If no block has the name, any may serve it.
-fn blocks_for<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
+/// The blocks that have this name and picored's line.
+fn blocks_for<'a>(name: &str, blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
+    let mut blocks = blocks_named(name, blocks);
+    blocks.retain(|block| block.block.iter().any(|one| one.mentions(FOLDER)));
+    blocks
+}
+
+/// If no block has the name, any may serve it.
+fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
     let has_name = |block: &&Directive| {
         let lists = block.children("server_name").into_iter().chain([*block]);
         lists
@@ -217,7 +256,6 @@ fn blocks_for<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directi
     if blocks.iter().any(has_name) {
         blocks.retain(has_name);
     }
-    blocks.retain(|block| block.block.iter().any(|one| one.mentions(FOLDER)));
     blocks
 }
 

@@ -6,6 +6,7 @@ mod hand_over;
 mod handlers;
 mod host;
 mod names;
+mod pages;
 mod ports;
 mod protections;
 pub mod renewals;
@@ -22,6 +23,7 @@ use crate::check::version::{self, Reading};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
+use crate::tools::visit::release::Folder;
 use report::{FAILURES_MAX, Report, Test};
 
 /// In this variable, `scripts/deploy` lists the apps that fail with the old file too.
@@ -53,6 +55,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         host::rights(&mut report, &config, &user);
         address::own(&mut report, path, &config, options.is_staged);
         let passed = checks(&mut report, &config);
+        pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
         handlers::dry_runs(&mut report, &config, options.is_staged);
         handlers::name_servers(&mut report, &config, options.is_staged);
@@ -149,6 +152,8 @@ fn read_version(report: &mut Report, app: &check::Config) {
     if Reading::of(&outcome) == Reading::Unreadable {
         report
             .note(&format!("cannot read \"version\", so an old copy would go unnoticed: {}", outcome.text()));
+    } else if let Some(id) = Folder::of(app).and_then(|folder| folder.current()) {
+        report.ok(&format!("release {id}"));
     } else {
         report.ok(outcome.text());
     }

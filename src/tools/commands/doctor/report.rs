@@ -29,6 +29,7 @@ names! {
         File = "file",
         Address = "address",
         Check = "check",
+        Page = "page",
         Name = "name",
         Handler = "handler",
         Limit = "limit",

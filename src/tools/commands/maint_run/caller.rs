@@ -7,6 +7,7 @@ use std::io;
 use super::machine::Caller;
 use crate::driver::os::clock;
 use crate::time::Instant;
+use crate::tools::visit::release::Folder;
 
 /// Makes a process the worker. Its value is the viewer's process ID.
 pub const VIEWER: &str = "PICORED_TURN_VIEWER";
@@ -14,6 +15,12 @@ pub const VIEWER: &str = "PICORED_TURN_VIEWER";
 pub const HEARTBEAT: &str = "PICORED_TURN_HEARTBEAT";
 /// `scripts/deploy` sets this to the number of the release that the server has if the turn succeeds.
 pub const RELEASE: &str = "PICORED_TURN_RELEASE";
+/// `deploy --publish` sets this to the folder in which the command switches to another release.
+pub const FOLDER: &str = "PICORED_TURN_FOLDER";
+/// It also sets this to a shell command that goes back to the release before.
+pub const UNDO: &str = "PICORED_TURN_UNDO";
+/// And this, if a private file that visitors get is a failure.
+pub const PRIVATE: &str = "PICORED_TURN_PRIVATE";
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 pub struct CallerWatch {
@@ -45,6 +52,18 @@ impl CallerWatch {
 
 pub fn release_number() -> Option<u64> {
     env::var(RELEASE).ok()?.parse().ok().filter(|number| *number > 0)
+}
+
+pub fn switched_folder() -> Option<Folder> {
+    env::var_os(FOLDER).map(|root| Folder(root.into()))
+}
+
+pub fn tests_private_files() -> bool {
+    env::var_os(PRIVATE).is_some()
+}
+
+pub fn undo_command() -> Option<Vec<String>> {
+    env::var(UNDO).ok().map(|line| vec!["sh".into(), "-c".into(), line])
 }
 
 /// Returns whether there was any. Standard input is shared with a shell, so it must remain blocking.

@@ -5,7 +5,7 @@ use std::io::{self, PipeWriter};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-use super::caller::{HEARTBEAT, RELEASE, VIEWER};
+use super::caller::{FOLDER, HEARTBEAT, PRIVATE, RELEASE, UNDO, VIEWER};
 use super::log::{self, LOG_PATH};
 use super::machine::Progress;
 use crate::check::attempt::Exit;
@@ -46,6 +46,9 @@ impl Running {
 
         match exit {
             Exit::Code(0) => Progress::Done,
+            exit if std::env::var_os(FOLDER).is_some() => {
+                Progress::Failed(format!("the release failed ({exit})"))
+            }
             exit => Progress::Failed(format!("the command {} failed ({exit})", typed(&self.program))),
         }
     }
@@ -61,7 +64,7 @@ fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
 
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).process_group(0).stdout(output).stderr(errors);
-    for name in [VIEWER, HEARTBEAT, RELEASE, LOG_PATH] {
+    for name in [VIEWER, HEARTBEAT, RELEASE, FOLDER, UNDO, PRIVATE, LOG_PATH] {
         command.env_remove(name);
     }
     command.spawn()

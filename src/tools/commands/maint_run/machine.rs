@@ -1,6 +1,7 @@
 //! The states of a turn, without I/O. etc/docs/releases.md has the same rules as a table.
 //!
-//! Before the command, any doubt calls the turn off. Once the command has begun, only its result counts.
+//! Before the command, any doubt calls the turn off. Once the command has begun, only its result counts. A command that
+//! can be undone is undone after a failure, which leads through `Running` and `Checking` once more.
 
 use core::time::Duration;
 
@@ -34,6 +35,7 @@ pub struct Machine {
     /// Since when the server has been needed without a break.
     needed_since: Option<Instant>,
     reboots: bool,
+    can_undo: bool,
 }
 
 /// How long each state may last.
@@ -82,6 +84,8 @@ pub enum Caller {
 pub enum Step {
     Stay,
     Enter(State),
+    /// Enters `Running` again, because of this failure.
+    Undo(String),
     End(Outcome),
 }
 
@@ -98,8 +102,8 @@ pub enum Outcome {
 }
 
 impl Machine {
-    pub fn new(now: Instant, reboots: bool) -> Self {
-        Self { state: State::Waiting, entered: now, started: now, needed_since: None, reboots }
+    pub fn new(now: Instant, reboots: bool, can_undo: bool) -> Self {
+        Self { state: State::Waiting, entered: now, started: now, needed_since: None, reboots, can_undo }
     }
 
     pub fn state(&self) -> State {
@@ -136,10 +140,16 @@ impl Machine {
             Progress::Pending(why) => self.fail(why.clone()),
         };
 
-        if let Step::Enter(state) = step {
-            self.state = state;
-            self.entered = now;
+        match step {
+            Step::Stay | Step::End(_) => return step,
+            Step::Enter(state) => self.state = state,
+            Step::Undo(_) => {
+                self.state = State::Running;
+                self.reboots = false;
+                self.can_undo = false;
+            }
         }
+        self.entered = now;
         step
     }
 
@@ -189,6 +199,7 @@ impl Machine {
     fn fail(&self, why: String) -> Step {
         Step::End(match self.state {
             State::Waiting | State::Draining(_) => Outcome::CalledOff(why),
+            State::Running | State::Checking if self.can_undo => return Step::Undo(why),
             State::Running | State::Checking => Outcome::Failed(why),
             State::Returning => Outcome::NotBack(why),
         })
@@ -236,7 +247,7 @@ mod tests {
 
     /// Plays a turn in which `spoil` applies from the state `from` on. It gets the seconds since the start.
     fn play(from: State, spoil: &dyn Fn(u64, &mut Observation)) -> &'static str {
-        let mut machine = Machine::new(Instant::ZERO, false);
+        let mut machine = Machine::new(Instant::ZERO, false, false);
         for second in 0..3_600 {
             let mut seen = well();
             if machine.state() >= from {
@@ -287,6 +298,18 @@ mod tests {
     }
 
     #[test]
+    fn a_failure_is_undone_once_and_the_result_is_checked_again() {
+        let failure = || Observation { progress: Progress::Failed("why".into()), ..well() };
+        for state in [State::Running, State::Checking] {
+            let mut machine = Machine { state, ..Machine::new(Instant::ZERO, true, true) };
+            let steps = [failure(), well(), failure()]
+                .map(|seen| machine.handle_observation(Instant::ZERO, TIMES, seen));
+            let end = Step::End(Outcome::Failed("why".into()));
+            assert_eq!(steps, [Step::Undo("why".into()), Step::Enter(State::Checking), end]);
+        }
+    }
+
+    #[test]
     fn a_short_suspicion_only_delays_the_command_and_a_failure_at_the_last_moment_prevents_it() {
         let needed_during = |seconds: core::ops::Range<u64>| {
             play(State::Waiting, &|second, seen| {
@@ -306,7 +329,9 @@ mod tests {
     fn a_killed_process_keeps_the_server_out_only_while_the_result_is_unknown() {
         let lapses = |reboots| {
             STATES
-                .map(|state| Machine { state, ..Machine::new(Instant::ZERO, reboots) }.lapse().as_str())
+                .map(|state| {
+                    Machine { state, ..Machine::new(Instant::ZERO, reboots, false) }.lapse().as_str()
+                })
                 .join(" ")
         };
         assert_eq!(lapses(false), "cancel cancel cancel cancel fail return nothing");

@@ -6,6 +6,7 @@
 
 mod caller;
 mod command;
+mod comparison;
 mod log;
 mod machine;
 mod options;

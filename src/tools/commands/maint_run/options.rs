@@ -21,6 +21,8 @@ pub struct Options {
     pub reboots: bool,
     /// The command runs even if this server has to stay published.
     pub force: bool,
+    /// The start page may be worse after the command.
+    pub any_page: bool,
 }
 
 /// Whether the command is one that reboots, so that it needs no `--reboot`.

@@ -3,8 +3,9 @@
 use core::time::Duration;
 use std::path::Path;
 
-use super::caller::{CallerWatch, release_number};
+use super::caller::{CallerWatch, release_number, switched_folder, tests_private_files, undo_command};
 use super::command::Running;
+use super::comparison::Comparison;
 use super::log::LOG_PATH;
 use super::machine::{Drain, Hold, Machine, Observation, Outcome, Progress, State, Step, Times};
 use super::options::Options;
@@ -28,16 +29,18 @@ pub fn run(
     caller: CallerWatch,
 ) -> Result<u8, Failure> {
     let _ = rustix::process::setsid();
-    let config = files::load(file).map_err(|error| Failure::new(exit::CONFIGURATION, error.text("")))?;
+    let mut config = files::load(file).map_err(|error| Failure::new(exit::CONFIGURATION, error.text("")))?;
+    // `load` drops these to save the daemon's memory.
+    config.servers = files::load_parts(file).map(|(whole, _)| whole.servers).unwrap_or_default();
 
     let server = Server { socket, app: options.app.clone(), run: std::process::id().into() };
     if let Request::TakeTurn { run, release, .. } = &mut request {
         *run = Some(server.run);
-        *release = release_number().is_some();
+        *release = release_number().is_some() || switched_folder().is_some();
     }
 
     let mut worker = Worker {
-        machine: Machine::new(clock::now(), options.reboots),
+        machine: Machine::new(clock::now(), options.reboots, undo_command().is_some()),
         server,
         config: &config,
         file,
@@ -49,6 +52,9 @@ pub fn run(
         zones: None,
         last_visitors: Duration::ZERO,
         command: None,
+        comparison: Comparison::new(&config, &[], false),
+        has_failed_before: false,
+        is_undoing: false,
         has_lease: false,
         last_obstacle: String::new(),
         exit_code: exit::REFUSED,
@@ -75,6 +81,10 @@ struct Worker<'a> {
     /// For how long visitors may still come to the apps that were out before the turn.
     last_visitors: Duration,
     command: Option<Running>,
+    comparison: Comparison<'a>,
+    /// An earlier turn has left this server out.
+    has_failed_before: bool,
+    is_undoing: bool,
     has_lease: bool,
     /// The last one that was printed.
     last_obstacle: String,
@@ -89,6 +99,7 @@ impl Worker<'_> {
             match self.machine.handle_observation(clock::now(), self.times(), seen) {
                 Step::Stay => std::thread::sleep(self.pause()),
                 Step::Enter(state) => self.announce(state),
+                Step::Undo(why) => self.undo(why),
                 Step::End(outcome) => return outcome,
             }
         }
@@ -117,9 +128,14 @@ impl Worker<'_> {
             State::Draining(Drain::Provider) if self.options.is_quick => self.not_handed_over(spent)?,
             State::Draining(Drain::Provider) => self.still_published(spent, &mut hold)?,
             State::Draining(Drain::NameServers) => self.still_answered(spent)?,
-            State::Draining(Drain::Caches) => None,
+            State::Draining(Drain::Caches) => {
+                while self.comparison.visit_before() {
+                    hold = self.renew_lease();
+                }
+                None
+            }
             State::Running => return Ok((self.run_command(), Hold::Held)),
-            State::Checking => self.check(spent)?,
+            State::Checking => return Ok((self.check(spent)?, hold?)),
             State::Returning => self.server.not_back(&self.apps)?,
         };
         Ok((obstacle.map_or(Progress::Done, Progress::Pending), hold?))
@@ -136,7 +152,9 @@ impl Worker<'_> {
         } else {
             Duration::from_secs(LEASE_SECS)
         };
-        Ok(match self.server.keep_turn(time, self.machine.lapse())? {
+        // The daemon knows only the checks.
+        let lapse = if self.comparison.has_fault { Lapse::Fail } else { self.machine.lapse() };
+        Ok(match self.server.keep_turn(time, lapse)? {
             Hold::Needed(_) if self.options.force => Hold::Held,
             hold => hold,
         })
@@ -152,6 +170,10 @@ impl Worker<'_> {
         if obstacle.is_none() {
             self.has_lease = true;
             self.choose_apps()?;
+            self.has_failed_before = self.server.turns()?.iter().any(|turn| turn.failed);
+            if !self.options.any_page {
+                self.comparison = Comparison::new(self.config, &self.apps, self.has_failed_before);
+            }
             if !self.server.is_out(&self.apps)? {
                 self.zones = None;
             }
@@ -218,6 +240,14 @@ impl Worker<'_> {
         Ok(obstacle.map(|text| text + "; --drain replaces this wait"))
     }
 
+    /// Reports the failure at once, so that it is mailed even if the server returns.
+    fn undo(&mut self, why: String) {
+        say(&format!("going back to the release before: {why}"));
+        let _ = self.server.end_turn(Some(why));
+        self.command = undo_command().map(|words| Running::start(&words));
+        self.is_undoing = true;
+    }
+
     fn run_command(&mut self) -> Progress {
         let start = || {
             let log = std::env::var(LOG_PATH).unwrap_or_default();
@@ -233,16 +263,42 @@ impl Worker<'_> {
                 "the command is still running; `kill -- -{group}` on this server stops it"
             )));
         }
+        if progress == Progress::Done {
+            self.comparison.handle_command_end(switched_folder().as_ref());
+        }
         progress
     }
 
-    fn check(&self, spent: Duration) -> Obstacle {
-        let obstacle = self.server.failing_check(&self.apps, spent)?;
-        if obstacle.is_none() {
-            self.server.note_release();
-            self.server.end_turn(None)?;
+    fn check(&mut self, spent: Duration) -> Result<Progress, Failure> {
+        if self.is_undoing && self.has_failed_before {
+            return Ok(Progress::Failed("the release has failed, and so had the turn before it".into()));
         }
-        Ok(obstacle)
+        if let Some(why) = self.server.failing_check(&self.apps, spent)? {
+            return Ok(Progress::Pending(why));
+        }
+
+        loop {
+            match self.comparison.visit_after() {
+                Ok(true) => self.renew_lease()?,
+                Ok(false) => break,
+                Err(why) => {
+                    self.show(&Some(why.clone()));
+                    return Ok(Progress::Pending(why));
+                }
+            };
+        }
+
+        // The command has tested this too, but an application that serves its own files has only started since.
+        if let Some(folder) = switched_folder().filter(|_| tests_private_files() && !self.is_undoing) {
+            match folder.test_private_files(self.config) {
+                Ok(warning) => print(&warning),
+                Err(why) => return Ok(Progress::Failed(why)),
+            };
+        }
+
+        self.server.note_release();
+        self.server.end_turn(None)?;
+        Ok(Progress::Done)
     }
 
     fn announce(&self, state: State) {
@@ -271,6 +327,7 @@ impl Worker<'_> {
                 }
                 say(&format!("waiting {} for the last visitors", duration(self.times().drain)))
             }
+            State::Checking if self.is_undoing => say("waiting for the checks"),
             State::Checking => say("the command has succeeded; waiting for the checks"),
             State::Returning => say("ending the maintenance"),
             State::Waiting | State::Draining(Drain::NameServers) | State::Running => {}
@@ -293,6 +350,9 @@ impl Worker<'_> {
                 say(&format!("this server returns by itself after the reboot, or in {wait} if none comes"));
                 return Ok(exit::DONE);
             }
+            Outcome::Back if self.is_undoing => Err(refused(
+                "the release has failed. This server has gone back to the one before, and its turn is over",
+            )),
             Outcome::Back => {
                 say("the turn is over");
                 Ok(exit::DONE)

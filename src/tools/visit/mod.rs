@@ -1,0 +1,77 @@
+//! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
+
+pub mod cache;
+pub mod page;
+pub mod release;
+pub mod site;
+pub mod start_page;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::check::CheckConfig;
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::driver::disk::files;
+use crate::driver::os::console::print_or_fail;
+use crate::driver::os::exit;
+use crate::encoding::json;
+use release::{Folder, Running};
+use site::Site;
+use start_page::{Grade, StartPage};
+
+/// The internal command for `scripts/deploy`. `FOLDER` limits it to the sites that are published there.
+///
+/// - `__visit` only shows that this version has the command.
+/// - `__visit pages FILE [FOLDER]` prints a line of JSON for each site.
+/// - `__visit private FILE FOLDER` fails if a visitor gets a private file.
+pub const VISIT: &str = "__visit";
+
+#[derive(Serialize)]
+struct Line<'a> {
+    app: &'a str,
+    /// A higher one is better.
+    grade: u8,
+    /// The start page is an error, or a check fails.
+    fails: bool,
+    text: &'a str,
+    is_cached: bool,
+    proves_release: bool,
+}
+
+#[inline(never)]
+pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let (Some(step), Some(file)) = (args.next(), args.next()) else { return exit::DONE };
+    let folder = args.next().map(|root| Folder(root.into()));
+
+    let loaded = files::load_staged(&PathBuf::from(file)).map_err(|error| error.text(""));
+    let result = loaded.and_then(|(config, _)| match &folder {
+        Some(folder) if step == "private" => folder.test_private_files(&config),
+        _ => Ok(pages(&config, folder.as_ref())),
+    });
+    print_or_fail(result, exit::REFUSED)
+}
+
+fn passes(check: &CheckConfig) -> bool {
+    blocking::attempt(&check.target, check.timeout).passed()
+}
+
+fn pages(config: &Config, folder: Option<&Folder>) -> String {
+    let mut lines = String::new();
+    for app in config.agent.apps.iter().filter(|app| folder.is_none_or(|folder| folder.has(&app.check))) {
+        let Some(site) = Site::of(config, app) else { continue };
+        let page = StartPage::visit(&site);
+        lines += &json::text(&Line {
+            app: &app.check.name,
+            grade: page.grade as u8,
+            fails: page.grade == Grade::Error || !app.check.checks.iter().all(passes),
+            text: &page.text,
+            is_cached: page.is_cached,
+            proves_release: folder.is_some_and(|folder| folder.running(&app.check) == Running::Current),
+        });
+        lines.push('\n');
+    }
+    lines
+}

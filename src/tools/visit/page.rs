@@ -1,0 +1,126 @@
+//! One answer with its headers and the beginning of its body. A check keeps neither.
+
+use core::time::Duration;
+use std::io::{self, Read, Write};
+
+use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
+use crate::check::http::{self, Exchange, HEADERS_MAX};
+use crate::check::https;
+use crate::driver::blocking;
+use crate::driver::children::Job;
+use crate::driver::net::advertise;
+use crate::driver::net::request::Connection;
+
+/// Put before a request to `picored-https`, this makes it append a NUL and the answer's bytes to its reply.
+pub const WITH_ANSWER: &str = "answer=\0";
+const RECORDED_MAX: usize = 256 << 10;
+
+pub struct Page {
+    pub status: u16,
+    /// The names are in lower case.
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+}
+
+impl Page {
+    /// Follows no redirect. The error says why there is no complete answer.
+    pub fn fetch(request: &HttpTarget, timeout: Duration) -> Result<Self, String> {
+        let request = HttpTarget { status: (200..600).collect(), body: Body::Any, ..request.clone() };
+        let (outcome, bytes) = ask(&request, timeout).map_err(|error| blocking::why(&error, timeout))?;
+
+        let page = if outcome.passed() { Self::parse(&bytes) } else { None };
+        page.ok_or_else(|| outcome.text().into())
+    }
+
+    pub fn parse(mut bytes: &[u8]) -> Option<Self> {
+        loop {
+            let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+            let mut head = httparse::Response::new(&mut headers);
+            let httparse::Status::Complete(length) = http::parser().parse_response(&mut head, bytes).ok()?
+            else {
+                return None;
+            };
+            bytes = &bytes[length..];
+
+            let status = head.code?;
+            if http::is_interim(status) {
+                continue;
+            }
+
+            let mut page = Self { status, headers: Vec::new(), body: Vec::new() };
+            for header in head.headers.iter() {
+                page.headers
+                    .push((header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into()));
+            }
+
+            let mut framing = http::framing(status, head.headers).ok()?;
+            while !bytes.is_empty() {
+                let part = framing.take(bytes).ok()?;
+                page.body.extend(part.body);
+                bytes = if part.ended { &[] } else { part.rest };
+            }
+            return Some(page);
+        }
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+}
+
+fn ask(request: &HttpTarget, timeout: Duration) -> io::Result<(Outcome, Vec<u8>)> {
+    let target = advertise::without_nat(Target::Http(request.clone().into()));
+
+    if let Some(mut job) = Job::check(&target, timeout, &Default::default()) {
+        job.stdin = [WITH_ANSWER.as_bytes(), &job.stdin].concat();
+        let (exit, output) = blocking::run(job, timeout)?;
+        let mut parts = output.splitn(2, |&byte| byte == 0);
+        let outcome = https::outcome(&exit, parts.next().unwrap_or_default());
+        return Ok((outcome, parts.next().unwrap_or_default().into()));
+    }
+
+    let connection = Connection::open(&target, timeout)?;
+    let mut bytes = Vec::new();
+    let mut stream = Recorder { stream: &connection, bytes: Some(&mut bytes) };
+    let outcome = connection.exchange(&mut stream, &mut Exchange::new(request))?;
+    Ok((outcome, bytes))
+}
+
+/// Copies the first bytes that are read from a stream, unless `bytes` is `None`.
+pub struct Recorder<'a, S> {
+    pub stream: S,
+    pub bytes: Option<&'a mut Vec<u8>>,
+}
+
+impl<S: Read> Read for Recorder<'_, S> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.stream.read(buffer)?;
+        if let Some(bytes) = self.bytes.as_mut().filter(|bytes| bytes.len() < RECORDED_MAX) {
+            bytes.extend(&buffer[..count]);
+        }
+        Ok(count)
+    }
+}
+
+impl<S: Write> Write for Recorder<'_, S> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_hints_and_the_framing_are_no_part_of_a_page() {
+        let answer = "HTTP/1.1 103 Early\r\nLink: a\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n\
+                      2\r\nab\r\n1\r\nc\r\n0\r\n\r\n";
+        let page = Page::parse(answer.as_bytes()).unwrap();
+        assert_eq!((page.status, page.header("link"), &*page.body), (200, None, &b"abc"[..]));
+    }
+}
