@@ -15,8 +15,10 @@ const SITE: &str = "/etc/nginx/sites-enabled/www.example.com";
 const WORDS_MAX: usize = 250;
 
 struct Page {
+    health: &'static str,
     init: &'static str,
     version: &'static str,
+    recipe: &'static str,
     copy: &'static str,
     deploy: &'static str,
     nginx: &'static str,
@@ -30,9 +32,22 @@ struct Page {
 #[test]
 fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_rollback() {
     let blocks = Vec::from_iter(code_blocks(include_str!("../../etc/docs/first-cluster.md")));
-    let [_apt, init, version, copy, deploy, nginx, certbot, status, sites, release, rollback] =
+    let [_apt, health, init, version, recipe, copy, deploy, nginx, certbot, status, sites, release, rollback] =
         blocks.try_into().expect("the test uses every block");
-    let page = Page { init, version, copy, deploy, nginx, certbot, status, sites, release, rollback };
+    let page = Page {
+        health,
+        init,
+        version,
+        recipe,
+        copy,
+        deploy,
+        nginx,
+        certbot,
+        status,
+        sites,
+        release,
+        rollback,
+    };
 
     let Some(net) = site_on_one_server(&page) else { return };
     let desk = net.at("desk");
@@ -48,7 +63,7 @@ fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_roll
 }
 
 fn site_on_one_server(page: &Page) -> Option<Net> {
-    Net::new(&[&PROGRAMS[..], &["php", "rsync"]].concat())?;
+    Net::new(&[&PROGRAMS[..], &["php"]].concat())?;
     let net = site::with_bind(THREE, "shop A 203.0.113.10")?;
     net.at("dns").run("sed -i '/AAAA/d; s/198.18.0.99/203.0.113.10/' /var/lib/bind/example.com");
     site::new_dns_key(&net);
@@ -83,6 +98,9 @@ fn move_to_three_servers(net: &Net, page: &Page) {
     // There is no Internet here for the other witnesses.
     site::edit(desk, |file| file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]));
 
+    desk.write("~/site/health.php", page.health);
+    desk.write("~/site/vendor/autoload.php", "");
+    desk.write("~/picored.releases.json", page.recipe);
     succeeds(desk, page.copy);
     fra1.run(&format!("sed -i 's|/var/www/html|/var/www/www.example.com/current|' {SITE}"));
     fra1.reload("nginx");
@@ -108,10 +126,15 @@ fn move_to_three_servers(net: &Net, page: &Page) {
 
 fn add_a_second_site(net: &Net, page: &Page) {
     let desk = net.at("desk");
-    let for_shop =
-        |text: &str| text.replace("www.example.com", "shop.example.com").replace("~/site", "~/shop");
+    let for_shop = |text: &str| {
+        text.replace("www.example.com", "shop.example.com")
+            .replace("~/site", "~/shop")
+            .replace("--site web", "--site shop")
+    };
     desk.write("~/shop/index.php", &index("shop"));
-    desk.run("cp ~/site/health.php ~/shop");
+    desk.run("cp -r ~/site/health.php ~/site/vendor ~/shop");
+    let line = for_shop(page.recipe.lines().nth(1).expect("the site's line")).replace("web", "shop");
+    desk.write("~/picored.releases.json", &page.recipe.replacen('{', &format!("{{{line},"), 1));
 
     succeeds(desk, &for_shop(page.copy));
     for server in SERVERS.map(|name| net.at(name)) {
@@ -131,12 +154,16 @@ fn add_a_second_site(net: &Net, page: &Page) {
 
 fn release_and_roll_back(desk: &Machine, page: &Page) {
     desk.write("~/site/index.php", &index("second"));
+    desk.write("~/site/.env", "PASSWORD=denied");
+    let began = std::time::Instant::now();
     let said = succeeds(desk, page.release);
+    // For scripts/dev/release-times.
+    println!("\nquick\t{}", began.elapsed().as_secs());
+    assert!(!said.contains("cannot prove"));
     assert!(!said.contains("get errors") && !said.contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);
 
-    let earlier = said.split_whitespace().next_back().expect("the ID");
-    succeeds(desk, &page.rollback.replace("ID", earlier));
+    succeeds(desk, page.rollback);
     assert_eq!(pages(desk, "www"), ["first OK"; 3]);
 }
 

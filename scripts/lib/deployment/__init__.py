@@ -1,14 +1,6 @@
 """The modules of scripts/deploy. They need Python 3.9 and its standard library, on the operator's machine only.
 
-Decisions, without SSH:  wanted (the file), json_edit, second_site (copies the first), facts (a server as it is),
-                         plan (the difference), sync, sites (which come or go), broken (which were down before),
-                         reach (closed web ports), verdict (is it done?), zone (advice), journal (releases),
-                         template, snippets and hand_over_files (what web servers include)
-Access:                  terminal (questions), shell (one connection), ssh, login, server (calls deploy-here),
-                         release (what is installed), program (runs picored here or on a server)
-The order of the work:   cluster (logs in), preflight (doctor), relay (writes those files), hand_over (tests it),
-                         steps (a deploy), departures (names that leave), rolling (--run), turn (on one server),
-                         publish (--publish), removal (--uninstall), status (--status)
+README.md says what each does.
 """
 
 import pathlib
@@ -23,10 +15,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 @dataclass
 class Options:
-    """--yes and --dry-run."""
+    """--yes, --dry-run and --any-page."""
 
     is_confirmed: bool = False
     is_dry_run: bool = False
+    any_page: bool = False
 
 
 class Failure(Exception):
@@ -39,11 +32,16 @@ class Failure(Exception):
 
 def printable(text: str) -> str:
     """What a server says must not control the operator's terminal."""
-    return re.sub(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f]", "", text)
+    return re.sub(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]", "", text)
 
 
 def say(text: str = "") -> None:
-    print(printable(text), flush=True)
+    # One write, because several threads may speak.
+    print(printable(text) + "\n", end="", flush=True)
+
+
+def date(unix_secs: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(unix_secs))
 
 
 def confirm(question: str) -> None:

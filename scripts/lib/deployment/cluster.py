@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from typing import TypeVar
 
 from . import Failure, say
@@ -76,4 +76,6 @@ def at_once(function: Callable[[Item], Result], items: Sequence[Item]) -> list[R
     for item in items:
         futures.append(Future())
         threading.Thread(target=work, args=(item, futures[-1]), daemon=True).start()
+    # After a failure, the caller may go on to use the connections.
+    wait(futures)
     return [future.result() for future in futures]

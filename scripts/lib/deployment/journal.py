@@ -10,13 +10,16 @@ import json
 import re
 import shlex
 import time
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
-from . import Failure
+from . import Failure, date
 from .wanted import parsed
 
 RELEASES_MAX = 100
+STORED = ("command", "reboots", "number", "after")
+# `in_turn` in deploy-here sets this variable to a command that notes a failed replay.
+AFTER_FAILED_REPLAY = 'eval "$PICORED_REPLAY_FAILED"'
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,16 @@ class Job:
     number: int = 0
     # The newest release of the cluster when this one began.
     after: int = 0
+    # The journal has only the fields above.
+    is_replay: bool = False
+    variables: dict[str, str] = field(default_factory=dict)
+
+    def exports(self) -> str:
+        return "".join(f"export {name}={shlex.quote(value)}; " for name, value in self.variables.items())
+
+    def title(self) -> str:
+        """The command may have a password in it, which must not reach the log of a later job."""
+        return f"the command of {date(self.number)}"
 
 
 @dataclass
@@ -71,16 +84,20 @@ class Journal:
         return missed
 
     def text(self) -> bytes:
-        return json.dumps([asdict(self.jobs[number]) for number in sorted(self.jobs)[-RELEASES_MAX:]]).encode()
+        jobs = [self.jobs[number] for number in sorted(self.jobs)[-RELEASES_MAX:]]
+        return json.dumps([{key: vars(job)[key] for key in STORED} for job in jobs]).encode()
 
 
-def in_few_turns(jobs: list[Job]) -> list[Job]:
+def in_few_turns(missed: list[Job], *new: Job) -> list[Job]:
     """Only a reboot ends a turn early. So the checks do not judge a bad release that a later one has undone."""
-    turns, commands = [], []
+    jobs, turns, commands = [*missed, *new], [], []
     for job in jobs:
-        commands.append(shlex.join(["sh", "-c", job.command]))
+        command = shlex.join(["sh", "-c", job.command])
+        commands.append(
+            command if job in new else f"{{ {command} || {{ code=$?; {AFTER_FAILED_REPLAY}; exit $code; }}; }}"
+        )
         if job.reboots or job is jobs[-1]:
-            turns.append(Job(" && ".join(commands), job.reboots, job.number))
+            turns.append(Job(" && ".join(commands), job.reboots, job.number, is_replay=True))
             commands = []
     return turns
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from dataclasses import dataclass, field
-from typing import Any
 
 from . import Failure
 from .facts import Facts
-from .json_edit import members_of
 from .release import Release
-from .wanted import CONFIG, Entry, Files, Wanted, entries_in, gossip_keys, settings
+from .wanted import CONFIG, Entry, Files, Wanted, entries_in, expanded, gossip_keys, settings
 
 
 @dataclass
@@ -138,24 +135,6 @@ def programs(files: Files) -> dict[str, list[str]]:
     """Each handler's program, without its folder, and its arguments."""
     runs = {name: handler["run"] for name, handler in expanded(files, "handlers").items()}
     return {name: [run[0].rpartition("/")[2], *run[1:]] for name, run in runs.items()}
-
-
-def expanded(files: Files, section: str) -> dict[str, Any]:
-    """The entries of a section such as "apps", with a copy of each template for each site."""
-    config, entries = settings(files), {}
-    for name, entry in members_of(config.get(section), dict).items():
-        if "{site}" not in name:
-            entries[name] = entry
-            continue
-        for site, names in members_of(config.get("sites"), str).items():
-            if words := " ".join(re.findall(r"[\w.*-]+", names)):
-                entries[for_site(name, site, words)] = json.loads(for_site(json.dumps(entry), site, words))
-    return entries
-
-
-def for_site(text: str, site: str, names: str) -> str:
-    """As in src/config/sites.rs."""
-    return text.replace("{site}", site).replace("{host}", names.split()[0].rstrip(".")).replace("{names}", names)
 
 
 def mailers(files: Files) -> dict[str, list[str]]:

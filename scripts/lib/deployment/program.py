@@ -18,7 +18,7 @@ from .release import Release, archive_of
 from .server import Server
 from .shell import MARK, Lost
 from .ssh import Ssh
-from .wanted import Entry, read_entries
+from .wanted import Entry, read_entries, unchecked_listing
 
 # The operator's file on the server. No other word of a message has this name in it.
 COPY = f"{MARK}.json"
@@ -38,9 +38,14 @@ class Program:
     release: Release
     ssh: Ssh
 
-    def list_file(self, file: pathlib.Path, skipped: set[str]) -> str:
-        """Has picored check the configuration, and list its servers and its files of secrets."""
+    def list_file(self, file: pathlib.Path, skipped: set[str], is_installed: bool) -> str:
+        """Has picored check the configuration, and list its servers and its files of secrets.
+
+        A release does not install the file, and so needs no build of picored.
+        """
         result = self.run_here(["__list", str(file)])
+        if not result and not is_installed:
+            return unchecked_listing(file)
         if not result:
             result = self.run_there(read_entries(file, skipped), ["__list", COPY], file)
         if result.code:

@@ -1,221 +1,324 @@
-"""--publish: copies a folder to the servers with rsync, and switches one after the other to it.
-
-ROOT/releases/ID is one release, and the link ROOT/current leads to the one in use. ID is a hash of the content. It is
-also in the release's file .version, from which picored knows a server that has missed it.
-"""
+"""--release, --publish and --rollback: prepare all servers, then switch one after the other. See README.md."""
 
 from __future__ import annotations
 
-import difflib
-import hashlib
+import contextlib
 import os
 import pathlib
-import re
 import shlex
-import shutil
-import stat
-from collections import Counter
+import time
+from dataclasses import dataclass
+from typing import Any
 
-from . import Failure, Options, say
+from . import Failure, Options, pages, publish_notes, say
 from .cluster import Cluster, at_once
-from .journal import Job
-from .plan import expanded
+from .contents import has_private_name, is_id, is_script, with_nuls
+from .journal import Job, ends_with_reboot
+from .ledger import FAILING, KEPT, PARTLY, WORKED, Ledger
+from .own_secrets import OwnSecrets
+from .recipe import IN_CURRENT, Recipe, file_beside, roots_in
 from .rolling import Rolling
 from .server import Server
+from .shell import MARK, Lost
+from .site_folder import VARIABLE, SiteFolder, in_own_shell
+from .source import Source
+from .transfer import Transfer
 from .turn import turns
-from .wanted import CONFIG
+from .wanted import CONFIG, secret_paths
 
-VERSION_FILE = ".version"
-IN_CURRENT = f"/current/{VERSION_FILE}"
-# This is left out in all folders.
-GIT = ".git"
-# A checkout gives all files the same new time, so only their content can be compared. The web server must read them.
-RSYNC = ["rsync", "-rlptz", "--checksum", "--delete", "--chmod=u+rwX,go+rX,go-w"]
+
+@dataclass
+class Order:
+    """What the command line asks for."""
+
+    config: pathlib.Path
+    # Its source is a folder, an ID, or empty for --rollback.
+    recipe: Recipe
+    # For `picored maint run`.
+    flags: list[str]
+    # These replace the recipe's, and run even where the release is in use already.
+    before: str = ""
+    run: str = ""
 
 
 class Publication:
-    def __init__(self, cluster: Cluster, options: Options, source: str, root: str) -> None:
-        if not re.fullmatch(r"(/[\w-][\w.-]*){2,}/?", root, re.ASCII):
-            raise Failure(f"--to {root}: name a folder on the servers, such as /var/www/www.example.com", 64)
-        if os.path.basename(root.rstrip("/")) in ("current", "releases"):
-            raise Failure(f"--to {root}: name the folder above it, in which deploy makes current and releases", 64)
-        self.cluster, self.options, self.root = cluster, options, root.rstrip("/")
+    def __init__(self, cluster: Cluster, options: Options, order: Order) -> None:
+        self.cluster, self.options, self.order = cluster, options, order
+        self.recipe, self.root = order.recipe, order.recipe.to
+        self.folders = at_once(lambda server: SiteFolder(server, self.recipe), cluster.servers)
+        self.configs = dict(at_once(lambda server: (server.name, server.read([CONFIG])), cluster.servers))
+        # The servers whose picored can ask the site for its pages.
+        self.testers = [one for one, can in zip(self.folders, at_once(self.can_test, self.folders)) if can]
+        self.exposures = dict(at_once(lambda folder: (folder.name, self.exposure(folder)), self.testers))
+        self.survey()
 
-        self.folder = None if is_id(source) and not os.path.exists(source) else pathlib.Path(source)
-        self.id = release_id(self.folder) if self.folder else source
-        self.release = f"{self.root}/releases/{self.id}"
+        self.source = self.read_source()
+        self.id = self.source.id if self.source else self.recipe.source or self.ledger.rollback_target()
+        self.transfer = Transfer(self.id, self.source or self.holder())
+        # An earlier release has had its migrations.
+        self.before = order.before or (self.recipe.before if self.source else "")
+        self.command = order.run or self.recipe.run
+        if not self.command and not self.recipe.source:
+            self.command = self.command_of(self.holder())
 
-        cluster.check_skipped(set())
-        self.current = dict(at_once(lambda server: (server.name, self.look(server)), cluster.servers))
-        self.lacking = [server for server in cluster.servers if server.attempt("test", "-d", self.release)[0]]
-        self.check_copying()
+    def can_test(self, folder: SiteFolder) -> bool:
+        return self.root in roots_in(self.configs[folder.name]).values() and pages.can_visit(folder.server)
 
-    def look(self, server: Server) -> str:
-        """The ID of the release in use. It is empty without one, and "other" if deploy has not made it."""
-        return server.call("current_release", self.root)
+    def exposure(self, folder: SiteFolder) -> str:
+        """Names the private files that visitors get from the release in use."""
+        code, said = folder.server.attempt("ask", "__visit", "private", CONFIG, self.root)
+        return said.decode(errors="replace").strip().removeprefix("picored: ") if code else ""
 
-    def check_copying(self) -> None:
-        if not self.lacking:
+    def survey(self) -> None:
+        # A server without picored or without a release takes no turn.
+        running = [folder.server for folder in self.folders if folder.current and self.configs[folder.name]]
+        self.rolling = Rolling(self.cluster, self.options, self.order.flags, running)
+        self.ledger = Ledger.latest(at_once(lambda folder: folder.read("ledger"), self.folders))
+
+        # Version 0.6, an interrupted run or the operator may have brought all servers to one release.
+        in_use = {one.current: one.releases.get(one.current) for one in self.folders if one.current}
+        if len(in_use) == 1 and not any(map(self.is_unproved, self.folders)):
+            [(release, used)] = in_use.items()
+            if used and release != self.ledger.newest():
+                self.ledger.add(release, used, self.result(self.visit()))
+
+    def is_unproved(self, folder: SiteFolder) -> bool:
+        status = self.rolling.statuses.get(folder.name)
+        return bool(turns(status) if status else folder.fallback)
+
+    def read_source(self) -> Source | None:
+        given = self.recipe.source
+        if not given or (is_id(given) and not os.path.exists(given)):
+            return None
+        secrets = at_once(lambda one: one.read([CONFIG, *secret_paths(self.configs[one.name])]), self.cluster.servers)
+        return Source(self.recipe, OwnSecrets(self.order.config, self.cluster.wanted, secrets).include)
+
+    def holder(self) -> SiteFolder:
+        for folder in self.folders:
+            if self.id in folder.releases:
+                return folder
+
+        problem = "the servers have no earlier release that is known to have worked"
+        if self.recipe.source:
+            problem = f"there is no folder {self.id} here, and no such release on the servers"
+        table = "".join(f"\n{line}" for line in publish_notes.table(self.ledger, self.folders)) or " none"
+        raise Failure(f"{problem}; nothing was changed. For --publish ID, they have:{table}")
+
+    def command_of(self, folder: SiteFolder) -> str:
+        return os.fsdecode(folder.read(f"{self.id}/run"))
+
+    def run(self) -> None:
+        self.check()
+        due = self.due()
+        self.announce(due)
+        if (due and not self.rolling.agree(self.turns_of(due))) or self.options.is_dry_run:
             return
-        if not self.folder:
-            names = ", ".join(server.name for server in self.lacking)
-            kept = filter(is_id, self.lacking[0].attempt("ls", "-t", f"{self.root}/releases")[1].decode().split())
-            raise Failure(
-                f"there is no folder {self.id} here, and no such release on {names}; nothing was changed. "
-                f"{self.lacking[0].name} has: {', '.join(kept) or 'none'}"
-            )
-        if not shutil.which("rsync"):
-            raise Failure("install rsync on this machine; nothing was changed")
-        if names := ", ".join(server.name for server in self.lacking if server.attempt("command", "-v", "rsync")[0]):
-            raise Failure(f"install rsync on {names}; nothing was changed")
 
-    def run(self, flags: list[str], command: str | None) -> None:
-        """`command` runs after each switch."""
-        if self.folder and self.lacking:
-            names = ", ".join(server.name for server in self.lacking)
-            say(f"Copy {self.folder} to {self.release} on {names}.")
-            if private := private_files(self.folder):
-                say(f"Note: all users of the servers can then read private files, such as {private[0]}.")
-        if not any(self.current.values()):
-            say(f"Note: {self.root} has no release yet. Visitors get this one only if the web server serves `current`.")
-            self.warn_of_other_folders()
-
-        switch = switch_command(self.root, self.id)
-        job = Job(f"{switch} && {shlex.join(['sh', '-c', command])}" if command else switch, reboots=False)
-        fresh = [one for one in self.cluster.servers if not self.current[one.name] or not one.read([CONFIG])]
-        earlier = [one for one, _ in Counter(self.current.values()).most_common() if is_id(one) and one != self.id]
+        # Another deploy may have been at work until now.
+        at_once(self.rolling.take_over, self.cluster.servers)
+        at_once(SiteFolder.look, self.folders)
+        self.survey()
         try:
-            self.switch(job, fresh, flags)
+            self.prepare()
+            self.switch(self.due())
         except Failure as error:
-            is_in_use = self.id not in self.current.values() and self.is_in_use()
-            raise Failure(f"{error}{way_back(earlier) if is_in_use else ''}", error.code) from None
+            raise Failure(f"{error}{self.clean_up()}", error.code) from None
+        self.finish()
 
-        if self.options.is_dry_run:
-            return
-        at_once(lambda server: server.call("prune_releases", self.root), self.cluster.servers)
-        say(f"{self.root}/current is release {self.id}.{way_back(earlier)}")
-        if names := self.cluster.left_out():
-            say(f"Note: when {names} is back, publish again. picored keeps an old copy out of DNS until then.")
+    # Before the question.
 
-    def warn_of_other_folders(self) -> None:
-        """A new site is published before the file has it, so this is no error."""
-        versions = versions_on(self.cluster.servers[0])
-        roots = [path.removesuffix(IN_CURRENT) for path in versions if path.endswith(IN_CURRENT)]
-        if roots and self.root not in roots:
-            nearest = difflib.get_close_matches(self.root, roots, n=1, cutoff=0)[0]
-            say(f"WARNING: no site of picored is in that folder. Unless this is a new site, write --to {nearest}")
-
-    def is_in_use(self) -> bool:
-        for server in self.cluster.servers:
-            try:
-                if self.look(server) == self.id:
-                    return True
-            except Failure:
-                continue
-        return False
-
-    def switch(self, job: Job, fresh: list[Server], flags: list[str]) -> None:
-        """The `fresh` servers have no picored or no release yet, and so take no turn."""
-        running = [server for server in self.cluster.servers if server not in fresh]
-        at_once(self.check_version, running)
-        rolling = Rolling(self.cluster, self.options, flags, running)
-        # A turn that has failed ends only with another.
-        due = [one for one in rolling.servers if self.current[one.name] != self.id or turns(rolling.statuses[one.name])]
-        fresh = [server for server in fresh if self.current[server.name] != self.id]
-        if not due and not fresh:
-            return
-
-        if fresh:
-            say(f"On {', '.join(server.name for server in fresh)}: switch to release {self.id} at once.")
-        if due:
-            rolling.announce(due, f"switch to release {self.id}")
-        plan = [(server, job) for server in due]
-        if not rolling.begin(plan):
-            return
-
-        at_once(self.copy, self.lacking)
-        for server in fresh:
-            server.call("sh", "-c", job.command)
-        if due:
-            rolling.carry_out(plan)
-
-    def check_version(self, server: Server) -> None:
-        path = self.root + IN_CURRENT
-        if path not in versions_on(server):
+    def check(self) -> None:
+        if self.source and self.ledger.has_recipe and not file_beside(self.order.config).exists():
             raise Failure(
-                f'a server that misses this release would go unnoticed. Add "version": "{path}" to the site\'s app, '
-                "and deploy first; nothing was changed"
+                f"{file_beside(self.order.config)} is missing, but the last release had one. Copy it here, or write "
+                "{} into it to do without; nothing was changed"
             )
+        for server in self.rolling.servers:
+            if self.root not in roots_in(self.configs[server.name]).values():
+                raise Failure(
+                    f'a server that misses this release would go unnoticed. Add "version": "{self.root}{IN_CURRENT}" '
+                    "to the site's app, and deploy first; nothing was changed"
+                )
 
-    def copy(self, server: Server) -> None:
-        """An interrupted copy is never taken for a release, and the next one continues it."""
-        assert self.folder
-        part = f"{self.release}.part"
-        server.call("mkdir", "-p", part)
+        found = at_once(lambda one: [f"\n  {one.name}: {line}" for line in one.lines("obstacles")], self.folders)
+        if obstacles := "".join(line for lines in found for line in lines):
+            raise Failure(f"nothing was changed:{obstacles}")
 
-        options = [f"--exclude={GIT}", f"--exclude=/{VERSION_FILE}"]
-        if is_id(self.current[server.name]):
-            options.append(f"--link-dest={self.root}/releases/{self.current[server.name]}")
-        code = self.cluster.ssh.rsync(server.shell, [*RSYNC, *options, f"{self.folder.absolute()}/"], f"{part}/")
-        if code:
-            raise Failure(f"rsync to {server.name} has failed with exit code {code}; every server keeps its release.")
-        if release_id(self.folder) != self.id:
-            raise Failure(f"{self.folder} has changed during the copy; every server keeps its release.")
-        server.call("finish_release", self.root, self.id)
+    def due(self) -> list[SiteFolder]:
+        def is_due(folder: SiteFolder) -> bool:
+            if self.order.run or self.order.before or folder.current != self.id or self.is_unproved(folder):
+                return True
+            return self.command not in ("", self.command_of(folder))
 
+        return [folder for folder in self.folders if is_due(folder)]
 
-def versions_on(server: Server) -> list[str]:
-    return [app["version"] for app in expanded(server.read([CONFIG]), "apps").values() if "version" in app]
+    def lacking(self) -> list[SiteFolder]:
+        return [folder for folder in self.folders if self.id not in folder.releases]
 
+    def spare(self, folder: SiteFolder, kept: int) -> list[str]:
+        needed = {self.id, self.ledger.last_good(), self.ledger.way_back, *folder.in_use()}
+        return [release for release in self.ledger.by_worth(folder.releases)[kept:] if release not in needed]
 
-def is_id(text: str) -> bool:
-    return bool(re.fullmatch(r"[0-9a-f]{12}", text))
+    def in_the_way(self, folder: SiteFolder) -> list[str]:
+        return self.transfer.to_prune_for_room(folder, self.spare(folder, kept=1))
 
+    def announce(self, due: list[SiteFolder]) -> None:
+        for folder, releases in zip(self.lacking(), at_once(self.in_the_way, self.lacking())):
+            if releases:
+                say(f"Note: to make room on {folder.name}, this deletes the earlier releases {', '.join(releases)}.")
+        if names := ", ".join(folder.name for folder in self.lacking()):
+            origin = self.source.folder if self.source else f"the release from {self.holder().name}"
+            say(f"Copy {origin} to {self.root}/releases/{self.id} on {names}.")
 
-def switch_command(root: str, release: str) -> str:
-    """Renaming a link is atomic. The time of a release is that of its last use."""
-    return (
-        f"cd {root} && touch -c releases/{release} && test -d releases/{release} && "
-        f"ln -sfn releases/{release} current.new && mv -T current.new current && cd current"
-    )
+        publish_notes.of_exposures(self.exposures)
+        if self.source:
+            publish_notes.of_secrets(self.source, is_tested=all(folder in self.testers for folder in due))
+        if not any(folder.current for folder in self.folders):
+            publish_notes.of_first_release(self.root, list(roots_in(self.configs[self.folders[0].name]).values()))
+        publish_notes.of_foreign_files([folder for folder in due if folder.current != self.id], self.recipe)
 
+        work = f"switch to release {self.id}"
+        if commands := " and ".join(["`before`"] * bool(self.before) + ["`run`"] * bool(self.command)):
+            work += f" with {commands}"
+        if in_turn := [server for server, _ in self.turns_of(due)]:
+            self.rolling.announce(in_turn, work)
+        if names := ", ".join(folder.name for folder in due if folder.server not in in_turn):
+            say(f"On {names}, without a turn: {work}.")
 
-def way_back(earlier: list[str]) -> str:
-    return f"\nTo go back, repeat this command with --publish {earlier[0]}" if earlier else ""
+    def turns_of(self, due: list[SiteFolder]) -> list[tuple[Server, Job]]:
+        jobs = {folder.server: self.job(folder) for folder in due}
+        return [(server, jobs[server]) for server in self.rolling.servers if server in jobs]
 
+    def job(self, folder: SiteFolder) -> Job:
+        undo = in_own_shell("go_back", self.id, self.command)
+        variables = {VARIABLE: folder.functions, "PICORED_TURN_FOLDER": self.root, "PICORED_TURN_UNDO": undo}
 
-def release_id(folder: pathlib.Path) -> str:
-    if not folder.is_dir():
-        raise Failure(f"--publish {folder}: there is no such folder", 64)
-    if not (paths := [path for path in paths_in(folder) if path != folder / VERSION_FILE]):
-        raise Failure(f"--publish {folder}: the folder is empty; nothing was changed", 64)
+        test = ""
+        # A rollback is not held up by a fault that is there already.
+        if folder in self.testers and (self.source or not self.exposures[folder.name]):
+            test = shlex.join([folder.server.call("installed"), "__visit", "private", CONFIG, self.root])
+        if test and folder.server in self.rolling.servers:
+            # The turn tests again, and warns then of what it could not test.
+            variables["PICORED_TURN_PRIVATE"] = "1"
+            test += " >/dev/null"
 
-    digest = hashlib.sha256()
-    for path in paths:
-        digest.update(os.fsencode(path.relative_to(folder)) + b"\0" + description(path) + b"\0")
-    return digest.hexdigest()[:12]
+        switch = in_own_shell("switch", self.id, self.before, self.command, test)
+        return Job(switch, ends_with_reboot(self.command), variables=variables)
 
+    # After it.
 
-def paths_in(folder: pathlib.Path) -> list[pathlib.Path]:
-    paths = []
-    for path in sorted(folder.iterdir()):
-        if path.name != GIT:
-            paths += [path, *(paths_in(path) if path.is_dir() and not path.is_symlink() else [])]
-    return paths
+    def prepare(self) -> None:
+        at_once(self.tidy, self.folders)
+        at_once(self.bring, self.lacking())
+        self.ledger.begin(self.id, is_rollback=not self.recipe.source)
+        self.save_ledger()
+        at_once(self.make_ready, self.folders)
 
+    def tidy(self, folder: SiteFolder) -> None:
+        folder.call("prepare", "")
+        if not self.is_unproved(folder):
+            folder.call("settle", folder.current, "")
+        folder.prune([])
 
-def private_files(folder: pathlib.Path) -> list[pathlib.Path]:
-    return [path.relative_to(folder) for path in paths_in(folder) if not path.lstat().st_mode & stat.S_IROTH]
+    def bring(self, folder: SiteFolder) -> None:
+        if releases := self.in_the_way(folder):
+            folder.prune(releases)
+            # The operator's files in them have stayed.
+            self.transfer.to_prune_for_room(folder, [])
+        self.transfer.copy(folder)
+        folder.look()
 
+    def make_ready(self, folder: SiteFolder) -> None:
+        folder.adopt(self.id)
+        folder.call("prepare", self.id)
+        if self.source:
+            private = self.source.private_files() + [path for path in self.recipe.shared if has_private_name(path)]
+            private += folder.lines("private_shared")
+            folder.write(f"{self.id}/private", with_nuls(path for path in sorted(set(private)) if not is_script(path)))
+        folder.call("relink", f"releases/{self.id}", "current.next")
 
-def description(path: pathlib.Path) -> bytes:
-    if path.is_symlink():
-        return b"link " + os.fsencode(os.readlink(path))
-    if not path.is_file():
-        return b"folder"
+    def switch(self, due: list[SiteFolder]) -> None:
+        """The servers with a turn come first, because they prove the release."""
+        folders = {folder.server: folder for folder in due}
 
-    digest = hashlib.sha256()
-    with path.open("rb") as file:
-        while block := file.read(1 << 20):
-            digest.update(block)
-    return (b"program " if path.stat().st_mode & stat.S_IXUSR else b"file ") + digest.hexdigest().encode()
+        def settle(server: Server) -> None:
+            folders.pop(server).call("settle", self.id, self.command)
+
+        if plan := self.turns_of(due):
+            self.rolling.carry_out(plan, after_turn=settle)
+        for folder in list(folders.values()):
+            job = self.job(folder)
+            words = shlex.join(["without_turn", job.command])
+            if code := folder.server.follow(job.exports() + words):
+                raise Failure(f"stopped at {folder.name}: the release failed with exit code {code}.")
+            settle(folder.server)
+
+    def clean_up(self) -> str:
+        """Removes a new release that no server uses. Returns what the operator needs to know now."""
+        with contextlib.suppress(Failure):
+            at_once(lambda server: server.call("is_still_mine", MARK), self.cluster.servers)
+            at_once(SiteFolder.look, self.folders)
+            is_in_use = any(self.id in folder.in_use() for folder in self.folders)
+            is_waste = self.source and not is_in_use and self.id not in self.ledger.ids()
+            at_once(lambda one: one.prune([self.id] if is_waste and self.id in one.releases else []), self.folders)
+
+            has_way = is_in_use and self.id not in (self.ledger.newest(), self.ledger.rollback_target())
+            way = publish_notes.way_back(self.ledger, self.folders) if has_way else ""
+            return f"\n{publish_notes.who_has_what(self.folders)}{way}"
+        return "\nSee --status for each server's release."
+
+    def finish(self) -> None:
+        visits = self.visit()
+        self.rolling.look_for_absentees()
+        was_in_use = all(folder.current == self.id for folder in self.folders)
+        self.ledger.add(self.id, int(time.time()), self.result(visits))
+        if self.source:
+            self.ledger.has_recipe = bool(self.recipe.site)
+        at_once(SiteFolder.look, self.folders)
+        at_once(lambda folder: folder.prune(self.spare(folder, KEPT)), self.folders)
+        self.ledger.way_back = ""
+        self.save_ledger()
+
+        if failing := ", ".join(name for name, page in visits if page["fails"]):
+            say(f"WARNING: the start page or a check fails on {failing}.")
+        elif not all(page["proves_release"] for _, page in visits) and self.has_application():
+            say(publish_notes.UNPROVED)
+        if any(page["is_cached"] for _, page in visits):
+            say(publish_notes.CACHED)
+        if behind := ", ".join(self.rolling.journal.behind()):
+            say(f"Note: {behind} has also missed a command of --run. Use --catch-up.")
+        self.rolling.absentees.explain("publish again")
+
+        state = "was already" if was_in_use else "is"
+        say(f"{self.root}/current {state} release {self.id}.{publish_notes.way_back(self.ledger, self.folders)}")
+
+    def has_application(self) -> bool:
+        items = self.source.items if self.source else []
+        return bool(self.command) or any(item.path.endswith((".php", ".py", ".rb", "package.json")) for item in items)
+
+    def visit(self) -> list[tuple[str, Any]]:
+        found = at_once(lambda folder: pages.visit(folder.server, CONFIG, self.root), self.testers)
+        return [(folder.name, page) for folder, its in zip(self.testers, found) for page in its.values()]
+
+    def result(self, visits: list[tuple[str, Any]]) -> str:
+        failing = [page["fails"] for _, page in visits]
+        if failing and all(failing):
+            return FAILING
+        return PARTLY if any(failing) or self.rolling.absentees.running else WORKED
+
+    def save_ledger(self) -> None:
+        """One copy is enough, and full disks must not hold up a rollback."""
+        text = self.ledger.next_text()
+        errors = []
+
+        def save(folder: SiteFolder) -> None:
+            try:
+                folder.write("ledger", text)
+            except Failure as error:
+                errors.append(error)
+
+        at_once(save, self.folders)
+        if sum(isinstance(error, Lost) for error in errors) == len(self.folders):
+            raise errors[0]
+        for error in errors:
+            say(f"WARNING: the list of releases was not saved on {error}")

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, Options, broken, confirm, hand_over, say, wait_for_none
+from . import Failure, Options, broken, confirm, hand_over, pages, say, wait_for_none
+from .absentees import Absentees
 from .cluster import Cluster, at_once
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .server import Server
 from .shell import MARK
-from .turn import Turn, broken_apps, turns
+from .turn import Turn, broken_apps, last_stage, turns
 
 # For the checks of an app that the last turn has repaired.
 REPAIR_SECS = 45
@@ -28,14 +30,23 @@ class Rolling:
     servers: list[Server]
 
     def __post_init__(self) -> None:
-        self.cluster.check_skipped(set())
         self.statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
         if stopped := ",".join(name for name, status in self.statuses.items() if not status):
             raise Failure(f"picored does not run on {stopped}; make a plain deploy first, or add --skip {stopped}")
 
+        self.absentees = Absentees(self.statuses, set(self.cluster.wanted.files), self.cluster.skipped)
+        self.cluster.check_skipped(self.absentees.unlisted)
+        # The servers on which a missed release has failed in this run.
+        self.dropped: list[str] = []
+
         texts = at_once(lambda server: server.call("marked", "releases"), self.servers)
         self.journal = Journal.of(texts, self.statuses)
         self.servers = sorted(self.servers, key=lambda one: (self.rank(one.name), self.is_well(one.name)))
+
+    def look_for_absentees(self) -> None:
+        """A server that had just died still counted as running at the start."""
+        statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
+        self.absentees = Absentees(statuses, set(self.cluster.wanted.files), self.cluster.skipped)
 
     def is_well(self, name: str) -> bool:
         """A well server gets no turn until an impaired one is repaired, if that is the only other."""
@@ -52,8 +63,13 @@ class Rolling:
         names = ", then ".join(server.name for server in servers)
         drain = "hand the visitors over" if "--quick" in self.flags else "leave DNS, wait for the last visitors"
         say(f"On {names}: {drain}, {work}, and return.")
+        self.absentees.warn_of_unlisted()
+        if old := ", ".join(one.name for one, can in zip(servers, at_once(pages.can_visit, servers)) if not can):
+            say(
+                f"Note: picored on {old} is too old to judge the start page, or to go back. A plain deploy upgrades it."
+            )
 
-    def run(self, command: str, reboots: bool, is_release: bool) -> None:
+    def run(self, command: str, reboots: bool, is_release: bool, replays: bool) -> None:
         self.announce(self.servers, f"run `{command}`")
         for name, status in self.statuses.items():
             if earlier := turns(status):
@@ -65,17 +81,21 @@ class Rolling:
             self.take_turns([(server, job) for server in self.servers])
             return
 
-        if names := self.cluster.left_out():
-            say(f"Note: {names} will have an old copy until you deploy with --catch-up.")
+        if self.absentees.names:
+            say(f"Note: {', '.join(sorted(self.absentees.names))} will have an old copy until you use --catch-up.")
             say("      If this command does not change the site, add --no-release.")
         release = self.journal.add(command, job.reboots)
-        self.take_turns([(server, turn) for server in self.servers for turn in self.turns_for(server.name, release)])
+        jobs = {server: self.turns_for(server, release) if replays else [release] for server in self.servers}
+        self.take_turns([(server, job) for server in self.servers for job in jobs[server]])
+        if self.absentees.names:
+            self.look_for_absentees()
+            self.absentees.explain("use --catch-up")
 
-    def turns_for(self, name: str, release: Job) -> list[Job]:
+    def turns_for(self, server: Server, release: Job) -> list[Job]:
         """A release makes its server count as current, so those that the server has missed come first."""
-        status = self.statuses[name]
+        name, status = server.name, self.statuses[server.name]
         # The new command is the repair of the last one, which may never succeed there.
-        if turns(status) and not is_old_copy(status):
+        if turns(status) and not is_old_copy(status) and last_stage(server) != "replay-failed":
             return [release]
 
         try:
@@ -87,15 +107,15 @@ class Rolling:
         if missed and missed[-1].command == release.command:
             missed.pop()
         for job in missed:
-            say(f"On {name} first, because it has missed that release: `{job.command}`")
-        return in_few_turns([*missed, release]) if missed else [release]
+            say(f"On {name} first, because it has missed it: {job.title()}.")
+        return in_few_turns(missed, release) if missed else [release]
 
     def catch_up(self) -> None:
         plan = []
         for server in self.servers:
             missed = self.journal.missed_by(server.name)
             for job in missed:
-                say(f"On {server.name}: run `{job.command}` while it is out of DNS.")
+                say(f"On {server.name}: run {job.title()} while it is out of DNS.")
             plan += [(server, job) for job in in_few_turns(missed)]
 
         if plan:
@@ -104,10 +124,12 @@ class Rolling:
             say(f"{', '.join(self.statuses)}: no release of --run is missing.")
 
     def take_turns(self, plan: list[tuple[Server, Job]]) -> None:
-        if self.begin(plan):
+        if self.agree(plan):
+            # Two releases at once could reach the servers in different orders.
+            at_once(self.take_over, self.servers)
             self.carry_out(plan)
 
-    def begin(self, plan: list[tuple[Server, Job]]) -> bool:
+    def agree(self, plan: list[tuple[Server, Job]]) -> bool:
         """Tests the plan, and asks. Returns False in a dry run."""
         names = [server.name for server, _ in plan]
         for position, name in enumerate(names):
@@ -121,19 +143,21 @@ class Rolling:
             return False
         if not self.options.is_confirmed:
             confirm("Begin?")
-
-        # Two releases at once could reach the servers in different orders.
-        at_once(self.take_over, self.servers)
         return True
 
-    def carry_out(self, plan: list[tuple[Server, Job]]) -> None:
-        names = [server.name for server, _ in plan]
+    def carry_out(self, plan: list[tuple[Server, Job]], after_turn: Callable[[Server], None] | None = None) -> None:
+        done: list[str] = []
         for position, (server, job) in enumerate(plan):
+            later = [other.name for other, _ in plan[position + 1 :]]
+            if server.name in self.dropped:
+                continue
             if faults := self.wait_for_way(server):
-                progress = progress_text(names[:position], names[position:])
+                progress = self.progress(done, [server.name, *later])
+                if done and (unrepaired := "; ".join(self.failing_apps())):
+                    progress += f"\nThe checks still fail for {unrepaired}. Find out why before you use --force."
                 raise Failure(f"stopped before {server.name}: {'; '.join(faults)}. {progress}")
 
-            progress = progress_text(names[:position], names[position + 1 :])
+            progress = self.progress(done, later)
             try:
                 faults = self.take_turn(server, job)
             except KeyboardInterrupt:
@@ -141,13 +165,40 @@ class Rolling:
                 raise
             except Failure as error:
                 raise Failure(f"{error} {progress}") from None
-            if faults:
+
+            if not faults:
+                done.append(server.name)
+                if after_turn:
+                    after_turn(server)
+            elif job.is_replay and self.may_blame_replay(server):
+                say(f"Going on without {server.name}, which has not caught up with the earlier releases.")
+                self.dropped.append(server.name)
+            else:
                 raise Failure(f"stopped at {server.name}: {'; '.join(faults)}. {progress}")
 
-        left_out = self.cluster.left_out()
-        say(f"Done on {', '.join(dict.fromkeys(names))}." + (f" Left out: {left_out}." if left_out else ""))
+        if self.dropped:
+            raise Failure(self.progress(done, []))
+        left_out = ", ".join(sorted(self.absentees.names))
+        say(f"Done on {', '.join(dict.fromkeys(done))}." + (f" Left out: {left_out}." if left_out else ""))
         if failing := wait_for_none(broken.NEXT_CHECK_SECS, self.failing_apps):
             say(f"WARNING: the checks still fail for {'; '.join(failing)}. See `picored why`.")
+
+    def may_blame_replay(self, server: Server) -> bool:
+        """If only the checks have failed, the cause is unknown. An old copy was out anyway, so it stops nothing."""
+        stage = last_stage(server)
+        return stage == "replay-failed" or (stage == "done" and is_old_copy(self.statuses[server.name]))
+
+    def progress(self, done: list[str], untouched: list[str]) -> str:
+        done = [name for name in done if name not in self.dropped]
+        first, rest = (", ".join(dict.fromkeys(names)) or "none" for names in (done, untouched))
+        text = f"Done: {first}. Not touched: {rest}."
+        if self.dropped:
+            text += (
+                f"\n{', '.join(self.dropped)} stays out, because a release that it had missed has failed. Repeat a "
+                "--run with --no-replay if its command brings the whole site. Otherwise update that server by hand, "
+                "and run `picored caught-up` and `picored maint off` there."
+            )
+        return text
 
     def failing_apps(self) -> list[str]:
         """A turn does not wait for an app that was down before, so a useless repair succeeds too."""
@@ -180,9 +231,19 @@ class Rolling:
 
         # A server that was out before may stay so. Version 0.4 has no --skip.
         excused = {name for name, status in self.statuses.items() if broken_apps(status) or self.rank(name) == OUT}
-        excused |= self.cluster.skipped
+        excused |= self.cluster.skipped | set(self.dropped)
         skip = ["--skip", ",".join(sorted(excused))] if excused and server.name in self.journal.numbers else []
-        return Turn(server, self.cluster.ssh, job).take(self.flags + skip)
+        any_page = ["--any-page"] if self.options.any_page and pages.can_visit(server) else []
+
+        # After a reboot there is no `maint run` to compare the pages.
+        before = pages.visit(server) if job.reboots and not any_page else {}
+        faults = Turn(server, self.cluster.ssh, job).take(self.flags + skip + any_page)
+        if faults or not before:
+            return faults
+        faults = wait_for_none(REPAIR_SECS, lambda: list(pages.worse(pages.visit(server), [before]).values()))
+        if faults and not server.attempt("ask", "maint", "on", "--reason", "its start page fails since the reboot")[0]:
+            faults.append("it is in maintenance for a day, or until you run `picored maint off` there")
+        return faults
 
     def obstacles(self, status: Any) -> list[str]:
         """The operator has agreed only to the losses that `check_quick` has named."""
@@ -211,11 +272,6 @@ def is_out(status: Any) -> bool:
 
 def is_old_copy(status: Any) -> bool:
     return any(app.get("copy") in ("out", "stands-in") for app in status["apps"])
-
-
-def progress_text(done: list[str], untouched: list[str]) -> str:
-    first, rest = (", ".join(dict.fromkeys(names)) or "none" for names in (done, untouched))
-    return f"Done: {first}. Not touched: {rest}."
 
 
 def served_only_by(status: Any, repaired: set[str]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from typing import Any
+from typing import IO, Any
 
 from . import ROOT, Failure, say
 from .facts import Facts
@@ -60,16 +60,21 @@ class Server:
     def objects(self, *words: str) -> list[Any]:
         return [value for line in self.attempt(*words)[1].splitlines() if (value := parsed(line, dict))]
 
-    def call(self, *words: str, data: bytes | None = None) -> str:
+    def call(self, *words: str, data: bytes | IO[bytes] | None = None) -> str:
         code, output = self.attempt(*words, data=data)
         said = output.decode(errors="replace").strip()
         if code:
             raise Failure(f"{self.name}: {said or f'the step {words[0]} failed with exit code {code}'}")
         return said
 
-    def attempt(self, *words: str, data: bytes | None = None) -> tuple[int, bytes]:
+    def follow(self, command: str) -> int:
+        return self.shell.follow(command, lambda line: say(f"{self.name}: {line}"))
+
+    def attempt(
+        self, *words: str, data: bytes | IO[bytes] | None = None, sink: IO[bytes] | None = None
+    ) -> tuple[int, bytes]:
         try:
-            return self.shell.run(shlex.join(words), data)
+            return self.shell.run(shlex.join(words), data, sink)
         except Lost as error:
             # The command's output may be a part of a secret.
             cause = f" ({error.said_by_ssh})" if error.said_by_ssh else ""

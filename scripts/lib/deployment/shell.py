@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import io
+import os
 import queue
 import secrets
 import subprocess
 import threading
 from collections.abc import Callable
+from typing import IO
 
 from . import Failure
 
@@ -46,17 +49,23 @@ class Shell:
         self.error_reader.start()
         threading.Thread(target=self.read, daemon=True).start()
 
-    def run(self, command: str, data: bytes | None = None) -> tuple[int, bytes]:
-        """Returns the exit code and the output."""
+    def run(
+        self, command: str, data: bytes | IO[bytes] | None = None, sink: IO[bytes] | None = None
+    ) -> tuple[int, bytes]:
+        """Returns the exit code and the output. With a `sink`, the output goes there, and may have any length."""
         if data is None:
             self.send(f"(set -eu; {command}) </dev/null; {END}\n".encode())
         else:
+            file = io.BytesIO(data) if isinstance(data, bytes) else data
+            size = file.seek(0, os.SEEK_END)
+            file.seek(0)
             # Data that a failed command leaves unread must not reach the shell.
-            reader = f"head -c {len(data)} | ( (set -eu; {command}); code=$?; cat >/dev/null; exit $code)"
+            reader = f"head -c {size} | ( (set -eu; {command}); code=$?; cat >/dev/null; exit $code)"
             self.send(f"head -c 1 /dev/null || exit; {END}; {reader}; {END}\n".encode())
             self.receive(SILENCE_SECS)
-            self.send(data)
-        return self.receive(SILENCE_SECS)
+            while block := file.read(1 << 20):
+                self.send(block)
+        return self.receive(SILENCE_SECS, sink=sink)
 
     def follow(self, command: str, show: Callable[[str], None]) -> int:
         """Shows the output as it comes, for any time. Empty lines on its input tell the command that we are there."""
@@ -81,13 +90,19 @@ class Shell:
             self.input.write(data)
             self.input.flush()
 
-    def receive(self, silence: int | None, show: Callable[[str], None] | None = None) -> tuple[int, bytes]:
+    def receive(
+        self, silence: int | None, show: Callable[[str], None] | None = None, sink: IO[bytes] | None = None
+    ) -> tuple[int, bytes]:
         output = bytearray()
         with contextlib.suppress(queue.Empty):
             while len(output) < OUTPUT_MAX and (line := self.lines.get(timeout=silence)):
                 if line.startswith(MARK.encode()):
+                    if sink:
+                        sink.truncate(sink.tell() - 1)
                     return int(line.split()[1]), bytes(output[:-1])
-                if not show:
+                if sink:
+                    sink.write(line)
+                elif not show:
                     output += line
                 elif line.strip():
                     show(line.decode(errors="replace").rstrip())

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import Failure
-from .plan import expanded
-from .wanted import Files, settings
+from .wanted import Files, expanded, settings
 from .zone import is_proxied, listed, split_names
 
 
@@ -93,6 +92,11 @@ def addresses_in(files: Files, app: str = "") -> dict[str, str]:
         if not app or app in as_list(node.get("apps", app)):
             addresses.update(dict.fromkeys(as_list(node.get("publish")), name))
     return addresses
+
+
+def apps_of(files: Files, server: str) -> set[str]:
+    node = expanded(files, "nodes").get(server, {})
+    return {app for app in expanded(files, "apps") if app in as_list(node.get("apps", app))}
 
 
 def changes(old: list[Files], new: Files) -> list[str]:

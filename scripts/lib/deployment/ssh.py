@@ -37,8 +37,6 @@ class Ssh:
         self.command = ["ssh", *options, "-T", *(f"-o{option}" for option in OVERRIDES)]
         self.config_file = dict(zip(options[::2], options[1::2])).get("-F", os.path.expanduser("~/.ssh/config"))
         self.shells: list[Shell] = []
-        # How each was opened.
-        self.logins: dict[Shell, tuple[str, list[str]]] = {}
         self.terminal = Terminal()
 
         wants_own_askpass = os.environ.get("SSH_ASKPASS_REQUIRE") in ("force", "prefer")
@@ -76,7 +74,6 @@ class Ssh:
         environment = self.askpass.environment() if self.askpass else None
         shell = Shell([*self.command, *options, "--", login, "sh"], environment)
         self.shells.append(shell)
-        self.logins[shell] = (login, options)
         shell.send(f"exec 2>&1; printf '\\n{MARK} 0\\n'\n".encode())
 
         # The time that the operator takes to answer does not count.
@@ -112,18 +109,6 @@ class Ssh:
                 raise Lost("sudo wants a password, and there is no terminal to ask for it")
             password = self.terminal.secret("sudo", f"sudo password for {login} (tried on all servers): ", tried)
             shell.send(f"{password}\n".encode())
-
-    def rsync(self, shell: Shell, command: list[str], target: str) -> int:
-        """Copies to `target` on the server of `shell`, over a second connection. sudo cannot ask for a password."""
-        login, options = self.logins[shell]
-        # rsync would read the colons of an IPv6 address, and splits this command by rules of its own.
-        transport = ["sh", "-c", 'shift; eval "$PICORED_SSH"', "sh"]
-        as_root = """sh -c '[ "$(id -u)" = 0 ] || exec sudo -n rsync "$@"; exec rsync "$@"' rsync"""
-
-        environment = dict(self.askpass.environment() if self.askpass else os.environ)
-        environment["PICORED_SSH"] = f'exec {shlex.join([*self.command, *options, "--", login])} "$@"'
-        words = [*command, f"--rsh={shlex.join(transport)}", f"--rsync-path={as_root}", f"server:{target}"]
-        return subprocess.run(words, stdin=subprocess.DEVNULL, env=environment).returncode
 
     def close(self) -> None:
         """Each shell cleans up when its input ends."""

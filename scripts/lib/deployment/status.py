@@ -3,11 +3,14 @@
 import pathlib
 from typing import Any
 
-from . import Failure, say
+from . import Failure, publish_notes, say
 from .cluster import at_once, log_in
 from .journal import Journal
+from .ledger import Ledger
+from .recipe import Recipe, file_beside, read, roots_in
 from .second_site import with_templates
 from .server import Server
+from .site_folder import SiteFolder
 from .ssh import Ssh
 from .wanted import CONFIG, Files, read_entries, settings
 
@@ -39,11 +42,30 @@ def show(file: pathlib.Path, skipped: set[str], ssh: Ssh) -> int:
     behind += [
         f"{name}: it lacks the last release. Unless that is under way, use --catch-up." for name in without_release
     ]
+    roots = [*roots_in({CONFIG: own_copy(file)}).values(), *(one.to for one in read(file_beside(file)).values())]
+    for root in dict.fromkeys(roots):
+        behind += show_releases(servers, root)
     for line in behind:
         say(line)
 
     code = max(codes.values(), default=UNKNOWN)
     return code if len(codes) == len(entries) and not behind else max(code, WARNING)
+
+
+def show_releases(servers: list[Server], root: str) -> list[str]:
+    """Returns a warning if the servers use different ones."""
+    try:
+        folders = at_once(lambda server: SiteFolder(server, Recipe(root)), servers)
+    except Failure:
+        # The operator's own tools may keep a folder of that name.
+        return []
+
+    ledger = Ledger.latest(at_once(lambda folder: folder.read("ledger"), folders))
+    if lines := publish_notes.table(ledger, folders):
+        say("\n".join([f"\nReleases in {root}:", *lines]))
+    if len({folder.current for folder in folders} - {""}) > 1:
+        return [f"The servers differ in {root}. Unless a release is under way, repeat it, or use --rollback."]
+    return []
 
 
 def own_copy(file: pathlib.Path) -> bytes:

@@ -6,7 +6,21 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import Failure, Options, broken, confirm, hand_over, plan, preflight, reach, say, sync, verdict, wait_for_none
+from . import (
+    Failure,
+    Options,
+    broken,
+    confirm,
+    hand_over,
+    pages,
+    plan,
+    preflight,
+    reach,
+    say,
+    sync,
+    verdict,
+    wait_for_none,
+)
 from .cluster import Cluster, at_once, unreachable
 from .departures import Departures
 from .facts import Facts
@@ -14,7 +28,8 @@ from .relay import Relay
 from .release import Release
 from .server import Server
 from .shell import MARK
-from .wanted import CONFIG, gossip_keys, page_folder, with_keys
+from .sites import apps_of
+from .wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys
 
 # For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
 PATIENCE_SECS = 150
@@ -106,11 +121,20 @@ class Deployment:
         # A server that has missed a change of the key cannot answer until it gets the new one.
         key = set(self.rotation.keys[:1])
         apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
-        return reach.judged(self.examine(self.cluster.skipped | apart), self.must_answer())
+        reports = reach.judged(self.examine(self.cluster.skipped | apart), self.must_answer())
+
+        if not self.options.any_page and not preflight.failed_servers(reports):
+            new_apps = {server.name: self.new_apps(server.name) for server in self.servers}
+            for name, lines in pages.of_newcomers(self.servers, self.leaving, new_apps).items():
+                reports[name] += lines
+        return reports
+
+    def new_apps(self, name: str) -> set[str]:
+        return apps_of(self.wanted.files[name], name) - apps_of(self.facts[name].files, name)
 
     def must_answer(self) -> set[str]:
         """The servers that would be published for the first time. A running one is the business of `outside`."""
-        apps = plan.expanded(self.wanted.files[self.servers[0].name], "apps")
+        apps = expanded(self.wanted.files[self.servers[0].name], "apps")
         if any(app.get("outside") == "off" for app in apps.values()):
             return set()
         return {server.name for server in self.servers if not self.facts[server.name].members}

@@ -46,7 +46,7 @@ class Turn:
         name, job = self.server.name, self.job
         words = ["in_turn", self.id, str(job.number), job.command, *flags, *["--reboot"] * job.reboots]
         try:
-            code = self.server.shell.follow(shlex.join(words), lambda line: say(f"{name}: {line}"))
+            code = self.server.follow(job.exports() + shlex.join(words))
             if code and code not in KILLED:
                 return [f"`picored maint run` failed with exit code {code}"]
             self.has_reported_success = code == 0
@@ -85,9 +85,13 @@ class Turn:
         elif turns(status):
             return [status["summary"]]
         elif not stage:
+            self.failure = "the result of the command is unknown; see /var/lib/picored/maint-run-* there"
+        elif stage == "waiting":
             self.failure = "the turn was called off, and the command was not run"
         elif not has_succeeded:
-            self.failure = "the command was cut short; if it reboots the server, repeat it with --run and --reboot"
+            self.failure = (
+                "the command has failed or was cut short; if it reboots the server, repeat it with --run and --reboot"
+            )
         if self.failure:
             return []
 
@@ -99,6 +103,15 @@ class Turn:
         return faults or verdict.of_addresses(status, self.server.ask("why"))
 
     def stage(self) -> str:
-        """As `in_turn` in deploy-here has noted it. Empty if the command has not begun."""
-        run, _, stage = self.server.call("marked", "turn").partition(" ")
-        return stage if run == self.id else ""
+        """The last one that `in_turn` in deploy-here has noted. It is empty if the disk was full."""
+        return dict(stages(self.server)).get(self.id, "")
+
+
+def stages(server: Server) -> list[tuple[str, str]]:
+    """The latest notes, each with the ID of its turn."""
+    return [line.partition(" ")[::2] for line in server.call("marked", "turn").splitlines()]
+
+
+def last_stage(server: Server) -> str:
+    """Of the last command that began there: "begun", "replay-failed" or "done"."""
+    return "".join([stage for _, stage in stages(server) if stage != "waiting"][-1:])

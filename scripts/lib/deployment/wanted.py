@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import pathlib
+import re
 from dataclasses import dataclass
 from typing import Any
 
 from . import Failure
-from .json_edit import with_member
+from .json_edit import members_of, with_member
 from .second_site import with_templates
 
 CONFIG = "/etc/picored.json"
@@ -77,6 +78,24 @@ def settings(files: Files) -> Any:
     return parsed(files.get(CONFIG, b""), dict)
 
 
+def expanded(files: Files, section: str) -> dict[str, Any]:
+    """The entries of a section such as "apps", with a copy of each template for each site."""
+    config, entries = settings(files), {}
+    for name, entry in members_of(config.get(section), dict).items():
+        if "{site}" not in name:
+            entries[name] = entry
+            continue
+        for site, names in members_of(config.get("sites"), str).items():
+            if words := " ".join(re.findall(r"[\w.*-]+", names)):
+                entries[for_site(name, site, words)] = json.loads(for_site(json.dumps(entry), site, words))
+    return entries
+
+
+def for_site(text: str, site: str, names: str) -> str:
+    """As in src/config/sites.rs."""
+    return text.replace("{site}", site).replace("{host}", names.split()[0].rstrip(".")).replace("{names}", names)
+
+
 def entries_in(config: Any) -> list[Entry]:
     """The servers of a file that picored has not checked."""
     nodes, entries = config.get("nodes"), []
@@ -100,6 +119,18 @@ def read_entries(file: pathlib.Path, skipped: set[str]) -> list[Entry]:
 
 def without_nodes(file: pathlib.Path) -> Failure:
     return Failure(f'{file} has no "nodes": list the servers there, as picored init --nodes does')
+
+
+def secret_paths(files: Files) -> list[str]:
+    config = settings(files)
+    paths = [config.get("keys_file"), *(one.get("env_file") for one in expanded(files, "handlers").values())]
+    return sorted({path for path in paths if isinstance(path, str)})
+
+
+def unchecked_listing(file: pathlib.Path) -> str:
+    """What `picored __list` would print, for work that does not install the file."""
+    lines = [f"server {entry.name} {entry.address or '-'}" for entry in read_entries(file, set())]
+    return "\n".join(lines + [f"secret {path}" for path in secret_paths({CONFIG: file.read_bytes()})])
 
 
 def page_folder(files: Files) -> str:

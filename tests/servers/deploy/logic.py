@@ -318,16 +318,18 @@ class Releases(unittest.TestCase):
         self.assertEqual(rolling.failing_apps(), ["web on b"])
 
     def test_a_release_comes_after_those_that_the_server_has_missed(self):
-        def commands(missed="echo missed", copy=None, has_failed=False):
+        def commands(missed="echo missed", copy=None, has_failed=False, stage="begun"):
+            server = SimpleNamespace(name="b", call=lambda *_: f"1 {stage}\n2 waiting")
             rolling = Rolling.__new__(Rolling)
             rolling.statuses = {"b": {"apps": [{"copy": copy}], "overrides": [{"turn": True}] * has_failed}}
             rolling.journal = Journal({}, {"a": 0, "b": 0})
             rolling.journal.numbers["a"] = rolling.journal.add(missed, reboots=False).number
-            [turn] = rolling.turns_for("b", rolling.journal.add("echo new", reboots=False))
+            [turn] = rolling.turns_for(server, rolling.journal.add("echo new", reboots=False))
             return subprocess.check_output(["sh", "-c", turn.command], text=True).split()
 
         self.assertEqual([commands(), commands(copy="out", has_failed=True)], [["missed", "new"]] * 2)
         self.assertEqual([commands("echo new"), commands(has_failed=True)], [["new"]] * 2)
+        self.assertEqual(commands(has_failed=True, stage="replay-failed"), ["missed", "new"])
 
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")

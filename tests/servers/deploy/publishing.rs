@@ -25,12 +25,13 @@ fn set_up(net: &Net) {
     desk.write("~/site/a b/.git/config", "private");
     desk.write("~/site/a b/it's same", "same");
     desk.run("chmod -R go+rX ~/site; chmod 600 ~/site/page");
-    assert!(deploy(desk, &format!("{PUBLISH} ~/site")).contains("private files, such as page"));
+    assert!(deploy(desk, &format!("{PUBLISH} ~/site")).contains("these private files: page"));
     net.at("par1").run("cd /var/site/current; su -s /bin/sh www-data -c 'cat page a*/*'");
     assert_eq!(net.at("par1").run("find /var/site -name .git"), "");
 
     for server in SERVERS.map(|name| net.at(name)) {
         server.run("sed -i '/8080/s|return 200 OK;|root /var/site/current; try_files /page =500;|' /etc/nginx/nginx.conf");
+        server.run("sed -i '/8080/s|location|location /files/ { alias /var/site/current/; } &|' /etc/nginx/nginx.conf");
         server.reload("nginx");
     }
     desk.write("~/site/page", "second");
@@ -44,16 +45,21 @@ fn set_up(net: &Net) {
 
 fn a_bad_release_stops_at_one_server(net: &Net) {
     let desk = net.at("desk");
-    desk.run("rm ~/site/page");
-    let (code, said) = desk.code(&format!("{DEPLOY} {PUBLISH} ~/site 2>&1"));
-    assert!(code == 1 && said.contains("Not touched: nyc1, par1"), "{said}");
-    assert_eq!(pages(net), ["", "first", "first"]);
+    for (spoil, why) in [
+        ("chmod 600 ~/site/page; echo key >~/site/.env", "download private files: .env, page"),
+        ("rm ~/site/.env; chmod 644 ~/site/page; : >~/site/page", "an empty page at the start page"),
+        ("rm ~/site/page", "http 500"),
+    ] {
+        desk.run(spoil);
+        let (code, said) = desk.code(&format!("{DEPLOY} {PUBLISH} ~/site 2>&1"));
+        assert!(code == 1 && said.contains(why) && said.contains("Not touched: nyc1, par1"), "{said}");
+        assert!(pages(net) == ["first"; 3] && dns(desk) == ADDRESSES, "{said}");
+    }
 
-    let earlier = said.split_whitespace().next_back().expect("the way back");
+    let earlier = net.at("fra1").run("ls /var/site/releases");
     let (code, said) = desk.code(&format!("{DEPLOY} {PUBLISH} 0123456789ab 2>&1"));
-    assert!(code == 1 && said.contains(earlier), "{said}");
-    assert!(deploy(desk, &format!("{PUBLISH} {earlier}")).contains("Done on fra1."));
-    assert!(pages(net) == ["first"; 3] && dns(desk) == ADDRESSES);
+    assert!(code == 1 && said.contains(earlier.trim()), "{said}");
+    assert!(net.at("fra1").code("picored doctor").1.contains(&format!("release {earlier}")));
 }
 
 fn a_dead_server_returns_only_with_the_release(net: &Net) {
@@ -61,6 +67,7 @@ fn a_dead_server_returns_only_with_the_release(net: &Net) {
     nyc1.run(&format!("{FILTER} iif eth0 drop"));
     wait_for("nyc1 to leave DNS", || (dns(desk) == ADDRESSES[1..]).then_some(()));
     desk.write("~/site/page", "second");
+    desk.run("chmod 644 ~/site/page");
     deploy(desk, &format!("--skip nyc1 {PUBLISH} ~/site --run 'cp page /run/seen'"));
     assert_eq!(par1.run("cat /run/seen"), "second");
 

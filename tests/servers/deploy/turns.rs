@@ -82,9 +82,11 @@ fn a_server_that_has_missed_releases_stays_out_until_it_has_caught_up() {
     wait_for_dns(&net, &ADDRESSES[1..]);
 
     let release = |command: &str| desk.code(&format!("{DEPLOY} --skip nyc1 --drain 1s --run '{command}'"));
-    for (command, expected) in
-        [("echo one >>/run/site", 0), ("nginx -s stop", 1), ("pgrep nginx || nginx; echo two >>/run/site", 0)]
-    {
+    for (command, expected) in [
+        ("test ! -e /run/secret && echo one >>/run/site", 0),
+        ("nginx -s stop", 1),
+        ("pgrep nginx || nginx; echo two >>/run/site", 0),
+    ] {
         let (code, said) = release(command);
         assert_eq!(code, expected, "{said}");
     }
@@ -95,10 +97,15 @@ fn a_server_that_has_missed_releases_stays_out_until_it_has_caught_up() {
         net.at("fra1").run("picored why").contains("--catch-up").then_some(())
     });
 
+    nyc1.run("touch /run/secret");
+    let (code, said) = desk.code(&format!("{DEPLOY} --drain 1s --run 'echo three >>/run/site'"));
+    assert!(code == 1 && said.contains("Done: fra1, par1.") && !said.contains("secret"), "{said}");
+    nyc1.run("rm /run/secret");
+
     let said = deploy(desk, "--catch-up --drain 1s");
     assert!(!said.contains("nginx -s stop"), "{said}");
     wait_for_dns(&net, &ADDRESSES);
-    assert_eq!(SERVERS.map(|name| net.at(name).run("cat /run/site")), ["one\ntwo\n"; 3]);
+    assert_eq!(SERVERS.map(|name| net.at(name).run("cat /run/site")), ["one\ntwo\nthree\n"; 3]);
     assert!(deploy(desk, "--catch-up").contains("no release of --run is missing"));
 }
 

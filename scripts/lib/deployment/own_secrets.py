@@ -1,0 +1,33 @@
+"""Recognises picored's file and its secrets in a site's folder, where a shared repository puts them."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import re
+
+from .recipe import file_beside
+from .wanted import CONFIG, Files, Wanted, gossip_keys, secret_paths
+
+# As `picored init` names it.
+DNS_SECRETS = "dns.env"
+
+
+class OwnSecrets:
+    def __init__(self, config: pathlib.Path, wanted: Wanted, on_servers: list[Files]) -> None:
+        """A job may have no secrets beside its file, so the servers' count too."""
+        copies = [*wanted.files.values(), *on_servers]
+        self.keys = {key.encode() for files in copies for key in gossip_keys(files)}
+        self.contents = {text.strip() for files in copies for path, text in files.items() if path != CONFIG} - {b""}
+
+        self.folders = {os.path.realpath(config.parent / name) for name in ["", *wanted.files]}
+        names = {config.name, file_beside(config).name, DNS_SECRETS}
+        names |= {os.path.basename(path) for files in copies for path in secret_paths(files)}
+        # With the copies that editors and `init` leave.
+        self.names = re.compile(rf"[.#]?({'|'.join(map(re.escape, names))})(\W.*)?")
+
+    def include(self, path: str, beginning: bytes) -> bool:
+        folder, name = os.path.split(path)
+        if name == DNS_SECRETS or (self.names.fullmatch(name) and os.path.realpath(folder) in self.folders):
+            return True
+        return beginning.strip() in self.contents or any(key in beginning for key in self.keys)

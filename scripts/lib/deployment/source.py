@@ -1,0 +1,133 @@
+"""The operator's folder as a release: what belongs to it, and which of its files are private."""
+
+from __future__ import annotations
+
+import fnmatch
+import hashlib
+import io
+import os
+import stat
+import tarfile
+import time
+from collections.abc import Callable
+from typing import IO
+
+from . import Failure
+from .contents import FILE, FOLDER, LINK, PROGRAM, VERSION_FILE, Item, has_private_name, id_of
+from .recipe import Recipe
+
+BLOCK = 1 << 20
+READERS = stat.S_IRGRP | stat.S_IROTH
+
+
+class Source:
+    def __init__(self, recipe: Recipe, is_own_secret: Callable[[str, bytes], bool]) -> None:
+        self.recipe, self.folder, self.is_own_secret = recipe, recipe.source, is_own_secret
+        self.shared = [path.rstrip("/") for path in recipe.shared]
+        self.items: list[Item] = []
+        self.secrets_left_out: list[str] = []
+        # For each file, who may read it and its folders beside the owner.
+        self.readers: dict[str, int] = {}
+
+        if not os.path.isdir(self.folder):
+            raise Failure(f"cannot publish {self.folder}: there is no such folder", 64)
+        self.add_folder("", READERS)
+        if not self.items:
+            raise Failure(f"cannot publish {self.folder}: the folder is empty; nothing was changed", 64)
+        self.id = id_of([*self.items, *(Item(path, "shared") for path in self.shared)])
+
+    def add_folder(self, prefix: str, readers: int) -> None:
+        for name in sorted(os.listdir(self.local(prefix))):
+            path = prefix + name
+            status = os.lstat(self.local(path))
+            if self.is_left_out(path, stat.S_ISDIR(status.st_mode)):
+                continue
+
+            if stat.S_ISDIR(status.st_mode):
+                self.items.append(Item(path, FOLDER))
+                self.add_folder(f"{path}/", readers & status.st_mode)
+            elif stat.S_ISLNK(status.st_mode):
+                self.items.append(Item(path, LINK, os.readlink(self.local(path))))
+            elif stat.S_ISREG(status.st_mode):
+                self.add_file(path, status, readers & status.st_mode)
+
+    def add_file(self, path: str, status: os.stat_result, readers: int) -> None:
+        with open(self.local(path), "rb") as file:
+            reader = HashingReader(file)
+            if self.is_own_secret(self.local(path), reader.read(BLOCK)):
+                self.secrets_left_out.append(path)
+                return
+            while reader.read(BLOCK):
+                pass
+
+        kind = PROGRAM if status.st_mode & stat.S_IXUSR else FILE
+        self.items.append(Item(path, kind, reader.digest.hexdigest(), status.st_size))
+        self.readers[path] = readers
+
+    def is_left_out(self, path: str, is_folder: bool) -> bool:
+        if path == VERSION_FILE or path in self.shared or os.path.basename(path) == ".git":
+            return True
+        # A framework may need the folders of its cache, and Apache the rules for it.
+        if path.startswith(tuple(self.recipe.caches)) and not is_folder and not path.endswith("/.htaccess"):
+            return True
+        return any(matches(pattern, path, is_folder) for pattern in self.recipe.exclude)
+
+    def private_files(self) -> list[str]:
+        """A strict umask closes the folder and most of its files, and says nothing about one of them."""
+        usual = 0
+        for reader in stat.S_IRGRP, stat.S_IROTH:
+            count = sum(bool(readers & reader) for readers in self.readers.values())
+            if 2 * count >= len(self.readers) or (count and os.stat(self.folder).st_mode & reader):
+                usual = reader
+
+        closed = {path for path, readers in self.readers.items() if usual and not readers & (usual | stat.S_IROTH)}
+        paths = [item.path for item in self.items if item.kind != FOLDER]
+        return [path for path in paths if path in closed or has_private_name(path)]
+
+    def pack(self, items: list[Item], archive: IO[bytes]) -> None:
+        with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=3, format=tarfile.GNU_FORMAT) as tar:
+            for item in items:
+                self.pack_item(item, tar)
+
+            version = tarfile.TarInfo(VERSION_FILE)
+            version.size, version.mtime = len(self.id) + 1, int(time.time())
+            tar.addfile(version, io.BytesIO(f"{self.id}\n".encode()))
+
+    def pack_item(self, item: Item, tar: tarfile.TarFile) -> None:
+        status, info = os.lstat(self.local(item.path)), tarfile.TarInfo(f"./{item.path}")
+        # Web servers make a file's ETag from its time, so that must be the same on all.
+        info.mtime = int(status.st_mtime)
+        if not item.is_file():
+            info.type = tarfile.DIRTYPE if item.kind == FOLDER else tarfile.SYMTYPE
+            info.mode, info.linkname = 0o755, item.content
+            tar.addfile(info)
+            return
+
+        info.size = status.st_size
+        with open(self.local(item.path), "rb") as file:
+            reader = HashingReader(file)
+            tar.addfile(info, reader)  # type: ignore[arg-type]
+        if reader.digest.hexdigest() != item.content:
+            raise Failure(f"{self.local(item.path)} has changed during the copy.")
+
+    def local(self, path: str) -> str:
+        return os.path.join(self.folder, path)
+
+
+class HashingReader:
+    def __init__(self, file: IO[bytes]) -> None:
+        self.file, self.digest = file, hashlib.sha256()
+
+    def read(self, size: int) -> bytes:
+        block = self.file.read(size)
+        self.digest.update(block)
+        return block
+
+
+def matches(pattern: str, path: str, is_folder: bool) -> bool:
+    """As in .gitignore, a slash at the end means a folder, and any other ties the pattern to the top."""
+    if pattern.endswith("/") and not is_folder:
+        return False
+    pattern = pattern.rstrip("/").removeprefix("**/")
+    subject = path if "/" in pattern else os.path.basename(path)
+    return fnmatch.fnmatchcase(subject, pattern.removeprefix("./").lstrip("/"))
