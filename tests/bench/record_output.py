@@ -1,6 +1,6 @@
 """Turns the output of the measuring shell scripts into blocks of tests/FIGURES.md.
 
-Usage: record_output.py acceptance|soak|interop|hot|sim|deploy complete|incomplete <OUTPUT
+Usage: record_output.py acceptance|soak|interop|hot|sim|deploy|release complete|incomplete <OUTPUT
 """
 
 import os
@@ -67,9 +67,13 @@ def deploy(output: str) -> str:
     return record.caption("scripts/dev/deploy-times") + record.table(heads, rows)
 
 
+def release(output: str) -> str:
+    [quick], *rows = [line.split("\t")[1:] for line in output.splitlines()]
+    table = record.table(["Files", "Time", "Deploy's memory", "The server's largest process"], rows)
+    return f"{record.caption('scripts/dev/release-times')}The quick release took {quick} s.\n\n{table}"
+
+
 if __name__ == "__main__":
     block, complete = sys.argv[1], sys.argv[2] == "complete"
-    render = {"acceptance": acceptance, "soak": soak, "interop": interop, "hot": hot, "sim": sim, "deploy": deploy}[
-        block
-    ]
+    render = {one.__name__: one for one in (acceptance, soak, interop, hot, sim, deploy, release)}[block]
     record.put(record.page(), block, render(sys.stdin.read()) if complete else "", complete)

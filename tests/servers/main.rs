@@ -23,3 +23,4 @@ mod providers;
 mod recipes;
 mod reworded;
 mod site;
+mod wordpress;

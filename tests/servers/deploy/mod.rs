@@ -11,6 +11,7 @@ mod publishing;
 mod rolling;
 mod sites;
 mod ssh_config;
+mod start_pages;
 mod times;
 mod turns;
 
@@ -18,7 +19,20 @@ use std::process::Command;
 
 #[test]
 fn its_decisions_are_right_without_ssh() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/deploy/logic.py");
+    passes("logic.py");
+}
+
+#[test]
+fn releases_do_no_harm_in_local_folders() {
+    if rustix::process::geteuid().is_root() {
+        passes("folders.py");
+    } else {
+        crate::support::skip("releases change the owners of files, which needs root");
+    }
+}
+
+fn passes(name: &str) {
+    let script = &format!("{}/tests/servers/deploy/{name}", env!("CARGO_MANIFEST_DIR"));
     let output = Command::new("python3").args(["-B", script]).output().expect("python3 starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
