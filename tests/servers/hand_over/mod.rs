@@ -102,6 +102,10 @@ fn nobody_gains_rights(sites: &Sites) {
 
     assert!(sites.ask("www", "/", &claims).contains(VISITOR));
     assert!(sites.ask("www", "/servers", &claims).ends_with(" 403"));
+    for dropped in ["picored-step, PICORED-VISITOR, X-Real-IP, CF-Connecting-IP", "Picored-Visitor"] {
+        let options = format!("--http1.1 -H 'Connection: close' -H 'Connection: {dropped}'");
+        assert!(sites.ask("www", "/", &options).contains(VISITOR), "{dropped}");
+    }
     assert!(!sites.ask("www", "/internal", "").contains("secret"));
     for step in ["nginx", "caddy", "apache 203.0.113.10", "pass", "serve", "error"] {
         let answer = sites.ask("www", "/", &format!("{claims} -H 'Picored-Step: {step}'"));
