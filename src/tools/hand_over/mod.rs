@@ -1,5 +1,6 @@
 //! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `README.md`.
 
+mod addresses;
 mod directives;
 pub mod marks;
 pub mod plan;

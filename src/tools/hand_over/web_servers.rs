@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use super::addresses::{self, Naming};
 use super::directives::{Directive, Syntax, matching};
 use super::plan::{NginxSettings, Plan};
 
@@ -53,6 +54,8 @@ pub struct WebServers {
     /// Its `http` block.
     nginx: Directive,
     caddy: Directive,
+    /// The text of all its files.
+    apache: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -68,6 +71,7 @@ pub enum Flaw {
     ClientCertificates,
     RuleForPeer,
     PeersAddress,
+    PeerInHeader,
     DoubledHeader,
     OwnErrorRoutes,
 }
@@ -92,14 +96,18 @@ pub fn caddy_has_line() -> bool {
 }
 
 pub fn apache_header() -> Option<String> {
-    apache_values("RemoteIPHeader").into_iter().next()
+    apache_values(&apache_text(), "RemoteIPHeader").into_iter().next()
+}
+
+/// Without the comments.
+fn apache_text() -> String {
+    let paths = APACHE_FILES.iter().flat_map(|pattern| matching(pattern.as_ref()));
+    let text = paths.filter_map(|path| fs::read_to_string(path).ok()).collect::<Vec<_>>().join("\n");
+    text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with('#')).collect()
 }
 
 /// The first argument of each such directive.
-fn apache_values(directive: &str) -> Vec<String> {
-    let paths = APACHE_FILES.iter().flat_map(|pattern| matching(pattern.as_ref()));
-    let text = paths.filter_map(|path| fs::read_to_string(path).ok()).collect::<Vec<_>>().join("\n");
-
+fn apache_values(text: &str, directive: &str) -> Vec<String> {
     let mut values = Vec::new();
     for mut words in text.lines().map(str::split_whitespace) {
         if words.next().is_some_and(|name| name.eq_ignore_ascii_case(directive)) {
@@ -111,13 +119,20 @@ fn apache_values(directive: &str) -> Vec<String> {
 
 impl WebServers {
     pub fn read() -> Self {
-        Self::at("/etc/nginx/nginx.conf".as_ref(), "/etc/caddy/Caddyfile".as_ref())
+        Self {
+            apache: apache_text(),
+            ..Self::at("/etc/nginx/nginx.conf".as_ref(), "/etc/caddy/Caddyfile".as_ref())
+        }
     }
 
     fn at(nginx: &Path, caddy: &Path) -> Self {
         let http =
             Directive::read(nginx, Syntax::Nginx).block.into_iter().find(|block| block.word(0) == "http");
-        Self { nginx: http.unwrap_or_default(), caddy: Directive::read(caddy, Syntax::Caddy) }
+        Self {
+            nginx: http.unwrap_or_default(),
+            caddy: Directive::read(caddy, Syntax::Caddy),
+            apache: String::new(),
+        }
     }
 
     pub fn nginx_settings(&self) -> NginxSettings {
@@ -169,7 +184,7 @@ impl WebServers {
         blocks.retain(|location| !location.children("alias").is_empty());
         blocks.extend(self.caddy.find("handle_path"));
 
-        let mut paths = apache_values("Alias");
+        let mut paths = apache_values(&self.apache, "Alias");
         paths.extend(blocks.iter().filter_map(|block| block.words.last().cloned()));
 
         let paths = paths.iter().map(|path| path.trim_matches('"')).filter(|path| path.starts_with('/'));
@@ -190,6 +205,11 @@ impl WebServers {
             found.extend(caddy_flaws(site));
         }
 
+        found.push((
+            Flaw::RuleForPeer,
+            self.apache.contains(FOLDER) && self.apache.contains("CONN_REMOTE_ADDR"),
+        ));
+
         let mut flaws = Vec::new();
         for (flaw, is_there) in found {
             if is_there && !flaws.contains(&flaw) {
@@ -199,7 +219,7 @@ impl WebServers {
         flaws
     }
 
-    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 8] {
+    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 9] {
         let is_on = |name| self.in_effect(server, name).iter().any(|one| one.word(1) != "off");
         let is_unbuffered =
             |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
@@ -226,6 +246,7 @@ impl WebServers {
                 server.all().into_iter().chain(&self.nginx.block).any(|one| is_unbuffered(&one)),
             ),
             (Flaw::ClientCertificates, is_on("ssl_verify_client")),
+            (Flaw::RuleForPeer, addresses::nginx_uses_connection(&self.nginx, server)),
         ]
     }
 
@@ -259,9 +280,9 @@ fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Direc
     blocks
 }
 
-fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
+fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 7] {
     let mentions = |block: &Directive, text| block.all().iter().any(|one| one.mentions(text));
-    let proxies = [site.find("reverse_proxy"), site.find("php_fastcgi")].concat();
+    let namings = addresses::caddy_namings(site);
     let is_doubled = |header: &&Directive| mentions(header, "Access-Control-") && !mentions(header, "defer");
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
 
@@ -269,8 +290,9 @@ fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
         (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),
         (Flaw::ClientCertificates, mentions(site, "client_auth")),
         (Flaw::OwnErrorRoutes, mentions(site, "handle_errors") && mentions(site, "picored-web/Caddyfile")),
-        (Flaw::RuleForPeer, mentions(site, "remote_ip")),
-        (Flaw::PeersAddress, proxies.iter().any(|proxy| !mentions(proxy, "{picored_visitor}"))),
+        (Flaw::RuleForPeer, addresses::caddy_uses_connection(site)),
+        (Flaw::PeersAddress, namings.contains(&Naming::Server)),
+        (Flaw::PeerInHeader, namings.contains(&Naming::Both)),
         (Flaw::DoubledHeader, site.children("header").iter().any(is_doubled)),
     ]
 }
@@ -307,7 +329,14 @@ fn bytes(size: &str) -> Option<u64> {
 impl Flaw {
     /// With it, a hand-over could do harm, or would never happen.
     pub fn forbids(self) -> bool {
-        matches!(self, Self::NoSymlinks | Self::UnbufferedBody | Self::ClientCertificates | Self::RuleForPeer)
+        matches!(
+            self,
+            Self::NoSymlinks
+                | Self::UnbufferedBody
+                | Self::ClientCertificates
+                | Self::RuleForPeer
+                | Self::PeersAddress
+        )
     }
 
     pub fn text(self) -> &'static str {
@@ -338,12 +367,17 @@ impl Flaw {
                 "nothing is handed over, because a client's certificate cannot be passed on"
             }
             Self::RuleForPeer => {
-                "nothing is handed over, because remote_ip would see a server instead of the visitor; use client_ip \
-                 (Caddy 2.7) or `vars {picored_visitor} ADDRESS`"
+                "nothing is handed over, because $realip_remote_addr (nginx), remote_ip or {remote_host} (Caddy) or \
+                 CONN_REMOTE_ADDR (Apache) would be a server instead of the visitor; see hand-over.md"
             }
             Self::PeersAddress => {
-                "the application would see a server instead of the visitor; add `header_up X-Forwarded-For \
-                 {picored_visitor}` to reverse_proxy, or `env REMOTE_ADDR {picored_visitor}` to php_fastcgi"
+                "nothing is handed over, because the application would see a server instead of the visitor; add \
+                 `header_up X-Forwarded-For {picored_visitor}` to each reverse_proxy, forward_auth and php_fastcgi, and \
+                 `env REMOTE_ADDR {picored_visitor}` to php_fastcgi"
+            }
+            Self::PeerInHeader => {
+                "an application that trusts X-Forwarded-For would take a visitor for a server; add `header_up \
+                 X-Forwarded-For {picored_visitor}` to each php_fastcgi and reverse_proxy"
             }
             Self::OwnErrorRoutes => {
                 "picored's line and your handle_errors can hide each other; see hand-over.md"
@@ -398,6 +432,8 @@ mod tests {
 
     #[test]
     fn each_flaw_of_nginx_is_found_only_in_the_sites_own_block() {
+        let cdn =
+            "map $a $b { 1 1; } geo $realip_remote_addr $a { default 1; } log_format x $realip_remote_addr;";
         for (http, server, expected) in [
             ("", "LINE error_page 502 /a; location / { error_page 404 /b; }", None),
             ("", "error_page 502 /a; LINE", Some(Flaw::NotFirst)),
@@ -410,6 +446,9 @@ mod tests {
             ("", "LINE disable_symlinks on;", Some(Flaw::NoSymlinks)),
             ("", "LINE location / { fastcgi_request_buffering off; }", Some(Flaw::UnbufferedBody)),
             ("", "LINE ssl_verify_client optional;", Some(Flaw::ClientCertificates)),
+            (cdn, "LINE if ($b) { return 403; }", Some(Flaw::RuleForPeer)),
+            (cdn, "LINE access_log x if=$b; if ($bb) { return 403; }", None),
+            ("proxy_set_header A ${realip_remote_addr};", "LINE", Some(Flaw::RuleForPeer)),
             ("server { LINE server_name b.test; ssl_verify_client on; }", "LINE", None),
         ] {
             let nginx = format!("http {{ {http} server {{ server_name a.test; {server} }} }}");
@@ -418,9 +457,24 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_of_apache_for_the_connection_counts_only_beside_the_line() {
+        let rule = "Require expr %{CONN_REMOTE_ADDR} == '192.0.2.1'";
+        let with = |apache| flaws(&WebServers { apache, ..read("apache", "", "", "") });
+        assert_eq!(with(rule.into()), []);
+        assert_eq!(with(format!("Include {FOLDER}/apache.conf\n{rule}")), [Flaw::RuleForPeer]);
+    }
+
+    #[test]
     fn each_flaw_of_caddy_is_found_also_in_a_snippet() {
         for (caddy, expected) in [
-            ("a.test {\nLINE\nphp_fastcgi a {\nenv REMOTE_ADDR {picored_visitor}\n}\n}", None),
+            (
+                "a.test {\nLINE\nphp_fastcgi a {\nenv REMOTE_ADDR {picored_visitor}\n}\n}",
+                Some(Flaw::PeerInHeader),
+            ),
+            ("a.test\nLINE\nphp_fastcgi a {\nenv REMOTE_ADDR x\nheader_up -x-forwarded-for\n}", None),
+            ("a.test\nLINE\nphp_fastcgi a {\nheader_up X-Forwarded-For x\n}", Some(Flaw::PeersAddress)),
+            ("a.test\nLINE\nforward_auth a", Some(Flaw::PeersAddress)),
+            ("a.test\nLINE\nrequest_header X-Real-IP {remote_host}", Some(Flaw::RuleForPeer)),
             ("a.test {\nLINE\nhandle_errors {\nrespond a\n}\n}", Some(Flaw::OwnErrorRoutes)),
             ("a.test\nLINE\nreverse_proxy a", Some(Flaw::PeersAddress)),
             (

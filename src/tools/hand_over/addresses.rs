@@ -1,0 +1,71 @@
+//! Finds the places in a configuration that use a connection's address. After a hand-over, that is a server's.
+
+use super::directives::Directive;
+
+/// What Caddy tells an application about a visitor who was handed over.
+#[derive(PartialEq)]
+pub enum Naming {
+    Visitor,
+    /// It names the visitor, but `X-Forwarded-For` has the server.
+    Both,
+    Server,
+}
+
+/// Follows the address through the variables of `map` and `geo`, which all sites share. A log may have it.
+pub fn nginx_uses_connection(http: &Directive, server: &Directive) -> bool {
+    let mut tables = [http.children("map"), http.children("geo")].concat();
+    let mut variables = vec!["realip_remote_addr"];
+    while let Some(position) = tables.iter().position(|table| uses(table, &variables)) {
+        let table = tables.remove(position);
+        variables.push(table.word(table.words.len() - 1).trim_start_matches('$'));
+    }
+
+    let inherited = http.block.iter().filter(|one| one.block.is_empty());
+    inherited.chain([server]).any(|one| uses(one, &variables))
+}
+
+fn uses(block: &Directive, variables: &[&str]) -> bool {
+    let mut directives = block.all();
+    directives.retain(|one| !["log_format", "access_log"].contains(&one.word(0)));
+
+    let mut references =
+        directives.iter().flat_map(|one| &one.words).flat_map(|word| word.split('$').skip(1));
+    references.any(|text| variables.contains(&leading_name(text.trim_start_matches('{'))))
+}
+
+fn leading_name(text: &str) -> &str {
+    text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').next().unwrap_or_default()
+}
+
+pub fn caddy_uses_connection(site: &Directive) -> bool {
+    let texts =
+        ["remote_ip", "{remote}", "{remote_host}", "{http.request.remote}", "{http.request.remote.host"];
+    let mut directives = site.block.iter().filter(|one| one.word(0) != "log").flat_map(Directive::all);
+    directives.any(|one| texts.iter().any(|text| one.mentions(text)))
+}
+
+/// One for each application of the site. An authentication service counts, because it may let an address pass.
+pub fn caddy_namings(site: &Directive) -> Vec<Naming> {
+    ["reverse_proxy", "php_fastcgi", "forward_auth"]
+        .iter()
+        .flat_map(|name| site.find(name))
+        .map(naming)
+        .collect()
+}
+
+fn naming(proxy: &Directive) -> Naming {
+    let sets = |directive, name| {
+        proxy.find(directive).iter().any(|one| one.word(1).trim_start_matches('-').eq_ignore_ascii_case(name))
+    };
+
+    let is_fastcgi = proxy.word(0) == "php_fastcgi" || sets("transport", "fastcgi");
+    if is_fastcgi && !sets("env", "REMOTE_ADDR") {
+        Naming::Server
+    } else if sets("header_up", "X-Forwarded-For") {
+        Naming::Visitor
+    } else if is_fastcgi || proxy.all().iter().any(|one| one.mentions("{picored_visitor}")) {
+        Naming::Both
+    } else {
+        Naming::Server
+    }
+}
