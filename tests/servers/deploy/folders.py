@@ -179,6 +179,23 @@ class Stories(unittest.TestCase):
         self.assertEqual((self.root / "shared/db/new").owner(), "www-data")
         self.assertEqual([files_in(self.root / "kept"), (self.root / "current/db/old").read_text()], [{}, "rows"])
 
+    def test_a_later_server_gets_an_earlier_release_and_unchanged_files_do_not_travel(self):
+        for shell in [("sh",)] + [(BUSYBOX, "sh")] * BUSYBOX.exists():
+            self.setUp()
+            self.site.shell = shell
+            for name in NAMES:
+                put(self.site.source / name, name)
+            self.release(0)
+
+            later = self.site.add_server()
+            os.utime(self.site.source / "a.php", (7, 7))
+            self.release(1)
+            has_travelled = [(root / "current/a.php").stat().st_mtime == 7 for root in (self.root, later)]
+            self.assertEqual(has_travelled, [False, True])
+
+            self.assertTrue(self.site.publish(""), self.site.said)
+            self.assertEqual([current(later), files_in(later / "current")], ["0", files_in(self.root / "current")])
+
     def test_going_back_restarts_the_earlier_release_and_leaves_its_files(self):
         self.release(0)
         put(self.site.source / "index", "1")
