@@ -174,9 +174,11 @@ class Stories(unittest.TestCase):
     def test_the_application_owns_what_a_command_makes_in_a_shared_folder(self):
         self.release(0)
         put(self.root / "current/db/old", "rows")
+        os.chown(self.root / "current/db/old", 1234, 1234)
         self.site.settings = {"shared": ["db/"]}
         self.release(*range(1, 6), before="touch -d tomorrow db/new")
         self.assertEqual((self.root / "shared/db/new").owner(), "www-data")
+        self.assertEqual((self.root / "shared/db/old").stat().st_uid, 1234)
         self.assertEqual([files_in(self.root / "kept"), (self.root / "current/db/old").read_text()], [{}, "rows"])
 
     def test_a_later_server_gets_an_earlier_release_and_unchanged_files_do_not_travel(self):
@@ -199,7 +201,10 @@ class Stories(unittest.TestCase):
     def test_going_back_restarts_the_earlier_release_and_leaves_its_files(self):
         self.release(0)
         put(self.site.source / "index", "1")
-        self.assertFalse(self.site.publish(run=f"cp index {self.root}/loaded; echo spoilt >index; false"))
+        put(self.root / "current/db", "old\n")
+        command = f"cp index {self.root}/loaded; echo spoilt >index; echo new >>db; false"
+        self.assertFalse(self.site.publish(run=command))
+        self.assertEqual((self.root / "current/db").read_text(), "old\nnew\n")
         self.assertEqual([current(self.root), (self.root / "loaded").read_text()], ["0", "0"])
         self.assertEqual(len(os.listdir(self.root / "releases")), 1)
 
