@@ -146,7 +146,12 @@ impl Machine {
     pub fn run(&self, script: &str) -> String {
         let output = self.output(script);
         let (said, error) = (text(&output.stdout), text(&output.stderr));
-        assert!(output.status.success(), "{}: {script}: {}\n{said}{error}", self.name, output.status);
+        if !output.status.success() {
+            // A summary has only the first lines of a panic, and the cause usually comes last.
+            let all = said + &error;
+            let last = Vec::from_iter(all.lines().skip(all.lines().count().saturating_sub(5))).join("\n");
+            panic!("{}: {script}: {}. It ends:\n{last}\nAll of it:\n{all}", self.name, output.status);
+        }
         said
     }
 

@@ -67,6 +67,14 @@ def deploy(cluster: Cluster, release: Release, options: Options) -> None:
     relay.warn()
 
 
+def send_test_mail(server: Server, handler: str) -> Any:
+    """The daemon refuses a test while the handler is sending an alert."""
+    deadline = time.monotonic() + PATIENCE_SECS
+    while "succeeded" not in (result := server.ask("test-handler", handler, "--send")) and time.monotonic() < deadline:
+        time.sleep(1)
+    return result
+
+
 class Deployment:
     def __init__(self, cluster: Cluster, release: Release, options: Options) -> None:
         self.cluster, self.release, self.options = cluster, release, options
@@ -393,7 +401,7 @@ class Deployment:
         if not plan.mailers(files) or self.facts[server.name].mailed == plan.mail_digest(files):
             return
         for name, run in plan.mailers(files).items():
-            result = server.ask("test-handler", name, "--send")
+            result = send_test_mail(server, name)
             if not result.get("succeeded"):
                 why = result.get("output", f"try `picored test-handler {name} --send` there").strip()
                 raise Failure(f"failover works, but {server.name} cannot send mail: {why}")

@@ -19,6 +19,7 @@ from deployment.release import Release
 from deployment.rolling import Rolling, is_out
 from deployment.second_site import with_templates
 from deployment.shell import Shell
+from deployment.steps import send_test_mail
 from deployment.turn import Turn
 from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
 
@@ -256,6 +257,12 @@ class Relays(unittest.TestCase):
         relay.plan([machine("leaves", "192.0.2.1")])
         files = {update.server.name: update.files for update in relay.updates}
         self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/nginx.conf"])
+
+
+class Mails(unittest.TestCase):
+    def test_a_test_mail_waits_for_an_alert_and_is_sent_once(self):
+        replies = [{"error": "mail is running"}, {"succeeded": False}, {"succeeded": True}]
+        self.assertEqual(send_test_mail(SimpleNamespace(ask=lambda *_: replies.pop(0)), "mail"), {"succeeded": False})
 
 
 class Shells(unittest.TestCase):
