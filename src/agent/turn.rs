@@ -6,8 +6,8 @@ use crate::agent::decisions::{Inputs, choice};
 use crate::agent::inputs::copies;
 use crate::agent::inputs::evidence::Evidence;
 use crate::agent::logging::events::Event;
-use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
+use crate::agent::logging::{event_text, run_text};
 use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent, HandOverJob, OwnApp};
@@ -121,6 +121,7 @@ impl Agent {
         events.into_iter().for_each(|event| self.emit(event));
         self.report_reachability(now);
         self.report_names(now);
+        self.report_hand_over(now);
         self.note_servers_out(now);
         self.keep_published_members();
 
@@ -137,7 +138,26 @@ impl Agent {
         self.update_tags(now);
     }
 
-    /// Until this node has settled, the marks of the last one stay.
+    fn report_hand_over(&mut self, now: Instant) {
+        for index in 0..self.apps.len() {
+            let own = &mut self.apps[index];
+            let Some((kind, is_news)) = own.hand_over.poll_event() else { continue };
+            let text = if kind.is_alarm() {
+                "the hand-over has stopped working; run `picored doctor` there"
+            } else {
+                "the hand-over is no longer broken"
+            };
+
+            self.delivery.handle_own_state(kind, Some(own.name()), text);
+            if is_news {
+                let event = event_text::of_own_app(now, kind, own.name(), text);
+                self.emit(event);
+            }
+        }
+    }
+
+    /// Starts the children that write the marks and test the hand-over. After a restart, the old marks stay until this
+    /// node has settled.
     fn drain_hand_over(&mut self, now: Instant) {
         let Self { hand_over, identity, apps, decisions, actions, rules, .. } = self;
 
@@ -151,7 +171,7 @@ impl Agent {
         }
     }
 
-    /// However long ago they failed.
+    /// Keeps every published server in the member list, however long ago it failed.
     fn keep_published_members(&mut self) {
         let sets = self.apps.iter().filter_map(|own| own.published(&self.delivery)).collect::<Vec<_>>();
         self.membership

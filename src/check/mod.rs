@@ -381,6 +381,11 @@ impl App {
         self.hold.shown() == AppState::Up
     }
 
+    /// Whether the latest run of a check has failed, even within `grace`.
+    pub fn has_just_failed(&self) -> bool {
+        self.checks().filter_map(Schedule::last).any(|(_, outcome)| outcome.was_tried() && !outcome.passed())
+    }
+
     /// Whether a check is down because of the status or the body that it gets. Its first pass ends that.
     pub fn answers_wrongly(&self) -> bool {
         self.checks.iter().any(|check| check.schedule.answers_wrongly())

@@ -14,7 +14,7 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Moves the surplus servers from the desired set to `decision.backups`.
+    /// Moves the surplus servers from the desired set to `decision.backups`, the best first.
     ///
     /// `usable` are the addresses that the rules before min_up would publish. Their servers come first, the well
     /// before the impaired. Ties are broken by `prefer`, then in favour of the `incumbents`,
@@ -54,10 +54,11 @@ impl Backup {
         ranked.sort_unstable();
         let mut first: Vec<Rc<str>> = Vec::new();
         for (.., node) in ranked {
-            if first.len() < self.publish_max && !first.contains(&node) {
+            if !first.contains(&node) {
                 first.push(node);
             }
         }
+        let surplus = first.split_off(self.publish_max.min(first.len()));
         let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);
         let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
         decision.desired = Some(kept.into());
@@ -69,7 +70,7 @@ impl Backup {
             let is_less_steady = latest.is_some_and(|latest| last_failure(&address.node) > latest);
             (address, Reason::Backup { first: first.clone(), is_less_steady })
         };
-        let backups = backups.into_iter().filter(|it| contains(usable, it.addr));
-        decision.backups = backups.map(explained).collect();
+        let in_order = surplus.iter().flat_map(|node| backups.iter().filter(move |it| it.node == *node));
+        decision.backups = in_order.filter(|it| contains(usable, it.addr)).cloned().map(explained).collect();
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! It needs no quorum. A server that is out refuses what it is handed, and the sender then serves the visitor itself.
 
+use super::{AppPolicy, Decision};
 use crate::encoding::names::names;
 use crate::view::{Instance, Rank, Verdict};
 
@@ -20,10 +21,54 @@ names! {
     }
 }
 
+names! {
+    /// What this server's web server does with the visitors of a site.
+    pub enum Mark {
+        In = "in",
+        /// It passes its own on, but still takes those of others: their checks may have failed for the same reason.
+        Doubt = "doubt",
+        /// It passes its own on, and refuses those of others.
+        Out = "out",
+    }
+}
+
 impl Protection {
     pub fn works(self) -> bool {
         matches!(self, Self::Partly | Self::On)
     }
+}
+
+/// Unlike a DNS record, a mark is undone at once. So one failed check is enough while another server is well. A primary
+/// waits for its verdict, because two servers must not take turns with its visitors.
+pub fn mark(server: &Instance, has_just_failed: bool, all: &[Instance], policy: &AppPolicy) -> Mark {
+    let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain.is_none();
+    let has_well_peer = all.iter().any(|other| other.node != server.node && is_well(other));
+    let has_primary = policy.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
+
+    if is_out(server) {
+        Mark::Out
+    } else if has_just_failed && has_well_peer && !has_primary && !server.forced {
+        Mark::Doubt
+    } else {
+        Mark::In
+    }
+}
+
+/// The servers that may get the visitors of `server`, in the order in which DNS would get them.
+pub fn takers<'a>(server: &Instance, all: &'a [Instance], decision: &Decision) -> Vec<&'a str> {
+    let desired = decision.desired.iter().flat_map(|set| set.iter());
+    let ranked = desired.chain(decision.backups.iter().map(|(address, _)| address));
+    let mut rest =
+        Vec::from_iter(all.iter().filter(|other| takes_over(other, server)).map(|other| &*other.node));
+
+    let mut takers = Vec::new();
+    for address in ranked {
+        if let Some(position) = rest.iter().position(|node| **node == *address.node) {
+            takers.push(rest.remove(position));
+        }
+    }
+    takers.append(&mut rest);
+    takers
 }
 
 /// Whether its application should get no visitors. `hold_up` delays only DNS.

@@ -1,10 +1,11 @@
 //! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
 
 use picored::agent::HandOverJob;
+use picored::safety::backup::Backup;
 
 use crate::engine::What;
 use crate::failover::at_rest;
-use crate::node::{Health, Input};
+use crate::node::{Health, Input, Node};
 use crate::world::{Down, World};
 use crate::{for_seeds, millis, mins, readme, secs};
 
@@ -12,6 +13,7 @@ use crate::{for_seeds, millis, mins, readme, secs};
 #[derive(Clone, Debug, Default)]
 pub struct Marks {
     pub is_out: bool,
+    pub passes: bool,
     pub takers: Vec<String>,
 }
 
@@ -21,19 +23,35 @@ impl World {
         let node = &mut self.nodes[index];
         if let Some(line) = input.lines().next() {
             let fields: Vec<String> = line.split('\t').map(Into::into).collect();
-            node.marks = Marks { is_out: fields[1] == "out", takers: fields[2..].to_vec() };
+            let takers = fields[3..].iter().take(fields[2].parse().expect("a number")).cloned().collect();
+            node.marks = Marks { is_out: fields[1] == "out", passes: fields[1] != "in", takers };
         }
 
+        let is_open =
+            |node: &Node| node.powered && node.health.first() != Some(&Health::Down) && !node.has_broken_line;
+        let works = is_open(node) && self.nodes.iter().filter(|node| is_open(node)).count() > 1;
+        let node = &self.nodes[index];
+
         let output = match job {
-            HandOverJob::Prove if self.settings.hands_over && node.health[0] == Health::Down => {
-                "web\tbroken\n"
-            }
-            HandOverJob::Prove if self.settings.hands_over => "web\ton\n",
+            HandOverJob::Prove if self.settings.hands_over && !works => "web\tbroken\tworked\n",
+            HandOverJob::Prove if self.settings.hands_over => "web\ton\tworked\n",
             _ => "",
         };
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
         let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };
         self.push(self.now + takes, input);
+    }
+
+    /// The servers whose applications share the visitors of this one.
+    pub fn serving_for(&self, node: &Node) -> Vec<usize> {
+        let is_reached = |node: &Node| node.powered && !self.visitors.cut_off.contains(&node.index);
+        let accepts =
+            |other: &&Node| is_reached(other) && other.health[0] != Health::Down && !other.marks.is_out;
+
+        let takers = node.marks.takers.iter().map(|name| self.node(name)).filter(accepts);
+        let takers = Vec::from_iter(takers.take(2).map(|other| other.index));
+        let passes = self.settings.hands_over && node.marks.passes && is_reached(node);
+        if passes && !takers.is_empty() { takers } else { vec![node.index] }
     }
 }
 
@@ -53,6 +71,66 @@ fn a_hanging_server_is_marked_within_35_s_and_gets_no_visitors() {
         world.expect_within(secs(35), "the mark", |world| world.node("n1").marks.is_out);
         assert_eq!(world.node("n1").marks.takers, ["n2", "n3"]);
         world.expect_within(secs(3), "n2 leaves it out", |world| world.node("n2").marks.takers == ["n3"]);
+    });
+}
+
+#[test]
+fn the_first_failed_check_passes_the_visitors_on_and_the_next_pass_ends_that() {
+    for_seeds(20, |seed| {
+        for (health, limit) in [(Health::Hang, 16), (Health::Wrong, 11)] {
+            let mut world = cluster(seed);
+            world.run_for(secs(seed % 10));
+            world.always("DNS stays", |world| world.outside.records("web").len() == 3);
+
+            world.set_health("n1", "web", health);
+            world.expect_within(secs(limit), "the mark", |world| world.node("n1").marks.passes);
+            assert!(!world.node("n1").marks.is_out);
+            world.set_health("n1", "web", Health::Up);
+            world.expect_within(secs(7), "no mark", |world| !world.node("n1").marks.passes);
+        }
+    });
+}
+
+#[test]
+fn a_primary_waits_for_its_verdict_and_has_only_the_first_backup() {
+    for_seeds(8, |seed| {
+        let mut world = at_rest(World::new(seed).nodes(3).with(|settings| {
+            *settings = readme::settings(false);
+            settings.hands_over = true;
+            settings.backup =
+                Some(Backup { publish_max: 1, prefer: ["n1", "n3", "n2"].map(Into::into).into() });
+        }));
+        world.always("only n3 gets its visitors", |world| world.node("n1").marks.takers == ["n3"]);
+        assert_eq!(world.node("n2").marks.takers, ["n1"]);
+
+        world.set_health("n1", "web", Health::Wrong);
+        world.expect_within(secs(30), "the mark", |world| world.node("n1").marks.passes);
+        assert!(world.node("n1").marks.is_out);
+        world.expect_within(secs(30), "the backup", |world| world.records("web") == ["n3"]);
+    });
+}
+
+#[test]
+fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        let mails = |world: &World| {
+            world.outside.mails.iter().filter(|mail| mail.told.summary.contains("hand-over")).count()
+        };
+
+        for stopped in [&["n1"][..], &["n2", "n3"]] {
+            for health in [Health::Down, Health::Up] {
+                stopped.iter().for_each(|node| world.set_health(node, "web", health));
+                world.run_for(mins(15));
+            }
+        }
+        assert_eq!(mails(&world), 0);
+
+        for (is_broken, expected) in [(true, 1), (false, 2)] {
+            world.node_mut("n1").has_broken_line = is_broken;
+            world.run_for(mins(14));
+            assert_eq!(mails(&world), expected, "{}", crate::mailbox::list(&world.outside.mails));
+        }
     });
 }
 

@@ -67,6 +67,11 @@ impl Traffic {
             spread(share, answer, &mut arrivals, |index| refuses(&world.nodes[index], world.now));
         }
 
+        let at_web_servers = std::mem::replace(&mut arrivals, vec![0.0; world.nodes.len()]);
+        for (node, requests) in world.nodes.iter().zip(at_web_servers) {
+            spread(requests, &world.serving_for(node), &mut arrivals, |_| false);
+        }
+
         let mut plain_arrivals = vec![0.0; world.nodes.len()];
         spread(requests, &self.plain, &mut plain_arrivals, |index| is_port_closed(&world.nodes[index]));
 

@@ -21,7 +21,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 14] = [
+const TOPICS: [(&str, &str); 15] = [
+    ("hand-over-recovered", "hand-over-failing"),
     ("site-recovered", "site-down"),
     ("site-overloaded", "site-down"),
     ("packet-loss-over", "packet-loss"),

@@ -185,6 +185,7 @@ pub struct Node {
     /// It has failed a share of its requests, or answered late.
     pub was_impaired: bool,
     pub marks: crate::hand_over::Marks,
+    pub has_broken_line: bool,
     /// When its own `settings` were last changed.
     pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
@@ -297,6 +298,7 @@ impl Node {
             sends_from: None,
             cannot_fork: false,
             was_impaired: false,
+            has_broken_line: false,
             marks: Default::default(),
             edited_at: Instant::ZERO,
             failure_share: 0.0,

@@ -46,16 +46,18 @@ fn short_rush(world: &mut World, traffic: &mut Traffic) {
 struct Setup {
     servers: usize,
     refuse: bool,
+    hands_over: bool,
     judges_site: bool,
     seeds: u64,
 }
 
-const THREE: Setup = Setup { servers: 3, refuse: true, judges_site: true, seeds: 6 };
+const THREE: Setup = Setup { servers: 3, refuse: true, hands_over: false, judges_site: true, seeds: 6 };
 
 impl Setup {
     fn start(self, seed: u64) -> World {
         at_rest(World::new(seed).nodes(self.servers).with(|settings| {
             *settings = readme::settings(self.refuse);
+            settings.hands_over = self.hands_over;
             settings.judges_site = self.judges_site;
         }))
     }
@@ -88,8 +90,8 @@ fn dns_changes(world: &World) -> usize {
 
 fn assert_no_worse_than_round_robin(servers: usize) {
     let mut worse = Vec::new();
-    for refuse in [false, true] {
-        let setup = Setup { servers, refuse, seeds: if servers > 3 { 3 } else { 6 }, ..THREE };
+    for (refuse, hands_over) in [(false, false), (true, false), (false, true)] {
+        let setup = Setup { servers, refuse, hands_over, seeds: if servers > 3 { 3 } else { 6 }, ..THREE };
         for (name, story) in STORIES {
             if setup.excess(name, story) > EXCESS_MAX {
                 worse.push((setup, name));

@@ -196,7 +196,7 @@ fn state_of_own_down_app(app: &App) -> State {
 }
 
 fn hands_over(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
-    own.protection.works() && app.instances.iter().any(|other| takes_over(other, local))
+    own.hand_over.protection.works() && app.instances.iter().any(|other| takes_over(other, local))
 }
 
 fn is_in(set: &[Address], instance: &Instance) -> bool {

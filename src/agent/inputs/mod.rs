@@ -10,6 +10,7 @@ mod observations;
 pub mod observer;
 pub mod own_addresses;
 pub mod own_app;
+pub mod own_hand_over;
 pub mod probes;
 pub mod suspects;
 pub mod transitions;

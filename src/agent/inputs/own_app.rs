@@ -3,6 +3,7 @@
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
+use crate::agent::inputs::own_hand_over::OwnHandOver;
 use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;
@@ -13,7 +14,6 @@ use crate::check::{self, App, AppState, Findings, Strain, names};
 use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
-use crate::safety::hand_over::Protection;
 use crate::safety::publish::Histories;
 use crate::safety::standing::{Facts, Situation, Standing};
 use crate::safety::steadiness::LastFailure;
@@ -56,9 +56,7 @@ pub struct OwnApp {
     pub copy_advice: Option<&'static str>,
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
-    pub protection: Protection,
-    /// By the hand-over rule, as of the last pass.
-    pub is_marked: bool,
+    pub hand_over: OwnHandOver,
 }
 
 impl OwnApp {
@@ -88,8 +86,7 @@ impl OwnApp {
             copy: OwnCopy::default(),
             logged_copy_alarm: false,
             history: AppHistory::default(),
-            protection: Protection::Off,
-            is_marked: false,
+            hand_over: OwnHandOver::default(),
         }
     }
 
@@ -223,6 +220,7 @@ struct Announced {
     findings: Findings,
     is_untried: bool,
     answers_wrongly: bool,
+    has_just_failed: bool,
     certificate: Option<Expiry>,
     version: Reading,
     names: names::Verdict,
@@ -236,6 +234,7 @@ impl Announced {
             findings: app.findings(),
             is_untried: app.is_untried(),
             answers_wrongly: app.answers_wrongly(),
+            has_just_failed: app.has_just_failed(),
             certificate: app.certificate(),
             version: app.version(),
             names: app.names(),

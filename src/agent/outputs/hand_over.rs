@@ -6,20 +6,20 @@ use crate::agent::OwnApp;
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
-use crate::safety::hand_over::{Protection, is_out, takes_over};
+use crate::safety::hand_over::{Mark, Protection, mark, takers};
 use crate::text::printable;
 use crate::time::{Instant, earliest};
 
-/// While a site [`needs_watching`], the pause begins with the first and doubles up to the second.
+/// While a site needs watching, the pause begins with the first and doubles up to the second.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 names! {
     /// Both have one line for each app, with tabs between its fields.
     pub enum HandOverJob {
-        /// Prints the app and its [`Protection`].
+        /// Prints the app, its [`Protection`], and a third field if the hand-over has ever worked.
         Prove = "prove",
-        /// Reads the app, `in` or `out`, and the servers that may get its visitors.
+        /// Reads the app, its [`Mark`], how many servers may get its visitors, and the candidates in their order.
         Mark = "mark",
     }
 }
@@ -33,11 +33,20 @@ pub struct HandOver {
     running: Vec<HandOverJob>,
     /// The hash of the last marks.
     written: Option<u32>,
+    /// They could not be written.
+    are_marks_stale: bool,
 }
 
 impl HandOver {
     pub fn new(now: Instant) -> Self {
-        Self { has_plan: true, test_at: Some(now), pause: PAUSE_MIN, running: Vec::new(), written: None }
+        Self {
+            has_plan: true,
+            test_at: Some(now),
+            pause: PAUSE_MIN,
+            running: Vec::new(),
+            written: None,
+            are_marks_stale: false,
+        }
     }
 
     pub fn test_soon(&mut self, now: Instant) {
@@ -48,14 +57,15 @@ impl HandOver {
     /// `output` is `None` if the child has failed. The next test is followed by new marks, so it repeats both.
     pub fn handle_end(&mut self, now: Instant, job: HandOverJob, output: Option<&str>, apps: &mut [OwnApp]) {
         self.running.retain(|running| *running != job);
+        if job == HandOverJob::Mark {
+            self.are_marks_stale = output.is_none();
+        }
 
-        let pause = match (job, output) {
+        match (job, output) {
             (HandOverJob::Mark, Some(_)) => return,
             (HandOverJob::Prove, Some(output)) => {
                 for own in apps.iter_mut() {
-                    let word =
-                        output.lines().find_map(|line| line.strip_prefix(own.name())?.strip_prefix('\t'));
-                    own.protection = word.and_then(Protection::parse).unwrap_or_default();
+                    self.read_result(now, own, output);
                 }
                 self.has_plan = !output.is_empty();
                 if !self.has_plan {
@@ -63,17 +73,29 @@ impl HandOver {
                 }
                 self.written = None;
 
-                if apps.iter().any(needs_watching) { self.pause } else { PAUSE_MAX }
+                if !apps.iter().any(|own| own.hand_over.needs_watching()) {
+                    self.test_at = earliest([self.test_at, Some(now + PAUSE_MAX)]);
+                    self.pause = PAUSE_MIN;
+                    return;
+                }
             }
             (_, None) => {
-                for own in apps.iter_mut().filter(|own| own.protection.works()) {
-                    own.protection = Protection::Broken;
+                for own in apps.iter_mut() {
+                    own.hand_over.handle_failure(now);
                 }
-                self.pause
             }
-        };
-        self.test_at = earliest([self.test_at, Some(now + pause)]);
+        }
+        self.test_at = earliest([self.test_at, Some(now + self.pause)]);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
+    }
+
+    fn read_result(&self, now: Instant, own: &mut OwnApp, output: &str) {
+        let line = output.lines().find_map(|line| line.strip_prefix(own.name())?.strip_prefix('\t'));
+        let mut fields = line.unwrap_or_default().split('\t');
+
+        let found = fields.next().and_then(Protection::parse).unwrap_or_default();
+        let protection = if found.works() && self.are_marks_stale { Protection::Broken } else { found };
+        own.hand_over.handle_test(now, protection, fields.next().is_some());
     }
 
     /// Returns the input for [`HandOverJob::Mark`], if that is to start.
@@ -88,18 +110,25 @@ impl HandOver {
 
         for (own, app) in apps.iter_mut().zip(decisions) {
             let Some(local) = app.instance(me) else { continue };
-            // The web server may have stopped too, or a peer may have lost its line.
-            if own.is_marked != is_out(local) && self.has_plan {
-                self.test_soon(now);
-            }
-            own.is_marked = is_out(local);
+            let mark = mark(local, own.app.has_just_failed(), &app.instances, &own.policy);
+            let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
             if !self.has_plan {
                 continue;
             }
+            // The web server may have stopped too, or a peer may have lost its line.
+            if own.hand_over.is_out != was_out {
+                self.test_soon(now);
+            }
 
-            marks.extend([own.name(), if own.is_marked { "\tout" } else { "\tin" }]);
-            for other in app.instances.iter().filter(|other| takes_over(other, local)) {
-                marks.extend(["\t", &printable(&other.node)]);
+            let takers = takers(local, &app.instances, &app.overall);
+            if takers.is_empty() || own.app.has_just_failed() || local.fault.is_some() {
+                own.hand_over.excuse();
+            }
+
+            let places = own.policy.backup.as_ref().map_or(takers.len(), |backup| backup.publish_max);
+            marks.extend([own.name(), "\t", mark.as_str(), "\t", &places.to_string()]);
+            for node in takers {
+                marks.extend(["\t", &printable(node)]);
             }
             marks.push('\n');
         }
@@ -125,13 +154,5 @@ impl HandOver {
 
     pub fn next_deadline(&self) -> Option<Instant> {
         self.test_at.filter(|_| !self.running.contains(&HandOverJob::Prove))
-    }
-}
-
-fn needs_watching(own: &OwnApp) -> bool {
-    match own.protection {
-        Protection::Off => false,
-        Protection::Broken | Protection::Partly => true,
-        Protection::On => own.is_marked,
     }
 }

@@ -31,6 +31,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::CertificateRenewed,
     EventKind::NameRecovered,
     EventKind::CopyRecovered,
+    EventKind::HandOverRecovered,
 ];
 
 #[derive(Default)]

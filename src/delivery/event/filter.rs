@@ -55,8 +55,10 @@ fn subscribes_to(config: &Config, kind: EventKind) -> bool {
 /// unasked. A handler with `group` gets each together with the event that this function returns.
 fn implied_by(kind: EventKind) -> Option<EventKind> {
     match kind {
-        EventKind::SiteDown | EventKind::SiteOverloaded => Some(EventKind::AppDown),
-        EventKind::SiteRecovered => Some(EventKind::AppUp),
+        EventKind::SiteDown | EventKind::SiteOverloaded | EventKind::HandOverFailing => {
+            Some(EventKind::AppDown)
+        }
+        EventKind::SiteRecovered | EventKind::HandOverRecovered => Some(EventKind::AppUp),
         EventKind::PacketLoss => Some(EventKind::NodeFailed),
         EventKind::PacketLossOver => Some(EventKind::NodeJoined),
         _ => None,

@@ -39,6 +39,9 @@ names! {
         /// This node serves another copy of an app than the others or cannot read its version, or that is over.
         CopyDiffers = "copy-differs",
         CopyRecovered = "copy-recovered",
+        /// This node's hand-over of an app has worked and stays broken, or that is over.
+        HandOverFailing = "hand-over-failing",
+        HandOverRecovered = "hand-over-recovered",
         /// A node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
@@ -90,6 +93,8 @@ impl EventKind {
             Self::NameRecovered => (OwnApp, Up, Recovery(Self::NameFailing)),
             Self::CopyDiffers => (OwnApp, Up, Alarm(self)),
             Self::CopyRecovered => (OwnApp, Up, Recovery(Self::CopyDiffers)),
+            Self::HandOverFailing => (OwnApp, Up, Alarm(self)),
+            Self::HandOverRecovered => (OwnApp, Up, Recovery(Self::HandOverFailing)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -165,6 +170,8 @@ impl EventKind {
             | Self::NameRecovered
             | Self::CopyDiffers
             | Self::CopyRecovered
+            | Self::HandOverFailing
+            | Self::HandOverRecovered
             | Self::PacketLoss
             | Self::PacketLossOver
             | Self::SiteDown

@@ -2,8 +2,8 @@
 
 use core::iter::Peekable;
 use core::str::Chars;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Of blocks and of included files.
 const DEPTH_MAX: usize = 12;
@@ -16,6 +16,9 @@ pub struct Directive {
     pub words: Vec<String>,
     pub block: Vec<Directive>,
 }
+
+/// The name of a directive that stands for a file which this user may not read.
+pub const UNREADABLE: &str = "picored-unreadable";
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Syntax {
@@ -33,7 +36,7 @@ struct Reader {
 }
 
 impl Directive {
-    /// picored's own files are not read.
+    /// A file's directives follow the one that includes it. picored's own files are not read.
     pub fn read(path: &Path, syntax: Syntax) -> Self {
         let folder = path.parent().unwrap_or(path).into();
         let mut reader = Reader { syntax, folder, files: 0, snippets: Vec::new() };
@@ -66,8 +69,7 @@ impl Directive {
 impl Reader {
     fn file(&mut self, path: &Path, depth: usize) -> Vec<Directive> {
         self.files += 1;
-        let bytes = fs::read(path).unwrap_or_default();
-        self.block(&mut String::from_utf8_lossy(&bytes).chars().peekable(), depth)
+        self.block(&mut text_of(path).chars().peekable(), depth)
     }
 
     fn block(&mut self, text: &mut Peekable<Chars<'_>>, depth: usize) -> Vec<Directive> {
@@ -111,7 +113,8 @@ impl Reader {
         if let Some(snippet) = self.snippets.iter().find(|snippet| snippet.word(0) == format!("({target})")) {
             return snippet.block.clone();
         }
-        matching(&self.folder.join(target)).iter().flat_map(|path| self.file(path, depth + 1)).collect()
+        let paths = matching(&self.folder.join(target));
+        [directive].into_iter().chain(paths.iter().flat_map(|path| self.file(path, depth + 1))).collect()
     }
 
     fn token(&self, text: &mut Peekable<Chars<'_>>) -> Option<String> {
@@ -146,7 +149,14 @@ impl Reader {
     }
 }
 
-/// The paths that match a pattern with at most one star in each part, sorted.
+pub fn text_of(path: &Path) -> String {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => UNREADABLE.into(),
+        bytes => String::from_utf8_lossy(&bytes.unwrap_or_default()).into(),
+    }
+}
+
+/// The paths that match a pattern with at most one star in each part, sorted. A closed folder stands for its files.
 pub fn matching(pattern: &Path) -> Vec<PathBuf> {
     let (Some(parent), Some(last)) = (pattern.parent(), pattern.file_name()) else {
         return vec![pattern.into()];
@@ -159,7 +169,11 @@ pub fn matching(pattern: &Path) -> Vec<PathBuf> {
             paths.push(folder.join(&*last));
             continue;
         };
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
+        let entries = fs::read_dir(&folder);
+        if entries.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+            paths.push(folder);
+        }
+        for entry in entries.into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             if name.starts_with(start) && name.ends_with(end) && !name.starts_with('.') {
                 paths.push(entry.path());

@@ -1,5 +1,8 @@
 //! The files that a web server looks for. `sites/NAME/X` is a link to the empty file `apps/APP/X`. The test makes the
 //! link and the verdict makes the file, so the web server finds X only if both agree.
+//!
+//! While X is not set, `apps/APP/X` is a link to a missing file in memory. Creating that file sets the mark without the
+//! disk. The marks are on the disk too, because they must outlast a reboot, and a container may mount only that.
 
 use core::net::IpAddr;
 use std::os::unix::fs::symlink;
@@ -8,30 +11,104 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::plan::{Plan, Site};
+use crate::safety::hand_over::Mark;
 
 /// This server takes no visitors from the others.
 const OUT: &str = "out";
 /// It passes its own on. Any other mark is the address of a peer that may get them.
 const PASS: &str = "pass";
 
+/// One site's marks.
+struct SiteMarks<'a> {
+    app: &'a str,
+    possible: Vec<String>,
+    wanted: Vec<String>,
+}
+
 /// `input` is that of [`crate::agent::HandOverJob::Mark`].
 pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
-    set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref())?;
+    let sites = Vec::from_iter(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
 
-    for line in input.lines() {
-        let [app, state, takers @ ..] = &line.split('\t').collect::<Vec<_>>()[..] else { continue };
-        let Some(site) = plan.sites.iter().find(|site| site.app == *app) else { continue };
-
-        let peers = plan.peers_of(site).into_iter().filter(|(_, peer)| takers.contains(&&*peer.node));
-        let wanted = entries(peers.map(|(_, peer)| peer.addr), *state == OUT);
-        let folder = plan.marks.join("apps").join(app);
-        fs::create_dir_all(&folder)?;
-        for entry in &wanted {
-            fs::write(folder.join(entry), "")?;
-        }
-        keep_only(&folder, &wanted)?;
+    // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
+    for site in &sites {
+        let _ = site.write_to_memory(plan);
     }
-    Ok(())
+
+    let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
+    for site in &sites {
+        if let Err(error) = site.write_to_disk(plan)
+            && !site.is_in_effect(plan)
+        {
+            result = Err(error);
+        }
+    }
+    result
+}
+
+impl<'a> SiteMarks<'a> {
+    fn parse(plan: &Plan, line: &'a str) -> Option<Self> {
+        let [app, mark, places, takers @ ..] = &line.split('\t').collect::<Vec<_>>()[..] else { return None };
+        let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == *app)?);
+
+        let known = takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
+        let chosen = known.take(places.parse().ok()?).map(|(_, peer)| peer.addr);
+        Some(Self {
+            app,
+            possible: entries(peers.iter().map(|(_, peer)| peer.addr), Mark::Out),
+            wanted: entries(chosen, Mark::parse(mark)?),
+        })
+    }
+
+    fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
+        let Some(folder) = self.in_memory(plan) else { return Ok(()) };
+
+        fs::create_dir_all(&folder)?;
+        for entry in &self.wanted {
+            set_file(&folder.join(entry))?;
+        }
+        keep_only(&folder, &self.wanted)
+    }
+
+    fn write_to_disk(&self, plan: &Plan) -> io::Result<()> {
+        let folder = self.on_disk(plan);
+        fs::create_dir_all(&folder)?;
+        for entry in &self.wanted {
+            set_file(&folder.join(entry))?;
+        }
+
+        // A link to a file that could not be removed would set the mark.
+        let mut kept = self.wanted.clone();
+        for entry in self.possible.iter().filter(|entry| !self.wanted.contains(entry)) {
+            let spare = self.in_memory(plan).map(|memory| memory.join(entry));
+            if spare.is_some_and(|spare| !spare.exists() && set_link(&folder.join(entry), &spare).is_ok()) {
+                kept.push(entry.clone());
+            }
+        }
+        keep_only(&folder, &kept)
+    }
+
+    fn is_in_effect(&self, plan: &Plan) -> bool {
+        self.possible
+            .iter()
+            .all(|entry| self.on_disk(plan).join(entry).is_file() == self.wanted.contains(entry))
+    }
+
+    fn on_disk(&self, plan: &Plan) -> PathBuf {
+        plan.marks.join("apps").join(self.app)
+    }
+
+    fn in_memory(&self, plan: &Plan) -> Option<PathBuf> {
+        Some(plan.marks_in_memory.as_ref()?.join(self.app))
+    }
+}
+
+/// Remembers that a site's hand-over works, and returns whether it ever has. deploy forgets that for a site without the line.
+pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
+    let folder = plan.marks.join("worked");
+    if works {
+        let _ = fs::create_dir_all(&folder).and_then(|()| set_file(&folder.join(&site.app)));
+    }
+    works || folder.join(&site.app).exists()
 }
 
 /// `ways` are the peers to which this name can be handed over. It is `None` without the line.
@@ -39,7 +116,7 @@ pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io
     let folder = folder_of(plan, name);
     let Some(ways) = ways else { return keep_only(&folder, &[]) };
 
-    let wanted = entries(ways.iter().copied(), true);
+    let wanted = entries(ways.iter().copied(), Mark::Out);
     fs::create_dir_all(&folder)?;
     for entry in &wanted {
         set_link(&folder.join(entry), &Path::new("../../apps").join(&site.app).join(entry))?;
@@ -62,29 +139,40 @@ pub fn had_way(plan: &Plan, name: &str, peer: IpAddr) -> bool {
 
 /// Whether the web server is told to pass all visitors on, and may choose this peer.
 pub fn passes_to(plan: &Plan, name: &str, peer: IpAddr) -> bool {
-    [PASS, &peer.to_string()].iter().all(|entry| folder_of(plan, name).join(entry).is_file())
+    [OUT, PASS, &peer.to_string()].iter().all(|entry| folder_of(plan, name).join(entry).is_file())
 }
 
 fn folder_of(plan: &Plan, name: &str) -> PathBuf {
     plan.marks.join("sites").join(name)
 }
 
-fn entries(peers: impl Iterator<Item = IpAddr>, is_out: bool) -> Vec<String> {
+fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
     let mut entries = Vec::from_iter(peers.map(|addr| addr.to_string()));
-    if is_out && !entries.is_empty() {
+    if mark != Mark::In && !entries.is_empty() {
         entries.push(PASS.into());
     }
-    if is_out {
+    if mark == Mark::Out {
         entries.push(OUT.into());
     }
     entries
 }
 
+/// It replaces a link in one step.
+fn set_file(path: &Path) -> io::Result<()> {
+    if path.is_file() && !path.is_symlink() {
+        return Ok(());
+    }
+    let new = path.with_file_name(".new");
+    fs::write(&new, "")?;
+    fs::rename(new, path)
+}
+
 fn set_link(path: &Path, target: &Path) -> io::Result<()> {
-    match fs::read_link(path) {
-        Ok(present) if present == target => return Ok(()),
-        Ok(_) => fs::remove_file(path)?,
-        Err(_) => {}
+    if fs::read_link(path).is_ok_and(|present| present == target) {
+        return Ok(());
+    }
+    if path.symlink_metadata().is_ok() {
+        fs::remove_file(path)?;
     }
     symlink(target, path)
 }

@@ -1,7 +1,10 @@
 //! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `README.md`.
 
 mod addresses;
+mod challenges;
+mod comparison;
 mod directives;
+mod flaw;
 pub mod marks;
 pub mod plan;
 pub mod proof;
@@ -60,7 +63,8 @@ fn prove(plan: &Plan) -> io::Result<String> {
         for (name, ways) in &proof.links {
             marks::link(plan, site, name, ways.as_deref())?;
         }
-        output += &format!("{}\t{}\n", site.app, proof.protection);
+        let past = if marks::has_ever_worked(plan, site, proof.protection.works()) { "\tworked" } else { "" };
+        output += &format!("{}\t{}{past}\n", site.app, proof.protection);
     }
     Ok(output)
 }

@@ -12,6 +12,14 @@ pub struct Plan {
     pub node: String,
     /// The folder of the marks.
     pub marks: PathBuf,
+    /// Where they can be set while the disk cannot be written.
+    pub marks_in_memory: Option<PathBuf>,
+    /// The web servers' files answer the tests that need a real hand-over. Those of version 0.6 do not.
+    #[serde(default)]
+    pub has_real_tests: bool,
+    /// The names that must not be handed over, for a daemon that may not read what deploy has read.
+    #[serde(default)]
+    pub forbidden: Vec<String>,
     /// The web servers number them from 1.
     pub peers: Vec<Peer>,
     pub sites: Vec<Site>,
@@ -50,6 +58,9 @@ pub struct NginxSettings {
     pub body_max: u64,
     /// Each target of an `error_page 502`, with the first names of its server blocks.
     pub pages: BTreeMap<String, BTreeSet<String>>,
+    /// At most this many of `$1` to `$9` come from a `server_name`.
+    #[serde(default)]
+    pub captures: usize,
 }
 
 impl Plan {

@@ -1,19 +1,22 @@
-//! Sends a request the whole way: through this server's web server to each peer's. No application is asked.
+//! Sends requests the whole way: through this server's web server to each peer's. Only the start page reaches an application.
 
 use core::net::IpAddr;
-use core::ops::Range;
 use core::time::Duration;
 use std::time::Instant;
 
 use serde::Serialize;
 
+use super::comparison::difference;
+use super::flaw::Flaw;
 use super::marks;
 use super::plan::{Peer, Plan, Site, answer_of};
 use super::web_servers::WebServers;
-use crate::check::attempt::{Body, HttpTarget, Outcome, Target, Tls};
-use crate::driver::blocking;
+use crate::check::attempt::{HttpTarget, Tls};
 use crate::safety::hand_over::Protection;
+use crate::tools::visit::page::Page;
 
+/// With these headers, a request from this server counts as a visitor's who comes through a tunnel.
+const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A web server gives up on a dead peer after 2 s.
 const SILENCE: Duration = Duration::from_millis(1_900);
@@ -24,6 +27,10 @@ pub struct Proof {
     pub protection: Protection,
     pub faults: Vec<String>,
     pub lacks_line: bool,
+    /// The web server hands over only once picored has noticed a fault.
+    pub needs_mark: bool,
+    /// nginx makes a new connection for each request.
+    pub lacks_pools: bool,
     /// For [`marks::link`]. A name is left out if nothing new is known about it.
     #[serde(skip)]
     pub links: Vec<(String, Option<Vec<IpAddr>>)>,
@@ -34,6 +41,8 @@ pub struct Tester<'a> {
     web_servers: WebServers,
     /// The peers that have cost their timeout.
     silent: Vec<IpAddr>,
+    /// The servers whose start page has done that.
+    hanging: Vec<IpAddr>,
 }
 
 /// What has been found about one name.
@@ -44,7 +53,9 @@ enum Finding {
     NoLine,
     /// `ways` keeps the peers that have worked before, and do not answer now.
     Line {
-        works: bool,
+        /// The number of a peer that has answered.
+        open: Option<usize>,
+        lacks_pools: bool,
         ways: Vec<IpAddr>,
         faults: Vec<String>,
     },
@@ -58,17 +69,18 @@ enum Way {
 
 impl<'a> Tester<'a> {
     pub fn new(plan: &'a Plan) -> Self {
-        Self { plan, web_servers: WebServers::read(), silent: Vec::new() }
+        Self { plan, web_servers: WebServers::read(), silent: Vec::new(), hanging: Vec::new() }
     }
 
     pub fn test(&mut self, site: &Site) -> Proof {
-        let mut proof = Proof { app: site.app.clone(), ..Proof::default() };
+        let mut proof =
+            Proof { app: site.app.clone(), needs_mark: self.web_servers.is_apache(), ..Proof::default() };
         let (mut has_line, mut all_work) = (false, true);
 
         for name in &site.names {
             let finding = self.test_name(site, name);
             proof.note_links(name, &finding);
-            all_work &= matches!(finding, Finding::Redirects | Finding::Line { works: true, .. });
+            all_work &= matches!(finding, Finding::Redirects | Finding::Line { open: Some(_), .. });
 
             match finding {
                 Finding::NoAnswer(why) => {
@@ -78,12 +90,14 @@ impl<'a> Tester<'a> {
                 Finding::Redirects => {}
                 Finding::NoLine => {
                     let flaws = self.web_servers.flaws(self.plan, name);
-                    has_line |= !flaws.is_empty();
+                    has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
                     proof.lacks_line = true;
                     proof.faults.push(format!("picored's line is not in effect for {name}"));
                     proof.faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
                 }
-                Finding::Line { faults, .. } => {
+                Finding::Line { mut faults, open, lacks_pools, .. } => {
+                    faults.extend(open.and_then(|number| self.compare(site, name, number)));
+                    proof.lacks_pools |= lacks_pools;
                     has_line = true;
                     proof.faults.extend(faults.iter().map(|fault| format!("{name}: {fault}")));
                 }
@@ -106,39 +120,52 @@ impl<'a> Tester<'a> {
         proof
     }
 
-    /// Whether all visitors of the site now go to a peer that answers.
+    /// Whether a visitor of each name is now answered by a peer.
     pub fn hands_over(&mut self, site: &Site) -> bool {
         let plan = self.plan;
         let mut names = site.names.iter().filter(|name| marks::had_line(plan, name)).peekable();
-        let mut has_way = |name: &str| {
-            plan.peers_of(site).into_iter().any(|(number, peer)| {
-                marks::passes_to(plan, name, peer.addr)
-                    && matches!(self.way(site, name, number, peer), Way::Open)
-            })
-        };
-        names.peek().is_some() && names.all(|name| has_way(name))
+        names.peek().is_some() && names.all(|name| self.hands_name_over(site, name))
+    }
+
+    /// How long it can take until all of the web server's processes follow a new mark.
+    pub fn mark_delay(&self, site: &Site) -> Duration {
+        site.names.iter().map(|name| self.web_servers.mark_delay(name)).max().unwrap_or_default()
+    }
+
+    fn hands_name_over(&mut self, site: &Site, name: &str) -> bool {
+        let mut peers = self.plan.peers_of(site);
+        peers.retain(|(_, peer)| marks::passes_to(self.plan, name, peer.addr));
+        if !self.plan.has_real_tests || peers.is_empty() {
+            return peers
+                .iter()
+                .any(|(number, peer)| matches!(self.way(site, name, *number, peer), Way::Open));
+        }
+
+        let answer = Page::fetch(&request(site, name, &test_path(0), AS_VISITOR), TIMEOUT);
+        answer.is_ok_and(|page| peers.iter().any(|(_, peer)| is_from(&page, &peer.node)))
     }
 
     fn test_name(&mut self, site: &Site, name: &str) -> Finding {
-        let request = Request { site, name, number: 0 };
-        match request.expect_node(&self.plan.node) {
-            outcome if outcome.passed() => {}
-            Outcome::Wrong(_) if request.has_status(300..400) => return Finding::Redirects,
-            Outcome::Wrong(_) | Outcome::ServerError(_) => return Finding::NoLine,
-            outcome => return Finding::NoAnswer(outcome.text().into()),
-        }
+        let lacks_pools = match Page::fetch(&request(site, name, &test_path(0), ""), TIMEOUT) {
+            Ok(page) if is_from(&page, &self.plan.node) => page.header("picored-pools") == Some("()"),
+            Ok(page) if page.status / 100 == 3 => return Finding::Redirects,
+            Ok(_) => return Finding::NoLine,
+            Err(why) => return Finding::NoAnswer(why),
+        };
 
         let flaws = self.web_servers.flaws(self.plan, name);
         let mut faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
-        let (mut works, mut ways) = (false, Vec::new());
-        if flaws.iter().any(|flaw| flaw.forbids()) {
-            return Finding::Line { works, ways, faults };
+        let (mut open, mut ways) = (None, Vec::new());
+        let was_forbidden =
+            flaws.contains(&Flaw::Unreadable) && self.plan.forbidden.iter().any(|one| one == name);
+        if was_forbidden || flaws.iter().any(|flaw| flaw.forbids()) {
+            return Finding::Line { open, lacks_pools, ways, faults };
         }
 
         for (number, peer) in self.plan.peers_of(site) {
             match self.way(site, name, number, peer) {
                 Way::Open => {
-                    works = true;
+                    open = open.or(Some(number));
                     ways.push(peer.addr);
                 }
                 Way::Silent => {
@@ -148,7 +175,7 @@ impl<'a> Tester<'a> {
                 Way::Wrong(why) => faults.push(format!("no way to {}: {why}", peer.node)),
             }
         }
-        Finding::Line { works, ways, faults }
+        Finding::Line { open, lacks_pools, ways, faults }
     }
 
     fn way(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> Way {
@@ -156,12 +183,12 @@ impl<'a> Tester<'a> {
             return Way::Silent;
         }
 
-        let (request, began) = (Request { site, name, number }, Instant::now());
-        match request.expect_node(&peer.node) {
-            outcome if outcome.passed() => Way::Open,
-            Outcome::Wrong(_) if request.has_status(409..410) => Way::Wrong(NO_MARKS),
-            Outcome::Wrong(_) if request.has_status(412..413) => Way::Wrong(NOT_TRUSTED),
-            Outcome::Wrong(_) => Way::Wrong(NO_LINE),
+        let began = Instant::now();
+        match Page::fetch(&request(site, name, &test_path(number), ""), TIMEOUT) {
+            Ok(page) if is_from(&page, &peer.node) => Way::Open,
+            Ok(Page { status: 409, .. }) => Way::Wrong(NO_MARKS),
+            Ok(Page { status: 412, .. }) => Way::Wrong(NOT_TRUSTED),
+            Ok(Page { status: ..500, .. }) => Way::Wrong(NO_LINE),
             _ => {
                 if began.elapsed() >= SILENCE {
                     self.silent.push(peer.addr);
@@ -169,6 +196,40 @@ impl<'a> Tester<'a> {
                 Way::Silent
             }
         }
+    }
+
+    /// Describes what the hand-over to this peer changes in the start page.
+    fn compare(&mut self, site: &Site, name: &str, number: usize) -> Option<String> {
+        let peer = self.plan.peers.get(number - 1).filter(|_| self.plan.has_real_tests)?;
+        let here = request(site, name, "/", "");
+        let there = HttpTarget { addr: (peer.addr, 443).into(), is_published: false, ..here.clone() };
+        let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
+
+        let mut direct = vec![self.start_page(&there)?];
+        let mut handed = vec![self.start_page(&through)?];
+        difference(&direct, &handed)?;
+
+        // In this order, two workers that take turns do not look like a difference.
+        handed.push(self.start_page(&through)?);
+        direct.push(self.start_page(&there)?);
+        difference(&direct, &handed)?;
+
+        // A header may name the server.
+        direct.push(self.start_page(&here)?);
+        let fault = difference(&direct, &handed)?;
+        Some(format!("when it is handed over to {}, the start page {fault}; see hand-over.md", peer.node))
+    }
+
+    /// `None` if the application is in trouble, which is for the checks to find.
+    fn start_page(&mut self, request: &HttpTarget) -> Option<Page> {
+        if self.hanging.contains(&request.addr.ip()) {
+            return None;
+        }
+        let page = Page::fetch(request, TIMEOUT);
+        if page.is_err() {
+            self.hanging.push(request.addr.ip());
+        }
+        page.ok().filter(|page| page.status < 500 && page.status != 429)
     }
 }
 
@@ -182,39 +243,30 @@ impl Proof {
     }
 }
 
-struct Request<'a> {
-    site: &'a Site,
-    name: &'a str,
-    /// Of the peer, or 0 for this server.
-    number: usize,
+/// To this server's web server. The checks judge its certificate, and it judges the peer's.
+fn request(site: &Site, name: &str, path: &str, headers: &str) -> HttpTarget {
+    let mut request = HttpTarget {
+        is_published: true,
+        is_redirected: true,
+        tls: Some(Tls { any_certificate: true, ..Tls::default() }.into()),
+        ..HttpTarget::new((site.addr, 443).into(), name, path)
+    };
+    request.extras.headers = headers.into();
+    request
 }
 
-impl Request<'_> {
-    fn expect_node(&self, node: &str) -> Outcome {
-        self.send(vec![200], Body::Equals(answer_of(node).into()))
-    }
+/// `number` is that of a peer, or 0 for whichever server would serve the request.
+fn test_path(number: usize) -> String {
+    format!("/.picored-web/test/{number}")
+}
 
-    fn has_status(&self, range: Range<u16>) -> bool {
-        self.send(range.collect(), Body::Any).passed()
-    }
-
-    /// The checks judge this server's certificate, and the web server judges the peer's.
-    fn send(&self, status: Vec<u16>, body: Body) -> Outcome {
-        let path = format!("/.picored-web/test/{}", self.number);
-        let request = HttpTarget {
-            status,
-            body,
-            is_published: true,
-            is_redirected: true,
-            tls: Some(Tls { any_certificate: true, ..Tls::default() }.into()),
-            ..HttpTarget::new((self.site.addr, 443).into(), self.name, &path)
-        };
-        blocking::attempt(&Target::Http(request.into()), TIMEOUT)
-    }
+fn is_from(page: &Page, node: &str) -> bool {
+    page.status == 200 && page.body.trim_ascii() == answer_of(node).as_bytes()
 }
 
 const SILENT: &str =
     "its port 443 is not reached, or its certificate is refused; see the web server's error log";
-const NO_MARKS: &str = "one of the two web servers cannot read /var/lib/picored-web; run scripts/deploy";
+const NO_MARKS: &str = "one of the two web servers cannot read /var/lib/picored-web; run scripts/deploy, \
+                        and move any `disable_symlinks on` into the locations";
 const NOT_TRUSTED: &str = "it does not let this server name the visitor's address; run scripts/deploy";
 const NO_LINE: &str = "it lacks picored's line, or one of the two web servers has not been reloaded";

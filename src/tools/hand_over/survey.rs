@@ -3,10 +3,11 @@
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
+use super::challenges::Challenges;
 use super::plan::{Peer, Plan, Site, answer_of};
 use super::trust::Trust;
 use super::web_servers::{self, FOLDER, WebServers};
@@ -20,6 +21,7 @@ use crate::tools::dns;
 use crate::view::is_private;
 
 const MARKS: &str = "/var/lib/picored-web";
+const MARKS_IN_MEMORY: &str = "/run/picored-web";
 /// For one site. Each takes one of nginx's ten internal redirects.
 const PEERS_MAX: usize = 4;
 
@@ -36,6 +38,9 @@ struct Survey {
     trust: Trust,
     lines: Vec<&'static str>,
     caddy_version: Vec<u32>,
+    challenges: Challenges,
+    /// The file that would make nginx keep its connections to the peers.
+    pools_file: Option<PathBuf>,
 }
 
 /// It is empty if this server has never shared a site.
@@ -44,7 +49,8 @@ pub fn text(path: &Path) -> Result<String, String> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node);
     let Some(own) = own else { return Ok(String::new()) };
 
-    let plan = plan(&config, own);
+    let web_servers = WebServers::read();
+    let plan = plan(&config, own, &web_servers);
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
         return Ok(String::new());
     }
@@ -58,6 +64,8 @@ pub fn text(path: &Path) -> Result<String, String> {
             .find(|addr| addr.is_ipv4() && advertise::is_own(*addr))
             .unwrap_or(Ipv4Addr::LOCALHOST.into()),
         caddy_version: web_servers::version("caddy", "version"),
+        challenges: web_servers.challenges(),
+        pools_file: web_servers.pools_file(),
         trust: Trust::new(&ca_files),
         lines: web_servers::lines().iter().map(|line| line.advice).collect(),
         plan,
@@ -79,11 +87,13 @@ pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
     names
 }
 
-fn plan(config: &Config, own: &Server) -> Plan {
-    let web_servers = WebServers::read();
+fn plan(config: &Config, own: &Server, web_servers: &WebServers) -> Plan {
     let mut plan = Plan {
         node: own.name.to_string(),
         marks: MARKS.into(),
+        marks_in_memory: Some(MARKS_IN_MEMORY.into()),
+        has_real_tests: true,
+        forbidden: Vec::new(),
         peers: Vec::new(),
         sites: Vec::new(),
         nginx: web_servers.nginx_settings(),
@@ -112,6 +122,9 @@ fn plan(config: &Config, own: &Server) -> Plan {
         site.aliases = site.names.iter().map(|name| redirect::other_name(name)).collect();
         site.aliases.retain(|alias| taken.insert(alias.clone()));
     }
+
+    taken.retain(|name| web_servers.flaws(&plan, name).iter().any(|flaw| flaw.forbids()));
+    plan.forbidden.extend(taken);
     plan
 }
 
@@ -123,7 +136,7 @@ fn is_tested(config: &Config, app: &str, name: &str) -> bool {
         && !apps.any(|app| app.check.names.untested.contains(&name.into()))
 }
 
-/// The servers that follow this one in the file, as in a ring. IPv4 is preferred.
+/// The servers in `prefer`, and then those that follow this one in the file, as in a ring. IPv4 is preferred.
 fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     let has_family = |addr: &&IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
     let peer = |server: &Server| {
@@ -132,7 +145,16 @@ fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     };
 
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
-    ring.skip(1).take(config.servers.len() - 1).filter_map(peer).take(PEERS_MAX).collect()
+    let mut peers = Vec::from_iter(ring.skip(1).take(config.servers.len() - 1).filter_map(peer));
+
+    let settings = config.agent.apps.iter().find(|other| *other.check.name == *app);
+    if let Some(backup) = settings.and_then(|settings| settings.policy.backup.as_ref()) {
+        peers.sort_by_key(|peer| {
+            backup.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
+        });
+    }
+    peers.truncate(PEERS_MAX);
+    peers
 }
 
 fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {

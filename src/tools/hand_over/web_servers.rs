@@ -1,18 +1,22 @@
 //! What the operator's own configuration means for the hand-over, where no request can show it.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::addresses::{self, Naming};
-use super::directives::{Directive, Syntax, matching};
+use super::challenges::Challenges;
+use super::directives::{Directive, Syntax, UNREADABLE, matching, text_of};
+use super::flaw::Flaw;
 use super::plan::{NginxSettings, Plan};
 
 pub const FOLDER: &str = "/etc/picored-web";
+const NGINX_FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
 const NGINX_BODY_DEFAULT: u64 = 1 << 20;
 /// What turns each off in a location. nginx may lack the module unless the operator uses it.
-const NGINX_RESETS: [(&str, &str); 6] = [
+const NGINX_RESETS: [(&str, &str); 7] = [
+    ("mirror", "mirror off"),
     ("limit_req", "limit_req_dry_run on"),
     ("limit_conn", "limit_conn_dry_run on"),
     ("sub_filter", "sub_filter picored-unused picored-unused"),
@@ -56,24 +60,8 @@ pub struct WebServers {
     caddy: Directive,
     /// The text of all its files.
     apache: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Flaw {
-    Outdated,
-    NotFirst,
-    LocationPages,
-    HiddenPages,
-    FrontController,
-    FileCache,
-    NoSymlinks,
-    UnbufferedBody,
-    ClientCertificates,
-    RuleForPeer,
-    PeersAddress,
-    PeerInHeader,
-    DoubledHeader,
-    OwnErrorRoutes,
+    /// Of nginx or Caddy.
+    has_unreadable_file: bool,
 }
 
 /// Those of the web servers that are installed.
@@ -102,7 +90,7 @@ pub fn apache_header() -> Option<String> {
 /// Without the comments.
 fn apache_text() -> String {
     let paths = APACHE_FILES.iter().flat_map(|pattern| matching(pattern.as_ref()));
-    let text = paths.filter_map(|path| fs::read_to_string(path).ok()).collect::<Vec<_>>().join("\n");
+    let text = paths.map(|path| text_of(&path)).collect::<Vec<_>>().join("\n");
     text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with('#')).collect()
 }
 
@@ -126,11 +114,11 @@ impl WebServers {
     }
 
     fn at(nginx: &Path, caddy: &Path) -> Self {
-        let http =
-            Directive::read(nginx, Syntax::Nginx).block.into_iter().find(|block| block.word(0) == "http");
+        let (nginx, caddy) = (Directive::read(nginx, Syntax::Nginx), Directive::read(caddy, Syntax::Caddy));
         Self {
-            nginx: http.unwrap_or_default(),
-            caddy: Directive::read(caddy, Syntax::Caddy),
+            has_unreadable_file: [&nginx, &caddy].iter().any(|tree| !tree.find(UNREADABLE).is_empty()),
+            nginx: nginx.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default(),
+            caddy,
             apache: String::new(),
         }
     }
@@ -164,7 +152,45 @@ impl WebServers {
             address_headers,
             body_max,
             pages,
+            captures: http.find("server_name").into_iter().map(captures).max().unwrap_or_default(),
         }
+    }
+
+    /// Whether Apache has the line.
+    pub fn is_apache(&self) -> bool {
+        self.apache.contains(FOLDER)
+    }
+
+    pub fn challenges(&self) -> Challenges {
+        Challenges::find(&self.nginx, &self.caddy, &self.apache)
+    }
+
+    /// A new file that the `http` block would include. `None` unless nginx has the line, and lacks the pools.
+    pub fn pools_file(&self) -> Option<PathBuf> {
+        let includes = self.nginx.children("include");
+        let has_line = self.nginx.all().iter().any(|one| one.mentions(FOLDER));
+        if !has_line || includes.iter().any(|one| one.mentions(FOLDER)) {
+            return None;
+        }
+
+        let patterns = includes.iter().map(|one| one.word(1).trim_end_matches(".conf"));
+        let folder = patterns
+            .filter_map(|pattern| pattern.strip_suffix("/*"))
+            .find(|folder| folder.ends_with(".d"))?;
+        Some(Path::new("/etc/nginx").join(folder).join("picored.conf"))
+    }
+
+    /// For how long a worker of nginx may remember that a mark is missing, or that it is set.
+    pub fn mark_delay(&self, name: &str) -> Duration {
+        let mut servers = blocks_for(name, self.nginx.children("server"));
+        servers.retain(|server| self.is_on(server, "open_file_cache"));
+
+        let valid_for = |server| nginx_time(self.in_effect(server, "open_file_cache_valid").first()?.word(1));
+        servers
+            .into_iter()
+            .map(|server| valid_for(server).unwrap_or(NGINX_FILE_CACHE_DEFAULT))
+            .max()
+            .unwrap_or_default()
     }
 
     /// The directive with which nginx caches the application's pages for this name.
@@ -192,9 +218,10 @@ impl WebServers {
     }
 
     pub fn flaws(&self, plan: &Plan, name: &str) -> Vec<Flaw> {
-        let mut found = Vec::new();
+        let mut found =
+            vec![(Flaw::Unreadable, self.has_unreadable_file || self.apache.contains(UNREADABLE))];
         for server in blocks_for(name, self.nginx.children("server")) {
-            found.push((Flaw::Outdated, self.nginx_settings() != plan.nginx));
+            found.push((Flaw::Outdated, !self.has_unreadable_file && self.nginx_settings() != plan.nginx));
             found.extend(self.nginx_flaws(server));
         }
         // A Caddyfile with one site needs no braces.
@@ -205,10 +232,7 @@ impl WebServers {
             found.extend(caddy_flaws(site));
         }
 
-        found.push((
-            Flaw::RuleForPeer,
-            self.apache.contains(FOLDER) && self.apache.contains("CONN_REMOTE_ADDR"),
-        ));
+        found.push((Flaw::RuleForPeer, self.is_apache() && self.apache.contains("CONN_REMOTE_ADDR")));
 
         let mut flaws = Vec::new();
         for (flaw, is_there) in found {
@@ -219,8 +243,8 @@ impl WebServers {
         flaws
     }
 
-    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 9] {
-        let is_on = |name| self.in_effect(server, name).iter().any(|one| one.word(1) != "off");
+    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 8] {
+        let is_on = |name| self.is_on(server, name);
         let is_unbuffered =
             |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
         let has_other_pages = server.children("error_page").is_empty()
@@ -238,16 +262,16 @@ impl WebServers {
             ),
             (Flaw::FileCache, is_on("open_file_cache")),
             (
-                Flaw::NoSymlinks,
-                self.in_effect(server, "disable_symlinks").iter().any(|one| one.word(1) == "on"),
-            ),
-            (
                 Flaw::UnbufferedBody,
                 server.all().into_iter().chain(&self.nginx.block).any(|one| is_unbuffered(&one)),
             ),
             (Flaw::ClientCertificates, is_on("ssl_verify_client")),
             (Flaw::RuleForPeer, addresses::nginx_uses_connection(&self.nginx, server)),
         ]
+    }
+
+    fn is_on(&self, server: &Directive, name: &str) -> bool {
+        self.in_effect(server, name).iter().any(|one| one.word(1) != "off")
     }
 
     /// A server block inherits a directive only if it has none of that name.
@@ -280,10 +304,9 @@ fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Direc
     blocks
 }
 
-fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 7] {
+fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
     let mentions = |block: &Directive, text| block.all().iter().any(|one| one.mentions(text));
     let namings = addresses::caddy_namings(site);
-    let is_doubled = |header: &&Directive| mentions(header, "Access-Control-") && !mentions(header, "defer");
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
 
     [
@@ -293,7 +316,6 @@ fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 7] {
         (Flaw::RuleForPeer, addresses::caddy_uses_connection(site)),
         (Flaw::PeersAddress, namings.contains(&Naming::Server)),
         (Flaw::PeerInHeader, namings.contains(&Naming::Both)),
-        (Flaw::DoubledHeader, site.children("header").iter().any(is_doubled)),
     ]
 }
 
@@ -321,76 +343,31 @@ fn statuses(page: &Directive) -> &[String] {
     &page.words[1..=count]
 }
 
+/// An upper limit for the groups in a `server_name`.
+fn captures(names: &Directive) -> usize {
+    names.words.iter().map(|name| name.matches('(').count().min(9)).max().unwrap_or_default()
+}
+
+/// Such as `90` or `1m30s`.
+fn nginx_time(text: &str) -> Option<Duration> {
+    let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400), ("", 1)];
+    let seconds = |part: &str| {
+        units.iter().find_map(|(suffix, unit)| {
+            Some(u64::from(part.strip_suffix(suffix)?.parse::<u32>().ok()?) * unit)
+        })
+    };
+    text.split_inclusive(char::is_alphabetic).map(seconds).sum::<Option<u64>>().map(Duration::from_secs)
+}
+
 fn bytes(size: &str) -> Option<u64> {
     let units = [("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30), ("", 1)];
     units.iter().find_map(|(suffix, unit)| size.strip_suffix(suffix)?.parse::<u64>().ok()?.checked_mul(*unit))
 }
 
-impl Flaw {
-    /// With it, a hand-over could do harm, or would never happen.
-    pub fn forbids(self) -> bool {
-        matches!(
-            self,
-            Self::NoSymlinks
-                | Self::UnbufferedBody
-                | Self::ClientCertificates
-                | Self::RuleForPeer
-                | Self::PeersAddress
-        )
-    }
-
-    pub fn text(self) -> &'static str {
-        match self {
-            Self::Outdated => "a setting of nginx has changed since picored copied it; run scripts/deploy",
-            Self::NotFirst => "other rules come before picored's line; move it to the top of the block",
-            Self::LocationPages => {
-                "a location has its own error_page, so a stopped application loses requests there; put \
-                 `error_page 502 = @picored;` first in that location"
-            }
-            Self::HiddenPages => {
-                "picored's line hides the error_page of the http block; repeat that in the server block"
-            }
-            Self::FrontController => {
-                "a stopped application loses the requests that reach it by `error_page … =`; use try_files, or add \
-                 `recursive_error_pages on;` to the server block"
-            }
-            Self::FileCache => {
-                "open_file_cache delays the hand-over; move it into the locations for static files"
-            }
-            Self::NoSymlinks => {
-                "nothing is handed over with `disable_symlinks on`; move that into the locations"
-            }
-            Self::UnbufferedBody => {
-                "nothing is handed over with `request_buffering off`, because an upload could arrive cut short"
-            }
-            Self::ClientCertificates => {
-                "nothing is handed over, because a client's certificate cannot be passed on"
-            }
-            Self::RuleForPeer => {
-                "nothing is handed over, because $realip_remote_addr (nginx), remote_ip or {remote_host} (Caddy) or \
-                 CONN_REMOTE_ADDR (Apache) would be a server instead of the visitor; see hand-over.md"
-            }
-            Self::PeersAddress => {
-                "nothing is handed over, because the application would see a server instead of the visitor; add \
-                 `header_up X-Forwarded-For {picored_visitor}` to each reverse_proxy, forward_auth and php_fastcgi, and \
-                 `env REMOTE_ADDR {picored_visitor}` to php_fastcgi"
-            }
-            Self::PeerInHeader => {
-                "an application that trusts X-Forwarded-For would take a visitor for a server; add `header_up \
-                 X-Forwarded-For {picored_visitor}` to each php_fastcgi and reverse_proxy"
-            }
-            Self::OwnErrorRoutes => {
-                "picored's line and your handle_errors can hide each other; see hand-over.md"
-            }
-            Self::DoubledHeader => {
-                "browsers would get Access-Control headers twice; add `defer` to that header block"
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     /// `LINE` stands for picored's line, and `part` is a file that may be included.
@@ -415,7 +392,7 @@ mod tests {
     #[test]
     fn the_settings_of_nginx_are_found_past_comments_quotes_and_includes() {
         let nginx = r#"http { include *.part; # set_real_ip_from 0.0.0.0/0;
-            error_page 502 /all.html; server{server_name b.test;}
+            error_page 502 /all.html; server{server_name b.test ~^(a)(b)$;}
             server { server_name A.test www.a.test; set $a "}\";#"; set $b ${a}x;
                      error_page 500 502 =503 "/so rry"; location ~ "a{2}" { client_max_body_size 2G; } } }"#;
         let part = "set_real_ip_from 192.0.2.0/24;\r\nreal_ip_header CF-Connecting-IP;\r\ninclude a.part;";
@@ -424,6 +401,7 @@ mod tests {
             "trusted": ["192.0.2.0/24"],
             "address_headers": ["cf-connecting-ip", "x-real-ip"],
             "resets": [],
+            "captures": 2,
             "body_max": 2_u64 << 30,
             "pages": {"/all.html": ["b.test"], "=503 \"/so rry\"": ["a.test"]},
         });
@@ -443,7 +421,6 @@ mod tests {
             ("", "LINE error_page 404 = /index.php;", Some(Flaw::FrontController)),
             ("open_file_cache max=9;", "LINE", Some(Flaw::FileCache)),
             ("open_file_cache max=9;", "LINE open_file_cache off;", None),
-            ("", "LINE disable_symlinks on;", Some(Flaw::NoSymlinks)),
             ("", "LINE location / { fastcgi_request_buffering off; }", Some(Flaw::UnbufferedBody)),
             ("", "LINE ssl_verify_client optional;", Some(Flaw::ClientCertificates)),
             (cdn, "LINE if ($b) { return 403; }", Some(Flaw::RuleForPeer)),
@@ -454,6 +431,47 @@ mod tests {
             let nginx = format!("http {{ {http} server {{ server_name a.test; {server} }} }}");
             assert_eq!(flaws(&read("nginx", &nginx, "", "")), Vec::from_iter(expected), "{nginx}");
         }
+    }
+
+    #[test]
+    fn a_file_cache_delays_the_mark_for_as_long_as_it_is_valid() {
+        for (http, seconds) in [
+            ("", 0),
+            ("open_file_cache max=9;", 60),
+            ("open_file_cache max=9; open_file_cache_valid 1m30s;", 90),
+        ] {
+            let found = read("cache", &format!("http {{ {http} server {{ LINE }} }}"), "", "");
+            assert_eq!(found.mark_delay("a.test").as_secs(), seconds);
+        }
+    }
+
+    #[test]
+    fn the_pools_go_into_a_folder_of_the_http_block_once_nginx_has_the_line() {
+        for (http, expected) in [
+            (
+                "include sites/*; include conf.d/*.conf; server { LINE }",
+                Some("/etc/nginx/conf.d/picored.conf"),
+            ),
+            ("include conf.d/*.conf; server { }", None),
+            ("server { LINE include default.d/*.conf; }", None),
+            ("include conf.d/*.conf; include /etc/picored-web/nginx-http.conf; server { LINE }", None),
+        ] {
+            assert_eq!(
+                read("pools", &format!("http {{ {http} }}"), "", "").pools_file(),
+                expected.map(PathBuf::from)
+            );
+        }
+    }
+
+    #[test]
+    fn the_folders_of_a_site_s_own_challenges_are_found() {
+        let nginx = "http { server { location /.well-known { root /srv/other; } }
+            server { LINE location ^~ /.well-known/acme-challenge/ { alias /srv/tokens/; }
+            location ~ ^/.well-known/acme-challenge/(.*) { alias /srv/$1; } location /.well-known { root /srv/a; }
+            location /.well-known/other { root /srv/b; } } }";
+        let apache = "Alias /.well-known/acme-challenge/ \"/srv/apache/\"".into();
+        let found = WebServers { apache, ..read("challenges", nginx, "", "") }.challenges();
+        assert_eq!(found.folders, ["/srv/tokens", "/srv/a/.well-known/acme-challenge", "/srv/apache"]);
     }
 
     #[test]
@@ -482,7 +500,6 @@ mod tests {
                 Some(Flaw::RuleForPeer),
             ),
             ("b.test {\nLINE\n@a remote_ip ::1\n}\nhttps://a.test {\nLINE\n}", None),
-            ("a.test {\nLINE\nheader Access-Control-Allow-Origin *\n}", Some(Flaw::DoubledHeader)),
         ] {
             assert_eq!(flaws(&read("caddy", "", caddy, "")), Vec::from_iter(expected), "{caddy}");
         }

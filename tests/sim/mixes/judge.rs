@@ -219,7 +219,7 @@ fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
         None
     } else if is_broken(node) && !node.marks.is_out {
         Some("keeps its visitors")
-    } else if is_good(node) && node.marks.is_out {
+    } else if is_good(node) && node.marks.passes {
         Some("is marked for nothing")
     } else if others
         .clone()

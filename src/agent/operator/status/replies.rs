@@ -139,7 +139,7 @@ impl View<'_> {
             certificate_days: own.app.certificate().map(|it| it.at.saturating_sub(unix_now) / 86_400),
             copy: (own.copy_state() != CopyState::Current).then(|| own.copy_state().into()),
             unpublished_secs: own.left_dns_at.map(|at| self.now.since(at).as_secs()),
-            hand_over: own.protection.into(),
+            hand_over: own.hand_over.protection.into(),
             instances: instances.collect(),
             checks: checks.map(|check| check_status(self.now, check)).collect(),
         }

@@ -124,7 +124,9 @@ impl Message<'_> {
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
             EventKind::CertificateExpiring => self.expiry(event, detail),
             EventKind::CopyDiffers => event.why().into(),
-            EventKind::NameFailing => format!("on {node}{so_far}, {}", event.why()),
+            EventKind::NameFailing | EventKind::HandOverFailing => {
+                format!("on {node}{so_far}, {}", event.why())
+            }
 
             EventKind::NodeLeft => format!("{node} has left the cluster"),
             EventKind::NodeAddress => format!("{node} has moved to {}", join(&event.addrs)),
@@ -142,6 +144,7 @@ impl Message<'_> {
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
+            EventKind::HandOverRecovered => format!("the hand-over on {node} is no longer broken{after}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 

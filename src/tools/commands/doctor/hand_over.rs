@@ -18,7 +18,7 @@ pub fn test(report: &mut Report, config: &Path) {
     };
 
     let mut tester = Tester::new(&plan);
-    let mut lacking = Vec::new();
+    let (mut lacking, mut lacks_pools) = (Vec::new(), false);
     for site in &plan.sites {
         let proof = tester.test(site);
         report.begin(Test::HandOver, &site.app);
@@ -33,12 +33,19 @@ pub fn test(report: &mut Report, config: &Path) {
                 report.ok(&format!("a request was handed over to {}", peers.join(", ")));
             }
         }
+        lacks_pools |= proof.lacks_pools;
         if proof.lacks_line {
             lacking.push(proof.app);
         }
     }
 
     report.begin(Test::HandOver, "");
+    if lacks_pools {
+        report.note(
+            "nginx makes a new connection for each request that it hands over; to keep them, add \
+             `include /etc/picored-web/nginx-http.conf;` to its http block",
+        );
+    }
     if !lacking.is_empty() {
         for line in lines() {
             report.note(&format!(

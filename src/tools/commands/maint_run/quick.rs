@@ -1,11 +1,16 @@
 //! `--quick`: waits for the hand-over instead of DNS.
 
+use core::time::Duration;
 use std::path::Path;
 
 use crate::control::{App, Status};
 use crate::safety::hand_over::Protection;
+use crate::text::duration;
 use crate::tools::hand_over::plan::Plan;
 use crate::tools::hand_over::proof::Tester;
+
+/// From the beginning of a turn until its mark is written.
+const MARKING_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub struct Quick {
@@ -13,6 +18,8 @@ pub struct Quick {
     awaited: Vec<String>,
     /// The published apps whose visitors stay here.
     pub unprotected: Vec<String>,
+    /// For how long some of nginx's workers may miss the mark, which no request can rule out.
+    pub delay: Duration,
 }
 
 impl Quick {
@@ -33,9 +40,20 @@ impl Quick {
         quick
     }
 
-    pub fn obstacle(&mut self, config: &Path) -> Option<String> {
+    /// `spent` is the time since the turn began.
+    pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
         if let Ok(Some(plan)) = Plan::read(config) {
             let mut tester = Tester::new(&plan);
+            for site in plan.sites.iter().filter(|site| self.awaited.contains(&site.app)) {
+                self.delay = self.delay.max(tester.mark_delay(site));
+            }
+            if !self.delay.is_zero() && spent < self.delay + MARKING_TIME {
+                return Some(format!(
+                    "nginx's open_file_cache can hide the mark for {}",
+                    duration(self.delay)
+                ));
+            }
+
             self.awaited
                 .retain(|app| !plan.sites.iter().any(|site| site.app == *app && tester.hands_over(site)));
         }

@@ -224,9 +224,15 @@ impl Worker<'_> {
     }
 
     fn not_handed_over(&mut self, spent: Duration) -> Obstacle {
-        match self.quick.obstacle(self.file) {
-            Some(_) if spent >= HAND_OVER_MAX && self.options.force => Ok(None),
-            Some(why) if spent >= HAND_OVER_MAX => Err(refused(&why)),
+        let obstacle = self.quick.obstacle(self.file, spent);
+        if spent < self.quick.delay {
+            self.show(&obstacle);
+        }
+
+        let is_overdue = spent >= self.quick.delay + HAND_OVER_MAX;
+        match obstacle {
+            Some(_) if is_overdue && self.options.force => Ok(None),
+            Some(why) if is_overdue => Err(refused(&why)),
             obstacle => Ok(obstacle),
         }
     }
