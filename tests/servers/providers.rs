@@ -23,7 +23,7 @@ struct Cluster(Net);
 fn an_upgrade_from_0_4_one_server_at_a_time_keeps_powerdns_following() {
     let Some(cluster) = Cluster::new() else { return };
     let [desk, fra1, par1, nyc1] = ["desk", "fra1", "par1", "nyc1"].map(|name| cluster.0.at(name));
-    let Some(_sources) = show_released(desk) else { return };
+    let Some(_sources) = show_released(desk, "0.4", "0b0a85ba6d9c") else { return };
 
     desk.run(&format!("{INSTALL_RELEASED} fra1 par1 && {INSTALL_RELEASED} --prefix /opt nyc1"));
     par1.run("sed -i '1a echo \"$PICORED_REMOVE\" >>/var/log/removed' /etc/picored/handlers/powerdns");
@@ -223,7 +223,7 @@ fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
     net.add("n1", "192.0.2.11");
     net.trust("n1", "192.0.2.11 n1");
     let server = net.at("n1");
-    let Some(_sources) = show_released(server) else { return };
+    let Some(_sources) = show_released(server, "0.4", "0b0a85ba6d9c") else { return };
     server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
     server.show(&program, "/srv/build/picored");
     start_digitalocean(server, &[]);
@@ -261,20 +261,19 @@ fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
     assert_eq!(server.run("find /etc /usr/local -type f -path '*picored*'"), "");
 }
 
-/// Gives the machine version 0.4 for [`INSTALL_RELEASED`]. Its sources last as long as the returned folder.
-fn show_released(machine: &Machine) -> Option<Folder> {
-    let program = support::released("0.4")?;
+/// Gives the machine a released version, as for [`INSTALL_RELEASED`]. Its sources last as long as the returned folder.
+pub fn show_released(machine: &Machine, version: &str, commit: &str) -> Option<Folder> {
+    let program = support::released(version)?;
     let sources = Folder::new();
 
-    let script =
-        "git archive 0b0a85ba6d9c etc scripts README.md LICENSE-MIT LICENSE-APACHE | tar -x -C \"$0\"";
+    let script = "git archive $1 etc scripts README.md LICENSE-MIT LICENSE-APACHE | tar -x -C \"$0\"";
     let mut unpack = Command::new("sh");
-    unpack.args(["-c", script]).arg(&sources.path).current_dir(env!("CARGO_MANIFEST_DIR"));
+    unpack.args(["-c", script]).arg(&sources.path).arg(commit).current_dir(env!("CARGO_MANIFEST_DIR"));
     let (code, said) = support::run(&mut unpack);
     assert_eq!(code, 0, "{said}");
 
     machine.show(&sources.path, "/srv/released");
-    machine.show(&program, "/srv/picored-0.4");
+    machine.show(&program, &format!("/srv/picored-{version}"));
     Some(sources)
 }
 

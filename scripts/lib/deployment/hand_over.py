@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 from . import say, wait_for_none
@@ -10,16 +11,20 @@ from .plan import unique
 from .server import Server
 from .wanted import CONFIG
 
-# For the daemon's own test, which follows a reload.
-TEST_SECS = 10
+# For the daemon's own test, which follows a reload. It also gets time in proportion to ours.
+TEST_SECS = 20
 FAULTS_SHOWN_MAX = 6
 WORKING = ("on", "partly")
 
 
 def test_all(servers: list[Server], surveys: dict[str, Any]) -> dict[str, list[Any]]:
     servers = [server for server in servers if server.name in surveys]
-    at_once(lambda server: server.call("make_marks", surveys[server.name]["plan"]["marks"]), servers)
-    return dict(at_once(lambda server: (server.name, test(server)), servers))
+    at_once(lambda server: make_marks(server, surveys[server.name]["plan"]), servers)
+    return dict(at_once(lambda server: (server.name, test(server, surveys[server.name]["plan"])), servers))
+
+
+def make_marks(server: Server, plan: Any) -> None:
+    server.call("make_marks", *(plan[key] for key in ("marks", "marks_in_memory") if key in plan))
 
 
 def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
@@ -35,6 +40,8 @@ def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
         say("\nWARNING: not every visitor of a failed application would be handed over. See hand-over.md.")
         for fault in unique(faults)[:FAULTS_SHOWN_MAX]:
             say(f"  {fault}")
+    elif in_use and any(site.get("needs_mark") for sites in results.values() for site in sites):
+        say("The hand-over works once picored has noticed a failure. Until then, Apache's visitors get errors.")
     elif in_use:
         say("The hand-over works: if an application fails, its visitors are served by another server.")
 
@@ -46,17 +53,30 @@ def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
             say(f"  {line}")
 
 
-def test(server: Server) -> list[Any]:
-    """The daemon would otherwise take up to ten minutes to notice a change."""
+def test(server: Server, plan: Any) -> list[Any]:
+    """Only the daemon's own test has an effect. Without a reload, that may be ten minutes away."""
+    known: dict[str, Any] = {}
 
-    def unnoticed() -> list[str]:
-        known = {app["name"]: app.get("hand_over") for app in server.ask("status").get("apps", [])}
+    def disputed() -> list[str]:
+        known.update({app["name"]: app.get("hand_over") for app in server.ask("status").get("apps", [])})
         return [site["app"] for site in sites if known.get(site["app"]) != site["protection"]]
 
+    began = time.monotonic()
     sites = server.objects("hand_over", "test", CONFIG)
-    if any(site["protection"] != "off" for site in sites) or unnoticed():
-        server.attempt("ask", "reload")
-        wait_for_none(TEST_SECS, unnoticed, pause=0.3)
+    patience = TEST_SECS + int(3 * (time.monotonic() - began))
+
+    # The operator is told about these now, so a line that he has removed is no alarm.
+    off = [site["app"] for site in sites if site["protection"] == "off"]
+    forgotten = off and server.call("forget_hand_over", plan["marks"], *off)
+    if not forgotten and len(off) == len(sites) and not disputed():
+        return sites
+
+    server.attempt("ask", "reload")
+    apps = wait_for_none(patience, disputed, pause=0.3)
+    for site in sites:
+        if site["app"] in apps and not site["faults"]:
+            found = known.get(site["app"]) or "nothing"
+            site["faults"].append(f"{site['app']}: picored itself reports `{found}`; see `picored doctor` and its log")
     return sites
 
 

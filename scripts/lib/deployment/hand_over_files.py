@@ -26,6 +26,13 @@ ODD, EVEN = "[13579bdf]", "[^13579bdf]"
 # tunnel on a server sends X-Forwarded-For.
 VISITOR_FACTS = "$https $server_port $ssl_client_verify $realip_remote_addr $http_x_forwarded_for|$http_user_agent"
 VISITOR_PATTERN = r"on\s443\sNONE\s(?!(?:{servers})\s\|)[^|]*\|(?!picored)"
+NGINX_FILES = ("nginx-proxy.conf", "nginx-http.conf", "nginx.conf")
+CADDY_PARTS = ("caddy-proxy", "caddy-ask", "caddy-pass", "caddy-requests", "caddy-errors")
+# Kept connections for one name and one peer, and in all. nginx counts them against `worker_connections`, often 768.
+KEPT_MAX, ALL_KEPT_MAX = 32, 256
+IDLE_SECS = 10
+# Caddy needs rules for each name to keep its connections, and every site has them all.
+CADDY_KEPT_NAMES_MAX = 2
 
 
 def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -> Files:
@@ -34,22 +41,17 @@ def files(own: Any, surveys: list[Any], relay: Snippets, folder: str = FOLDER) -
     for_nginx = nginx_values(own, values) | {"relay": relay.text("nginx-relay.conf", "picored_web")}
     if own["trust"]["unhashed"]:
         for_nginx |= {"ca_file": f"{folder}/unhashed.pem", "hashed_folders": rows("hashed_folder", [HASHED_FOLDER])}
-    for_caddy = {
-        "relay": textwrap.indent(relay.text("caddy-relay.conf"), "\t\t").strip(),
-        "private_ca": [{}] if own["trust"]["private"] else [],
-        "caddy_2_10": [{}] if own["caddy_version"] >= [2, 10] else [],
-    }
+    for_nginx |= {"captures": relay.capture_rows()}
     for_apache = {
-        "relay": relay.text("apache-relay.conf"),
+        "relays": rows("relay", [relay.text("apache-relay.conf")] if relay.is_in_line else []),
+        "hosts_pattern": one_of(peer["host"] for peer in values["peers"]),
         "own_header": [] if own["plan"]["apache_header"] else [{}],
         "apache_header": own["plan"]["apache_header"] or "Picored-Visitor",
     }
 
     texts = {
-        "nginx.conf": HEADING + render("nginx.conf", values | for_nginx),
-        "Caddyfile": HEADING + render("caddy.conf", values),
-        "caddy-requests": HEADING + render("caddy-requests.conf", values | for_caddy),
-        "caddy-errors": HEADING + render("caddy-errors.conf", values | for_caddy),
+        **{name: HEADING + render(name, values | for_nginx) for name in NGINX_FILES},
+        **caddy_texts(own, values, relay),
         "apache.conf": HEADING + render("apache.conf", values | for_apache),
         "answer": own["answer"],
         "plan.json": json.dumps(own["plan"], indent=2) + "\n",
@@ -92,7 +94,17 @@ def attempts(peers: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def nginx_values(own: Any, common: dict[str, Any]) -> dict[str, Any]:
     copied = own["plan"]["nginx"]
+    pools = [
+        common["peers"][position] | {"name": name}
+        for site in own["plan"]["sites"]
+        for name in site["names"] + site["aliases"]
+        for position in site["peers"]
+    ]
     return {
+        "pools": pools,
+        "kept": max(1, min(KEPT_MAX, ALL_KEPT_MAX // max(1, len(pools)))),
+        "idle": IDLE_SECS,
+        "all_peers": "".join(f"{peer['number']}={peer['host']} " for peer in common["peers"]),
         "hop": HOP,
         "hop_pattern": one_of([HOP]),
         "local": own["local"],
@@ -107,6 +119,40 @@ def nginx_values(own: Any, common: dict[str, Any]) -> dict[str, Any]:
         "pages": [{"page": page, "names_pattern": one_of(names)} for page, names in copied["pages"].items()],
         "pages_pattern": one_of(name for names in copied["pages"].values() for name in names),
     }
+
+
+def caddy_texts(own: Any, common: dict[str, Any], relay: Snippets) -> dict[str, str]:
+    relays = [textwrap.indent(relay.text("caddy-relay.conf"), "\t\t").strip()] if relay.is_in_line else []
+    values = common | {
+        "relays": rows("relay", relays),
+        "own_paths": "[.]picored-web/" + ("|[.]well-known/acme-challenge/[A-Za-z0-9_-]+$" if relays else ""),
+        "private_ca": [{}] if own["trust"]["private"] else [],
+        "caddy_2_10": [{}] if own["caddy_version"] >= [2, 10] else [],
+        "transports": caddy_transports([name for site in own["plan"]["sites"] for name in site["names"]]),
+        "kept": KEPT_MAX,
+    }
+
+    texts = {name: HEADING + render(f"{name}.conf", values) for name in CADDY_PARTS}
+    if own["caddy_version"] < [2, 7]:
+        texts = {name: re.sub(r"{args\[(\d)\]}", r"{args.\1}", text) for name, text in texts.items()}
+    return texts | {"Caddyfile": HEADING + render("caddy.conf", values)}
+
+
+def caddy_transports(names: list[str]) -> list[dict[str, str]]:
+    """One that keeps its connections for each name, and one for all other requests."""
+    names = names if len(names) <= CADDY_KEPT_NAMES_MAX else []
+    kept = [
+        {
+            "transport": name,
+            "server_name": name,
+            "keepalive": f"{IDLE_SECS}s",
+            "names": f"host {name}",
+            "requests": f"host {name}\n\tmethod GET HEAD",
+        }
+        for name in names
+    ]
+    others = f"not host {' '.join(names)}" if names else ""
+    return [*kept, {"transport": "new", "server_name": "{host}", "keepalive": "off", "names": others, "requests": ""}]
 
 
 def one_of(texts: Iterable[str]) -> str:

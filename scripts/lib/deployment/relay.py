@@ -33,16 +33,20 @@ class Update:
     token: str
     # The web servers that include one of the files.
     reloads: list[str]
+    # A new file for the `http` block of nginx.
+    pools_file: str = ""
 
     def line(self) -> str:
         reloads = "".join(f"; test and reload {name}" for name in self.reloads)
-        return "write " + " and ".join(f"{PURPOSES[folder]} in {folder}" for folder in folders_of(self.files)) + reloads
+        parts = [f"{PURPOSES[folder]} in {folder}" for folder in folders_of(self.files)]
+        parts += [f"{self.pools_file}, which keeps connections to the other servers"] if self.pools_file else []
+        return "write " + " and ".join(parts) + reloads
 
     def apply(self) -> list[str]:
         """Returns the failure, if any. A broken web server must not hold up a change to failover."""
         for path, content in self.files.items():
             self.server.call("stage_relay", path, data=content)
-        code, said = self.server.attempt("apply_relay", " ".join(self.reloads), *self.files)
+        code, said = self.server.attempt("apply_relay", " ".join(self.reloads), self.pools_file, *self.files)
         if FOLDER in folders_of(self.files):
             self.server.call("keep_only_token", self.token)
         return [f"{self.server.name}: {said.decode(errors='replace').strip()}"] if code else []
@@ -67,7 +71,7 @@ class Relay:
         self.survey()
         self.sites = ask_all(self.cluster.servers, "hand_over", "survey", STAGED)
         updates = at_once(self.update_for, self.cluster.servers) + at_once(self.last_update_for, leaving)
-        self.updates = [update for update in updates if update.files]
+        self.updates = [update for update in updates if update.files or update.pools_file]
 
     def survey(self) -> None:
         self.sharing = ask_all(self.cluster.servers, "renewals", STAGED)
@@ -84,7 +88,7 @@ class Relay:
         return self.difference(server, own | {"peers": peers}, sites)
 
     def difference(self, server: Server, renewals: Any, sites: Any) -> Update:
-        snippets = snippets_for(renewals, list(self.sharing.values()))
+        snippets = snippets_for(renewals, list(self.sharing.values()), sites or {})
         wanted = snippets.files() if self.surveys and snippets.token else {}
         if sites:
             wanted |= hand_over_files.files(sites, list(self.sites.values()), snippets)
@@ -92,6 +96,10 @@ class Relay:
         present = server.read(list(wanted))
         changed = {path: content for path, content in wanted.items() if present.get(path) != content}
         users = server.call("relay_users", *folders_of(changed)).split() if changed else []
+
+        pools_file = (sites or {}).get("pools_file")
+        if pools_file and not server.attempt("may_add_pools", pools_file)[0]:
+            return Update(server, changed, snippets.token, unique([*users, "nginx"]), pools_file)
         return Update(server, changed, snippets.token, users)
 
     def steps(self) -> list[str]:
@@ -227,7 +235,7 @@ def folders_of(files: Files) -> list[str]:
     return [folder for folder in PURPOSES if any(path.startswith(f"{folder}/") for path in files)]
 
 
-def snippets_for(own: Any, surveys: list[Any]) -> Snippets:
+def snippets_for(own: Any, surveys: list[Any], sites: Any) -> Snippets:
     """A new server has no client yet, so it gets the others' names and webroots.
 
     What one server says must not add a directive to another's web server, or make it serve a folder such as /etc.
@@ -238,10 +246,17 @@ def snippets_for(own: Any, surveys: list[Any]) -> Snippets:
     folders |= {
         it["source"] for it in renewals if it["source"].endswith((CHALLENGES, "/acme-challenges", "/www/dehydrated"))
     }
+    challenges = sites.get("challenges", {"folders": [], "has_rules": False})
+    folders |= set(challenges["folders"])
+    has_certbot = any((it["client"], it["source"]) == ("certbot", "port-80") for it in renewals)
+
     peers = [ipaddress.ip_address(peer) for peer in unique(own["peers"])[:PEERS_MAX]]
     return Snippets(
         peers=[in_url(str(peer)) for peer in peers],
         folders=[folder for folder in folders if re.fullmatch(r"/[A-Za-z0-9/._-]+", folder)],
         names=sorted(name for name in names if re.fullmatch(r"[a-z0-9][a-z0-9.-]*", name)),
         token=own["token"],
+        captures=sites["plan"]["nginx"].get("captures", 0) if sites else 0,
+        has_location=has_certbot and not challenges["has_rules"],
+        is_in_line=not challenges["has_rules"] or any(survey["is_needed"] for survey in surveys),
     )

@@ -34,11 +34,17 @@ class Snippets:
     names: list[str]
     # The one that doctor asks for.
     token: str
+    # See `captures` in src/tools/hand_over/plan.rs.
+    captures: int = 0
+    # For `certbot --nginx`, the relay has a location that hides the site's own.
+    has_location: bool = False
+    # In Apache and Caddy, the relay hides the site's own rules. So the hand-over's line may leave it out.
+    is_in_line: bool = True
 
     def files(self) -> Files:
         texts = {
             f"{OWN_TOKENS}/{self.token}": TOKEN_CONTENT,
-            f"{FOLDER}/nginx.conf": HEADING + self.text("nginx-relay.conf"),
+            f"{FOLDER}/nginx.conf": HEADING + self.text("nginx-relay-alone.conf"),
             f"{FOLDER}/apache.conf": HEADING + self.text("apache-relay.conf"),
             f"{FOLDER}/Caddyfile": HEADING + self.text("caddy-relay-site.conf"),
         }
@@ -49,7 +55,9 @@ class Snippets:
         values = {
             "label": label,
             "peers": [{"host": host, "number": n, "next": n + 1} for n, host in enumerate(self.peers, 1)],
-            "last": len(self.peers) + 1,
+            "hosts": " ".join(self.peers),
+            "certbot": [{}] if self.has_location else [],
+            "captures": self.capture_rows(),
             "folders": rows("folder", sorted({OWN_TOKENS, *self.folders})),
             "names": rows("name", self.names),
             "longest_name": LONGEST_NAME,
@@ -57,6 +65,11 @@ class Snippets:
             "total_timeout": TIMEOUT_SECS * (len(self.peers) + 1),
         }
         return render(template, values)
+
+    def capture_rows(self) -> list[dict[str, str]]:
+        numbers = range(1, self.captures + 1)
+        row = {"saved": " ".join(f"${number}" for number in numbers), "pattern": " ".join("(.*)" for _ in numbers)}
+        return [row] if numbers else []
 
 
 def in_url(address: str) -> str:

@@ -31,9 +31,9 @@ class Peers(http.server.ThreadingHTTPServer):
 def write_relay() -> None:
     peers = [REFUSING, HANGING, *STATUS, HOLDER]
     own = {"peers": peers, "names": ["example.com"], "token": "picored-00", "renewals": []}
-    sources = ["/srv/acme/.well-known/acme-challenge", "/etc", "/a; b/.well-known/acme-challenge"]
-    other = {"renewals": [{"name": "bad {", "source": source} for source in sources]}
-    for path, content in snippets_for(own, [own, other]).files().items():
+    sources = ["/srv/acme/.well-known/acme-challenge", "/etc", "port-80", "/a; b/.well-known/acme-challenge"]
+    other = {"renewals": [{"client": "certbot", "name": "bad {", "source": source} for source in sources]}
+    for path, content in snippets_for(own, [own, other], {}).files().items():
         pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
         pathlib.Path(path).write_bytes(content)
 

@@ -38,9 +38,9 @@ fn asks_each_peer_once(web: Web) {
     assert_eq!(get("far"), "2001:db8::7 200", "{}", server.code("tail /var/log/*/*.log").1);
     assert_eq!(take_requests(), each_once);
 
-    // Another server has named /etc as its folder.
+    // Another server has named /etc as its folder. nginx leaves the request to the site, which redirects.
     let answer = get("passwd");
-    assert!(answer.ends_with(" 404"), "{answer}");
+    assert!(answer.ends_with(if web == Web::Nginx { " 301" } else { " 404" }), "{answer}");
     assert!(each_once.ends_with(&take_requests()), "Caddy skips a peer that has just failed");
 
     server
@@ -76,7 +76,7 @@ fn a_web_server_that_fails_its_test_keeps_the_old_relay() {
     let server = net.at("web");
     let (code, said) = server.code(
         r#"set -eu; . /srv/picored/scripts/lib/relay-here
-           echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users $relay)" $relay/nginx.conf"#,
+           echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users $relay)" '' $relay/nginx.conf"#,
     );
     assert!(code == 1 && said.contains("nginx was not reloaded") && said.contains("nonsense"), "{said}");
     Web::Nginx.test_configuration(server);

@@ -7,9 +7,10 @@ import subprocess
 import sys
 import unittest
 from types import SimpleNamespace
+from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
-from deployment import Failure, json_edit, plan, reach, sites, sync, verdict
+from deployment import Failure, hand_over, json_edit, plan, reach, sites, sync, verdict
 from deployment.broken import Broken
 from deployment.facts import Facts
 from deployment.journal import Job, Journal, in_few_turns
@@ -244,7 +245,7 @@ class Relays(unittest.TestCase):
             answers = {
                 "renewals": {"is_needed": False, "renewals": [], "names": ["a.test"], "peers": [peer], "token": "t"},
                 "hand_over": {
-                    "plan": {"marks": "/marks", "peers": [], "nginx": nginx, "apache_header": None},
+                    "plan": {"marks": "/marks", "peers": [], "sites": [], "nginx": nginx, "apache_header": None},
                     "trust": {"private": "pem", "unhashed": None},
                     **dict.fromkeys(["servers", "sources", "caddy_version"], []),
                     **dict.fromkeys(["answer", "local"], ""),
@@ -257,6 +258,21 @@ class Relays(unittest.TestCase):
         relay.plan([machine("leaves", "192.0.2.1")])
         files = {update.server.name: update.files for update in relay.updates}
         self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/nginx.conf"])
+
+
+class HandOvers(unittest.TestCase):
+    def faults(self, by_daemon):
+        machine = SimpleNamespace(
+            objects=lambda *_: [{"app": "web", "protection": "on", "faults": []}],
+            ask=lambda _: {"apps": [{"name": "web", "hand_over": by_daemon}]},
+            attempt=lambda *_: None,
+        )
+        with mock.patch.object(hand_over, "TEST_SECS", 0):
+            return hand_over.test(machine, {})[0]["faults"]
+
+    def test_it_works_only_if_the_daemon_agrees(self):
+        self.assertEqual(self.faults("on"), [])
+        self.assertIn("reports `broken`", self.faults("broken")[0])
 
 
 class Mails(unittest.TestCase):

@@ -4,6 +4,8 @@ import hashlib
 import http.server
 import socket
 
+FIELDS = "Connection: close\r\nContent-Type: text/plain\r\nSet-Cookie: a=b;Path=/\r\nAccess-Control-Allow-Origin: *\r\n"
+
 
 class Application(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
@@ -23,9 +25,10 @@ class Application(http.server.BaseHTTPRequestHandler):
 
         digest = hashlib.md5(body).hexdigest()
         text = f"{server} {self.command} {self.path} {self.headers['X-Forwarded-For']} {digest}"
-        self.wfile.write(f"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+        head = f"HTTP/1.1 200 OK\r\n{FIELDS}Content-Length: {len(text)}\r\n\r\n"
+        self.wfile.write((head if self.command == "HEAD" else head + text).encode())
 
-    do_POST = do_GET
+    do_POST = do_HEAD = do_GET
 
 
 http.server.ThreadingHTTPServer(("127.0.0.1", 3000), Application).serve_forever()

@@ -1,6 +1,7 @@
 //! The hand-over with real web servers. The visitor keeps fra1's address, which tries par1 and then nyc1 for him.
 
 mod sites;
+mod upgrade;
 
 use crate::site::{DEPLOY, FILTER};
 use sites::{SERVERS, SITES, START_APPS, STOP_APPS, Sites, VISITOR, Web};
@@ -24,12 +25,18 @@ fn nginx_hands_over() {
         said.contains("a location has its own error_page") && said.contains("has changed since"),
         "{said}"
     );
+
+    sites.edit("fra1", "s|root /var/www;|& disable_symlinks on;|");
+    assert!(sites.at("fra1").code("picored doctor").1.contains("disable_symlinks"));
+    let as_nobody = "chmod 600 /etc/nginx/nginx.conf; su -s /bin/sh nobody -c '/usr/local/bin/picored __hand-over test /etc/picored.json'";
+    assert!(sites.at("fra1").run(as_nobody).contains("may not read"));
 }
 
 #[test]
 fn caddy_hands_over() {
     let Some(sites) = moved_in(Web::Caddy) else { return };
     a_marked_server_hands_over(&sites);
+    a_doubled_header_is_found(&sites);
     without_picored(&sites);
 }
 
@@ -37,10 +44,14 @@ fn caddy_hands_over() {
 fn apache_follows_the_mark_while_picored_runs() {
     let Some(sites) = moved_in(Web::Apache) else { return };
     a_marked_server_hands_over(&sites);
+    a_doubled_header_is_found(&sites);
 
     kill_picored(&sites);
     mark(&sites, "fra1");
     sites.assert_served_by("www", "fra1", SMALL);
+
+    sites.at("fra1").run("mount -o remount,hidepid=2 /proc");
+    sites.assert_served_by("www", "par1", SMALL);
 }
 
 /// A peer without the line would take the visitor for a server.
@@ -58,17 +69,22 @@ fn moved_in(web: Web) -> Option<Sites> {
     assert!(sites.at("fra1").code("picored status").1.contains("partly"));
 
     sites.add_line("par1");
-    assert!(sites.deploy("").contains("The hand-over works"));
+    let promise =
+        if web == Web::Apache { "The hand-over works once picored has" } else { "The hand-over works:" };
+    assert!(sites.deploy("").contains(promise));
     sites.wait_until_well();
+    sites.assert_answers_as_without_the_line("https");
+    sites.assert_answers_as_without_the_line("http");
     for site in SITES {
         sites.assert_served_by(site, "fra1", LARGE);
     }
     Some(sites)
 }
 
+/// The disk of the marks is read-only meanwhile.
 fn a_marked_server_hands_over(sites: &Sites) {
     let (desk, fra1) = (sites.at("desk"), sites.at("fra1"));
-    fra1.run("picored maint on");
+    fra1.run("mount --bind -o ro /var/lib/picored-web /var/lib/picored-web; picored maint on");
 
     for site in SITES {
         sites.wait_for_mark("fra1", site, "pass", true);
@@ -81,6 +97,11 @@ fn a_marked_server_hands_over(sites: &Sites) {
     assert_eq!(talk_over_websocket(sites), "par1 echoes hello\n");
     assert!(desk.run("curl -sI -H 'Host: www.example.com' 203.0.113.10").starts_with("HTTP/1.1 30"));
     nobody_gains_rights(sites);
+    sites.assert_answers_as_without_the_line("https");
+    assert_eq!(sites.ask("www", "/.picored-web/test/0", ""), "picored-70617231 200", "par1 answers");
+    if sites.web != Web::Apache {
+        only_a_get_uses_a_kept_connection(sites);
+    }
 
     desk.run("ip address add 198.18.0.2 dev eth0");
     assert!(sites.ask("www", "/", "--interface 198.18.0.2").starts_with("nyc1 "), "the load is shared");
@@ -90,10 +111,28 @@ fn a_marked_server_hands_over(sites: &Sites) {
         assert_eq!(sites.ask("www", "/", "-i").matches("SAMEORIGIN").count(), 1);
     }
 
-    fra1.run("picored maint off");
+    fra1.run("umount -l /var/lib/picored-web; picored maint off");
     sites.wait_until_well();
     sites.wait_for_mark("fra1", "www", "pass", false);
     sites.assert_served_by("www", "fra1", SMALL);
+}
+
+fn only_a_get_uses_a_kept_connection(sites: &Sites) {
+    let fra1 = sites.at("fra1");
+    let opened = |options| {
+        fra1.run(&format!(
+            "nft 'add table inet t; add chain inet t out {{ type filter hook output priority 0; }}'
+             nft add rule inet t out ip daddr {PAR1} tcp dport 443 tcp flags == syn counter"
+        ));
+        assert_eq!(sites.ask("www", "/?[1-60]", options).matches("par1 ").count(), 60);
+        let count =
+            fra1.run("nft list ruleset | sed -n 's/.*packets \\([0-9]*\\).*/\\1/p'; nft flush ruleset");
+        count.trim().parse::<u32>().expect("a number")
+    };
+
+    // The daemon's tests and probes open some too.
+    assert!(opened("") < 45);
+    assert!(opened("-d a=1") >= 60);
 }
 
 fn nobody_gains_rights(sites: &Sites) {
@@ -107,10 +146,19 @@ fn nobody_gains_rights(sites: &Sites) {
         assert!(sites.ask("www", "/", &options).contains(VISITOR), "{dropped}");
     }
     assert!(!sites.ask("www", "/internal", "").contains("secret"));
-    for step in ["nginx", "caddy", "apache 203.0.113.10", "pass", "serve", "error"] {
+    for step in ["nginx", "caddy", "apache 203.0.113.10", "pass", "serve", "error", "test1"] {
         let answer = sites.ask("www", "/", &format!("{claims} -H 'Picored-Step: {step}'"));
         assert!(answer.ends_with(" 503") || answer.ends_with(" 412"), "{step}: {answer}");
     }
+}
+
+fn a_doubled_header_is_found(sites: &Sites) {
+    let rename = |from, to| SERVERS.map(|server| sites.edit(server, &format!("s/{from}/{to}/")));
+
+    rename("X-Frame-Options", "Access-Control-Allow-Origin");
+    let said = sites.at("fra1").code("picored doctor").1;
+    assert!(said.contains("the start page has another or a second access-control-allow-origin"), "{said}");
+    rename("Access-Control-Allow-Origin", "X-Frame-Options");
 }
 
 fn a_failed_subrequest_is_not_handed_over(sites: &Sites) {
@@ -121,7 +169,6 @@ fn a_failed_subrequest_is_not_handed_over(sites: &Sites) {
 
 /// The TTL is an hour. The command also breaks the page for a while, which only the mark can hide.
 fn a_quick_release_loses_no_request(sites: &Sites) {
-    let desk = sites.at("desk");
     let release = format!(
         "chmod 0 /var/www/index.php; {STOP_APPS}; {START_APPS}; sleep 1; chmod 644 /var/www/index.php"
     );
@@ -129,14 +176,8 @@ fn a_quick_release_loses_no_request(sites: &Sites) {
         sites.at(server).write("/release", &release);
     }
 
-    let said = desk.run(&format!(
-        "until [ -e /tmp/done ]; do for address in 203.0.113.10 198.51.100.7 192.0.2.5; do
-             curl -sk -m 20 -o /dev/null -w '%{{http_code}}\\n' -d a=1 --connect-to ::$address: https://www.example.com/
-         done; sleep 0.3; done >/tmp/answers &
-         {DEPLOY} --quick --drain 2s --run 'sh /release' 2>&1; touch /tmp/done; wait"
-    ));
+    let said = sites.under_a_visitor(&format!("{DEPLOY} --quick --drain 2s --run 'sh /release'"));
     assert!(said.contains("Done on") && !said.contains("get errors"), "{said}");
-    assert_eq!(desk.run("sort -u /tmp/answers"), "200\n");
     sites.wait_until_well();
 }
 
@@ -147,13 +188,14 @@ fn a_hanging_site_is_handed_over_alone(sites: &Sites) {
     sites.assert_served_by("app", "fra1", SMALL);
 
     sites.at("fra1").run("pkill -CONT php-fpm");
-    sites.wait_for_mark("fra1", "www", "out", false);
+    sites.wait_for_mark("fra1", "www", "pass", false);
+    sites.wait_until_well();
 }
 
 /// What the web servers do before picored has noticed a fault, or after it was killed.
 fn without_picored(sites: &Sites) {
     kill_picored(sites);
-    a_post_is_never_repeated(sites);
+    a_request_that_ends_an_application_reaches_no_other(sites);
 
     sites.at("fra1").run(STOP_APPS);
     for site in SITES {
@@ -162,11 +204,14 @@ fn without_picored(sites: &Sites) {
     }
     assert_eq!(talk_over_websocket(sites), "par1 echoes hello\n");
     nobody_gains_rights(sites);
+    sites.assert_answers_as_without_the_line("https");
     if sites.web == Web::Nginx {
         let answer = sites.ask("www", "/?once=filtered", "");
         assert!(answer.starts_with("par1 GET /?once=filtered! "), "limits and filters apply once: {answer}");
     }
-    assert!(sites.ask("www", "/?crash=par1", "-d a=1").ends_with(" 502"));
+    for options in ["", "-d a=1"] {
+        assert!(sites.ask("www", "/?crash=par1", options).ends_with(" 502"));
+    }
     assert!(!sites.at("nyc1").run("cat /tmp/requests").contains("crash"));
 
     a_bad_peer_is_passed_over(sites);
@@ -175,6 +220,10 @@ fn without_picored(sites: &Sites) {
     assert_eq!(sites.ask("www", "/", ""), "sorry 502");
     assert_eq!(sites.ask("www", "/", "-d a=1"), "sorry 502");
     assert!(sites.ask("app", "/", "").ends_with(" 502"));
+    if sites.web == Web::Nginx {
+        let answer = sites.ask("blog", "/", "-i");
+        assert!(answer.ends_with(" 502") && answer.contains("frame-ancestors"), "{answer}");
+    }
 
     mark(sites, "fra1");
     mark(sites, "nyc1");
@@ -186,13 +235,14 @@ fn without_picored(sites: &Sites) {
     nobody_gains_rights(sites);
 }
 
-fn a_post_is_never_repeated(sites: &Sites) {
+fn a_request_that_ends_an_application_reaches_no_other(sites: &Sites) {
     for site in SITES {
-        assert!(sites.ask(site, "/?crash=fra1", "").starts_with("par1 GET"), "{site}");
-        assert!(sites.ask(site, "/?crash=fra1", "-d a=1").ends_with(" 502"), "{site}");
+        for options in ["", "-d a=1"] {
+            assert!(sites.ask(site, "/?crash=fra1", options).ends_with(" 502"), "{site} {options}");
+        }
     }
-    let count = |server| sites.at(server).run("cat /tmp/requests").matches("POST /?crash").count();
-    assert_eq!(SERVERS.map(count), [2, 0, 0]);
+    let count = |server| sites.at(server).run("cat /tmp/requests").matches("/?crash").count();
+    assert_eq!(SERVERS.map(count), [4, 0, 0]);
 }
 
 /// par1 ends up with a certificate that nobody trusts.
@@ -210,6 +260,10 @@ fn a_bad_peer_is_passed_over(sites: &Sites) {
     sites.assert_served_by("www", "nyc1", SMALL);
     par1.run("rm /var/lib/picored-web/apps/*/out /var/lib/picored-web/apps/*/pass");
 
+    // nginx would wait on a kept connection, as for a request that was under way.
+    if sites.web == Web::Nginx {
+        sites.edit("fra1", "");
+    }
     par1.run(&format!("{FILTER} tcp dport 443 drop"));
     sites.assert_served_by("www", "nyc1", SMALL);
     par1.run("nft flush ruleset");

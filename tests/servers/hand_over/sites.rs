@@ -25,6 +25,8 @@ pub enum Web {
 pub struct Sites {
     pub net: Net,
     pub web: Web,
+    /// The answers of differential.py without the line, over HTTPS and plain HTTP.
+    before: [String; 2],
 }
 
 impl Web {
@@ -47,7 +49,10 @@ impl Web {
     fn start(self) -> &'static str {
         match self {
             Self::Nginx => "nginx",
-            Self::Caddy => "cd /etc/caddy; caddy start >>/var/log/caddy.log 2>&1",
+            // Without this setting, Linux resets the connections that wait while Caddy reloads.
+            Self::Caddy => {
+                "echo 1 >/proc/sys/net/ipv4/tcp_migrate_req; cd /etc/caddy; caddy start >>/var/log/caddy.log 2>&1"
+            }
             Self::Apache => {
                 "mkdir -p /var/lib/apache2 /var/log/apache2 /run/lock; ln -s /run/lock /var/lock
                  a2enmod ssl proxy_fcgi rewrite headers proxy_http remoteip && apache2ctl start"
@@ -72,6 +77,8 @@ impl Sites {
             server.run(&format!(
                 "umount /usr/bin/curl; mkdir -p /var/www/servers; install -m 666 /dev/null /tmp/requests
                  cp /srv/site/index.php /var/www; printf sorry >/var/www/sorry.html
+                 seq 300 >/var/www/style.css; mkdir /var/www/tokens; echo own >/var/www/tokens/token
+                 touch -d '2020-01-01 UTC' /var/www/style.css /var/www/tokens/token; cp /srv/site/panels.conf /etc/nginx
                  cp /srv/site/$(basename {file}) {file}; {START_APPS}; {start}",
                 file = web.file(),
                 start = web.start()
@@ -84,6 +91,10 @@ impl Sites {
         let desk = net.at("desk");
         site::init(desk, "www.example.com app.example.com --each", NODES);
         site::edit(desk, |file| {
+            if web == Web::Nginx {
+                file["sites"]["app-example-com"] =
+                    json!("app.example.com panel.example.com blog.example.com");
+            }
             for app in file["apps"].as_object_mut().expect("apps").values_mut() {
                 app["checks"][0]["interval"] = json!("3s");
                 app["checks"][0]["timeout"] = json!("3s");
@@ -92,7 +103,38 @@ impl Sites {
                 handler["env"]["DNS_TTL"] = json!("3600");
             }
         });
-        Some(Self { net, web })
+
+        let mut sites = Self { net, web, before: Default::default() };
+        sites.before = ["https", "http"].map(|scheme| sites.answers(scheme));
+        Some(sites)
+    }
+
+    fn answers(&self, scheme: &str) -> String {
+        let names = if self.web == Web::Nginx { "www app panel blog" } else { "www app" };
+        self.at("desk").run(&format!(
+            "cd; python3 /srv/picored/tests/servers/hand_over/differential.py {scheme} {names}"
+        ))
+    }
+
+    #[track_caller]
+    pub fn assert_answers_as_without_the_line(&self, scheme: &str) {
+        let (before, now) = (&self.before[usize::from(scheme == "http")], self.answers(scheme));
+        let changed = before.lines().zip(now.lines()).filter(|(old, new)| old != new);
+        let changed = Vec::from_iter(changed.map(|(old, new)| format!("- {old:.600}\n+ {new:.600}")));
+        assert!(*before == now, "{}", changed.join("\n"));
+    }
+
+    /// Runs a command on the operator's machine, while a visitor sends GETs and POSTs to all servers. None may fail.
+    pub fn under_a_visitor(&self, command: &str) -> String {
+        let desk = self.at("desk");
+        let said = desk.run(&format!(
+            "until [ -e /tmp/done ]; do for address in 203.0.113.10 198.51.100.7 192.0.2.5; do for get in -G ''; do
+                 curl -sk -m 20 -o /dev/null -w '%{{http_code}}\\n' $get -d a=1 --connect-to ::$address: https://www.example.com/
+             done; done; sleep 0.3; done >/tmp/answers &
+             {command} 2>&1; touch /tmp/done; wait; rm /tmp/done"
+        ));
+        assert_eq!(desk.run("sort -u /tmp/answers"), "200\n", "{said}");
+        said
     }
 
     pub fn at(&self, name: &str) -> &Machine {
@@ -110,7 +152,7 @@ impl Sites {
     /// Applies a sed script to the web server's file, and reloads.
     pub fn edit(&self, server: &str, script: &str) {
         let server = self.at(server);
-        server.run(&format!("sed -i '{script}' {}", self.web.file()));
+        server.run(&format!("sed -i '{script}' {} /etc/nginx/panels.conf", self.web.file()));
         match self.web {
             Web::Nginx => server.reload("nginx"),
             Web::Apache => server.reload("apache2"),
