@@ -5,17 +5,21 @@ import re
 import statistics
 import time
 
+import far_apart
 import record
 import services
 from clients import Home, Visit, Visitor
 from internet import Internet, shell
 from sites import SERVERS, Trouble
 from strain import Result
-from website import Fault, Setup, Website
+from website import Fault, Setup, WebServer, Website
 
 # Many short rounds in turn, so that a change in the machine's speed hits both alike.
 ROUNDS = 30
 SHARE_MIN, RELEASE_SECONDS_MAX = 0.95, 90
+# For nginx, beside a plain proxy.
+RATIOS_MAX = far_apart.Cost(cpu=3, time=1.5)
+WEB_SERVERS: dict[WebServer, str] = {"nginx": "nginx", "caddy": "Caddy", "apache": "Apache"}
 PAGES = {
     "an empty PHP page": "<?php",
     "a PHP page with 1,000 rows": '<?php for ($i = 0; $i < 1000; $i++) echo "<tr><td>", md5($i), "</td></tr>";',
@@ -37,6 +41,13 @@ def measure(internet: Internet, homes: list[Home]) -> Result:
     for title, value in shares.items():
         rows.append([f"Requests a second with the line, {title}", f"{100 * value:.1f} %", f"≥ {100 * SHARE_MIN:.0f} %"])
         is_met.append(value >= SHARE_MIN)
+
+    for web, name in WEB_SERVERS.items():
+        costs = zip(("CPU time", "time"), *far_apart.measure(internet, web), RATIOS_MAX, strict=True)
+        for title, plain, handed, limit in costs:
+            figure = f"{handed / plain:.1f} times ({handed:.1f} ms against {plain:.1f})"
+            rows.append([f"A marked GET through {name}, {title}", figure, f"≤ {limit} times" if web == "nginx" else ""])
+            is_met.append(web != "nginx" or handed <= limit * plain)
 
     problems = [f"{row[0]}: {row[1]}" for row, is_good in zip(rows, is_met, strict=True) if not is_good]
     return Result(record.table(["Figure", "Measured", "Target"], rows), problems)

@@ -31,6 +31,11 @@ SILENCE = """table inet dead {
     chain in { type filter hook prerouting priority -500; policy drop; }
     chain out { type filter hook output priority -500; policy drop; }
 }"""
+# With the line, each web server also is a plain proxy to n2 here, which keeps its connections.
+PLAIN_PROXY_PORT = 8443
+APACHE_MODULES = "mpm_event authz_core ssl rewrite headers proxy proxy_http remoteip".split()
+
+WebServer = Literal["nginx", "caddy", "apache"]
 
 
 class Setup(NamedTuple):
@@ -39,7 +44,7 @@ class Setup(NamedTuple):
     ttl: int = 60
     refuse: bool = False
     # This web server has picored's line. Otherwise it is nginx without it.
-    hand_over: Literal["nginx", "caddy", None] = None
+    hand_over: WebServer | None = None
     # Further names with the same addresses. The resolver caches each by itself.
     aliases: int = 0
     # gdnsd is tuned for speed, instead of having its default settings.
@@ -51,6 +56,7 @@ class Fault(enum.Enum):
     APPLICATION = "502"
     WEB_SERVER = "Web server stops"
     DEATH = "Server dies"
+    ERRORS = "500"
     HANG = "Hang"
     RELEASE = "Release"
 
@@ -123,7 +129,8 @@ class Website:
         if ("application", i) not in self.processes:
             self.start_application(i)
         if ("web", i) not in self.processes:
-            self.spawn("web", i, self._caddy(i) if self.setup.hand_over == "caddy" else self._nginx(i))
+            commands = {"nginx": self._nginx, "caddy": self._caddy, "apache": self._apache}
+            self.spawn("web", i, commands[self.setup.hand_over or "nginx"](i))
         if self.setup.failover == "picored" and ("picored", i) not in self.processes:
             self.spawn("picored", i, self._picored(i))
 
@@ -136,6 +143,9 @@ class Website:
         self.log(f"FAULT on n{i}: {fault.value}")
         if fault == Fault.RELEASE:
             return self._release(i)
+        if fault == Fault.ERRORS:
+            (self.folder / f"n{i}/application/broken").touch()
+            return began
         if fault == Fault.HANG:
             self.processes["application", i].send_signal(signal.SIGSTOP)
             return began
@@ -170,6 +180,14 @@ class Website:
         time.sleep(RESTART_SECONDS)
         self.start_application(i)
         return began
+
+    def mark(self, i: int) -> None:
+        self._daemon(i).ask("maint", "on")
+        deadline = time.monotonic() + 30
+        while not (self.folder / f"n{i}/marks/sites/{self.name}/pass").exists():
+            if time.monotonic() > deadline:
+                raise Trouble(f"{self.label}: n{i} is not marked")
+            time.sleep(0.1)
 
     def repair(self, i: int) -> None:
         self.log(f"REPAIR of n{i}")
@@ -216,6 +234,7 @@ class Website:
         plan = {
             "node": f"n{i}",
             "marks": str(marks),
+            "has_real_tests": True,
             "peers": others,
             "sites": [site | {"peers": list(range(len(others)))}],
             "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}, "resets": []},
@@ -245,6 +264,13 @@ class Website:
                 {line} listen 80; listen 443 ssl http2; {self.nginx_certificate()}
                 location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
             }}"""
+        if self.setup.hand_over:
+            http += f"""include {self.folder}/n{i}/picored-web/nginx-http.conf;
+                upstream plain {{ server {self.addresses[1]}:443; keepalive 32; }}
+                server {{
+                    listen {PLAIN_PROXY_PORT} ssl http2; {self.nginx_certificate()}
+                    location / {{ proxy_pass https://plain; proxy_http_version 1.1; proxy_set_header Connection ""; }}
+                }}"""
         return services.nginx_with(services.find("nginx"), self.folder / f"n{i}", http, connections=512)
 
     def _caddy(self, i: int) -> list[str]:
@@ -253,8 +279,50 @@ class Website:
             import {self.folder}/n{i}/picored-web/Caddyfile
             tls {self.internet.folder}/site.pem {self.internet.folder}/site.key
             reverse_proxy 127.0.0.1:{application.PORT}
+        }}
+        {self.name}:{PLAIN_PROXY_PORT} {{
+            tls {self.internet.folder}/site.pem {self.internet.folder}/site.key
+            reverse_proxy {self.addresses[1]}:443 {{
+                header_up Host {self.name}
+                transport http {{
+                    tls_server_name {self.name}
+                    tls_trusted_ca_certs {self.internet.ca}
+                }}
+            }}
         }}""")
         return ["caddy", "run", "--config", str(path)]
+
+    def _apache(self, i: int) -> list[str]:
+        """It is one process, and refuses to run as root."""
+        folder = self.folder / f"n{i}"
+        modules = "".join(
+            f"LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so\n" for name in APACHE_MODULES
+        )
+        (folder / "apache.conf").write_text(f"""{modules}
+            ServerName {self.name}
+            PidFile apache.pid
+            DefaultRuntimeDir {folder}
+            ErrorLog /dev/stderr
+            MaxKeepAliveRequests 0
+            Listen 0.0.0.0:443
+            Listen 0.0.0.0:{PLAIN_PROXY_PORT}
+            SSLCertificateFile {self.internet.folder}/site.pem
+            SSLCertificateKeyFile {self.internet.folder}/site.key
+            <VirtualHost *:443>
+                Include {folder}/picored-web/apache.conf
+                SSLEngine on
+                ProxyPass / http://127.0.0.1:{application.PORT}/
+            </VirtualHost>
+            <VirtualHost *:{PLAIN_PROXY_PORT}>
+                SSLEngine on
+                SSLProxyEngine on
+                ProxyPreserveHost on
+                ProxyPass / https://{self.addresses[1]}/
+            </VirtualHost>
+        """)
+        rights = "+dac_override,+net_bind_service"
+        as_nobody = ["setpriv", "--reuid=nobody", f"--inh-caps={rights}", f"--ambient-caps={rights}"]
+        return [*as_nobody, services.find("apache2"), "-X", "-d", str(folder), "-f", "apache.conf"]
 
     def _picored(self, i: int) -> list[str]:
         folder = self.folder / f"n{i}"
