@@ -1,5 +1,7 @@
 //! Finds the places in a configuration that use a connection's address. After a hand-over, that is a server's.
 
+use core::net::IpAddr;
+
 use super::directives::Directive;
 
 /// What Caddy tells an application about a visitor who was handed over.
@@ -37,11 +39,27 @@ fn leading_name(text: &str) -> &str {
     text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').next().unwrap_or_default()
 }
 
-pub fn caddy_uses_connection(site: &Directive) -> bool {
+pub fn caddy_uses_connection(site: &Directive, peers: &[IpAddr]) -> bool {
     let texts =
         ["remote_ip", "{remote}", "{remote_host}", "{http.request.remote}", "{http.request.remote.host"];
-    let mut directives = site.block.iter().filter(|one| one.word(0) != "log").flat_map(Directive::all);
-    directives.any(|one| texts.iter().any(|text| one.mentions(text)))
+    site.block.iter().filter(|one| one.word(0) != "log").any(|one| {
+        let uses = texts.iter().any(|text| one.mentions(text)) && !is_redundant(one, site, peers);
+        uses || caddy_uses_connection(one, peers)
+    })
+}
+
+/// Whether a condition exempts no server, and only addresses that its matcher also exempts as visitors. Such a matcher
+/// works both with and without the line.
+fn is_redundant(condition: &Directive, matcher: &Directive, peers: &[IpAddr]) -> bool {
+    let exempted = |one: &Directive, variable| -> Option<Vec<IpAddr>> {
+        let words = one.words.strip_prefix(&["not", "vars", variable].map(String::from))?;
+        words.iter().map(|word| word.parse().ok()).collect()
+    };
+
+    let visitors =
+        matcher.block.iter().find_map(|one| exempted(one, "{picored_visitor}")).unwrap_or_default();
+    exempted(condition, "{remote_host}")
+        .is_some_and(|all| all.iter().all(|addr| visitors.contains(addr) && !peers.contains(addr)))
 }
 
 /// One for each application of the site. An authentication service counts, because it may let an address pass.

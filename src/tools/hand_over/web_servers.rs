@@ -229,7 +229,7 @@ impl WebServers {
             name,
             self.caddy.block.iter().filter(|one| !one.block.is_empty()).chain([&self.caddy]).collect(),
         ) {
-            found.extend(caddy_flaws(site));
+            found.extend(caddy_flaws(site, plan));
         }
 
         found.push((Flaw::RuleForPeer, self.is_apache() && self.apache.contains("CONN_REMOTE_ADDR")));
@@ -304,8 +304,9 @@ fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Direc
     blocks
 }
 
-fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
+fn caddy_flaws(site: &Directive, plan: &Plan) -> [(Flaw, bool); 6] {
     let mentions = |block: &Directive, text| block.all().iter().any(|one| one.mentions(text));
+    let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
     let namings = addresses::caddy_namings(site);
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
 
@@ -313,7 +314,7 @@ fn caddy_flaws(site: &Directive) -> [(Flaw, bool); 6] {
         (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),
         (Flaw::ClientCertificates, mentions(site, "client_auth")),
         (Flaw::OwnErrorRoutes, mentions(site, "handle_errors") && mentions(site, "picored-web/Caddyfile")),
-        (Flaw::RuleForPeer, addresses::caddy_uses_connection(site)),
+        (Flaw::RuleForPeer, addresses::caddy_uses_connection(site, &peers)),
         (Flaw::PeersAddress, namings.contains(&Naming::Server)),
         (Flaw::PeerInHeader, namings.contains(&Naming::Both)),
     ]
@@ -385,7 +386,7 @@ mod tests {
     }
 
     fn flaws(found: &WebServers) -> Vec<Flaw> {
-        let plan = serde_json::json!({"node": "", "marks": "", "peers": [], "sites": [], "nginx": found.nginx_settings()});
+        let plan = serde_json::json!({"node": "", "marks": "", "peers": [{"node": "", "addr": "::3"}], "sites": [], "nginx": found.nginx_settings()});
         found.flaws(&serde_json::from_value(plan).unwrap(), "a.test")
     }
 
@@ -491,6 +492,11 @@ mod tests {
             ),
             ("a.test\nLINE\nphp_fastcgi a {\nenv REMOTE_ADDR x\nheader_up -x-forwarded-for\n}", None),
             ("a.test\nLINE\nphp_fastcgi a {\nheader_up X-Forwarded-For x\n}", Some(Flaw::PeersAddress)),
+            ("a.test\nLINE\n@a {\nnot vars {remote_host} ::2\nnot vars {picored_visitor} ::2 ::3\n}", None),
+            (
+                "a.test\nLINE\n@a {\nnot vars {remote_host} ::3\nnot vars {picored_visitor} ::3\n}",
+                Some(Flaw::RuleForPeer),
+            ),
             ("a.test\nLINE\nforward_auth a", Some(Flaw::PeersAddress)),
             ("a.test\nLINE\nrequest_header X-Real-IP {remote_host}", Some(Flaw::RuleForPeer)),
             ("a.test {\nLINE\nhandle_errors {\nrespond a\n}\n}", Some(Flaw::OwnErrorRoutes)),
