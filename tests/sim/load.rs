@@ -4,13 +4,17 @@
 //! are a fluid, measured in seconds of one server's work.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use picored::time::Instant;
 
 use crate::node::{Health, Node};
-use crate::secs;
 use crate::world::World;
+use crate::{mins, secs};
+
+/// How long it may take to find that a server fails a share of its requests, or that it has stopped failing.
+pub const PROOF_TIME: Duration = mins(11);
 
 pub struct Traffic {
     /// A server answers 502 when this much work is waiting. Visitors wait that long.
@@ -23,6 +27,8 @@ pub struct Traffic {
     requests: f64,
     lost: f64,
     plain_lost: f64,
+    /// For each second: its requests, and how many more were lost than with plain round-robin.
+    seconds: Vec<(Instant, f64, f64)>,
 }
 
 /// The requests that wait at one server. Its checks wait with them.
@@ -38,13 +44,25 @@ impl Traffic {
         let caches = vec![published(world); ttl.as_secs() as usize].into();
         let plain_queues = vec![Queue::default(); world.nodes.len()];
         let plain = Vec::from_iter(0..world.nodes.len());
-        Self { backlog, caches, plain, plain_queues, requests: 0.0, lost: 0.0, plain_lost: 0.0 }
+        Self {
+            backlog,
+            caches,
+            plain,
+            plain_queues,
+            requests: 0.0,
+            lost: 0.0,
+            plain_lost: 0.0,
+            seconds: Vec::new(),
+        }
     }
 
     /// `load` is the share of the capacity of all servers, dead ones too.
     pub fn run(&mut self, world: &mut World, load: f64, time: Duration) {
         for _ in 0..time.as_secs() {
-            self.visit(world, load * world.nodes.len() as f64);
+            let (requests, before) = (load * world.nodes.len() as f64, self.lost - self.plain_lost);
+            self.visit(world, requests);
+            self.seconds.push((world.now, requests, self.lost - self.plain_lost - before));
+            note_impaired(world);
             world.run_for(secs(1));
         }
     }
@@ -55,6 +73,13 @@ impl Traffic {
 
     pub fn plain_lost_percent(&self) -> f64 {
         100.0 * self.plain_lost / self.requests
+    }
+
+    /// How many percentage points more were lost in this time than with plain round-robin.
+    pub fn excess(&self, time: &Range<Instant>) -> f64 {
+        let seconds = || self.seconds.iter().filter(|(at, ..)| time.contains(at));
+        100.0 * seconds().map(|(.., excess)| excess).sum::<f64>()
+            / seconds().map(|(_, requests, _)| requests).sum::<f64>()
     }
 
     fn visit(&mut self, world: &mut World, requests: f64) {
@@ -83,7 +108,6 @@ impl Traffic {
             let success =
                 if is_reached && node.health[0] == Health::Up { 1.0 - node.failure_share } else { 0.0 };
             self.lost -= success * node.queue.admit(arrivals[index], self.backlog);
-            node.was_impaired |= node.is_impaired();
             self.plain_lost -= success * self.plain_queues[index].admit(plain_arrivals[index], self.backlog);
         }
     }
@@ -98,6 +122,20 @@ impl Queue {
         self.wait = Duration::from_secs_f64(waiting - rejected);
         self.overflow = if rejected > 0.0 { rejected / arrivals } else { 0.0 };
         arrivals - rejected
+    }
+}
+
+/// An impairment counts for [`PROOF_TIME`]. A server without visitors proves nothing while no published one is well.
+fn note_impaired(world: &mut World) {
+    let (now, in_dns) = (world.now, published(world));
+    let is_well = |node: &Node| node.powered && node.health[0] == Health::Up && !node.is_impaired();
+    let has_well_server = in_dns.iter().any(|&index| is_well(&world.nodes[index]));
+
+    for node in &mut world.nodes {
+        if node.is_impaired() || (node.was_impaired() && !has_well_server) {
+            node.impaired_until = Some(now + PROOF_TIME);
+        }
+        node.impaired_until.take_if(|until| *until <= now);
     }
 }
 
@@ -125,6 +163,10 @@ impl Node {
     /// The share of requests that fail although the app is healthy.
     pub fn failing_share(&self) -> f64 {
         1.0 - (1.0 - self.failure_share) * (1.0 - self.queue.overflow)
+    }
+
+    pub fn was_impaired(&self) -> bool {
+        self.impaired_until.is_some()
     }
 
     pub fn is_impaired(&self) -> bool {

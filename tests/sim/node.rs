@@ -182,8 +182,8 @@ pub struct Node {
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     pub door: Door,
-    /// It has failed a share of its requests, or answered late.
-    pub was_impaired: bool,
+    /// Until then, its checks may remember that it has failed some requests or was slow.
+    pub impaired_until: Option<Instant>,
     pub marks: crate::hand_over::Marks,
     pub has_broken_line: bool,
     /// When its own `settings` were last changed.
@@ -297,7 +297,7 @@ impl Node {
             stale_addr: None,
             sends_from: None,
             cannot_fork: false,
-            was_impaired: false,
+            impaired_until: None,
             has_broken_line: false,
             marks: Default::default(),
             edited_at: Instant::ZERO,

@@ -252,9 +252,12 @@ impl Case<'_> {
         count == backup.publish_max
     }
 
-    /// The run claims the last step of the ranking: servers that give errors replace dead ones.
-    fn has_only_failing(&self) -> bool {
-        self.settings.all_down == AllDown::Best && self.told.guard == "min-up"
+    /// The last step of the ranking applies, because no server is up.
+    fn is_all_down(&self, world: &World) -> bool {
+        let is_up = |shown: &Shown| {
+            shown.member == "alive" && shown.app == "up" && self.may_go(world, shown.addrs[0]).is_err()
+        };
+        self.settings.all_down == AllDown::Best && !self.told.members.iter().any(is_up)
     }
 
     /// The min_up rule.
@@ -293,15 +296,13 @@ impl Case<'_> {
         let good = good + doubtful.filter(|shown| self.is_no_worse_than_the_healthy(world, shown)).count();
         let what =
             format!("{} removes addresses; {good} of {needed} stay: {:?}", self.name(world), self.told);
-        if self.has_only_failing() {
+        if self.is_all_down(world) {
             let answers =
                 |shown: &Shown| shown.is_running() && shown.addrs.iter().any(|addr| remaining.contains(addr));
             let count = self.told.members.iter().filter(|shown| answers(shown)).count();
-            let is_best = !self.told.members.iter().any(|shown| {
-                shown.member == "alive" && shown.app == "up" && self.may_go(world, shown.addrs[0]).is_err()
-            });
-            assert!(is_best && (self.removed.is_empty() || count >= needed), "{}", world.blame(&what));
-            return;
+            if count >= needed {
+                return;
+            }
         }
         // No rule keeps a forgotten node.
         let mut removed = self.removed.iter().filter(|addr| !world.forgotten.contains(addr));
@@ -347,7 +348,7 @@ impl Case<'_> {
         };
         let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
         let is_impaired =
-            world.nodes.iter().any(|node| node.had(addr) && (node.was_impaired || differs(node)));
+            world.nodes.iter().any(|node| node.had(addr) && (node.was_impaired() || differs(node)));
         is_impaired || self.told.addrs.iter().all(comes_first)
     }
 
@@ -516,12 +517,13 @@ impl Case<'_> {
                 && shown.addrs.contains(&addr)
                 && (self.is_good(world, shown) || runs(world.node(&shown.node)))
         };
-        self.told.members.iter().any(serves) && (is_short || world.nodes.iter().any(|node| node.was_impaired))
+        self.told.members.iter().any(serves)
+            && (is_short || world.nodes.iter().any(|node| node.was_impaired()))
     }
 
     /// Only a running instance that is up is added, and after a failure only when `hold_up` has passed.
     fn each_addition_is_justified(&self, world: &World) {
-        if ["min-up", "fallback"].contains(&&*self.told.guard) {
+        if ["min-up", "fallback"].contains(&&*self.told.guard) && self.settings.all_down != AllDown::Best {
             return; // as `all_down` demands
         }
         let added = match &self.told.call {
@@ -531,6 +533,11 @@ impl Case<'_> {
         };
         let node = &world.nodes[self.index];
         for addr in added.into_iter().filter(|&addr| !self.may_be_published(world, addr)) {
+            let is_down =
+                |shown: &Shown| shown.is_running() && shown.app == "down" && shown.addrs.contains(&addr);
+            if self.is_all_down(world) && self.told.members.iter().any(is_down) {
+                continue;
+            }
             let good =
                 self.told.members.iter().filter(|shown| shown.is_good() && shown.addrs.contains(&addr));
             let held = |shown: &&Shown| {

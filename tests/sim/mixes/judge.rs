@@ -6,13 +6,12 @@ use std::time::Duration;
 use picored::time::Instant;
 
 use super::plot::{Plot, places};
+use crate::load::PROOF_TIME;
 use crate::node::{Health, Node};
+use crate::secs;
 use crate::world::World;
-use crate::{mins, secs};
 
 const WORSE_MAX: Duration = secs(90);
-/// How long it may take to find that a server fails a share of its requests, or that it has stopped failing.
-const PROOF_TIME: Duration = mins(11);
 /// A server that had a fault this close to a release may have been out for it.
 const AWAY_MARGIN: Duration = secs(30);
 
@@ -96,12 +95,7 @@ impl Judge {
 
     fn at_worst(&self, world: &World, plot: &Plot, node: &Node) -> Quality {
         let is_old = self.has_missed_release && plot.behind.is_some_and(|(server, _)| server == node.index);
-        let is_unproven = self.faulty_at[node.index].is_some_and(|at| world.now < at + PROOF_TIME);
-        // A backup may be well only because it has no visitors.
-        let is_overloaded =
-            !world.nodes.iter().any(|other| is_in(world, other) && quality(world, other) == Quality::Well);
-        let is_untested = world.settings.backup.is_some() && node.was_impaired && is_overloaded;
-        quality(world, node).max(if is_old || is_unproven || is_untested {
+        quality(world, node).max(if is_old || node.was_impaired() {
             Quality::Impaired
         } else {
             Quality::Well
@@ -145,7 +139,7 @@ fn can_act(world: &World, plot: &Plot) -> bool {
 /// Under steady conditions, DNS and the mailbox come to rest, and all reports agree with DNS.
 pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let follows_probes = |node: &Node| node.powered && !is_heard(plot, node) && node.is_impaired();
-    let is_needed = world.nodes.iter().any(|node| is_heard(plot, node) && node.was_impaired);
+    let is_needed = world.nodes.iter().any(|node| is_heard(plot, node) && node.was_impaired());
     if !can_act(world, plot) || (is_needed && world.nodes.iter().any(follows_probes)) {
         return;
     }
@@ -182,6 +176,14 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
         }
         let why = world.ask(index, r#"{"cmd":"why"}"#);
         for row in why["apps"][0]["addresses"].as_array().expect("a list") {
+            let server = world.node(row["node"].as_str().expect("a name"));
+            if !possible_verdicts(world, plot, server).contains(&row["verdict"].as_str().expect("a word")) {
+                return Some(format!(
+                    "{} is {:?}, but why on server {index} says {row}",
+                    server.name,
+                    quality(world, server)
+                ));
+            }
             let is_in = in_dns.iter().any(|name| row["node"] == **name);
             if row["shown"] != is_in || (row["publish"] != is_in && !may_differ) {
                 return Some(format!("DNS has {in_dns:?}, but why on server {index} says {row}"));
@@ -192,6 +194,9 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
         }
     }
 
+    if let Some(what) = wrong_alarm(world, plot) {
+        return Some(format!("{what}:\n{}", crate::mailbox::list(&world.outside.mails)));
+    }
     if is_short && world.outside.mails.last().is_none_or(|mail| mail.told.summary.contains("all is well")) {
         return Some(format!("DNS has only {in_dns:?}, but no mail says so"));
     }
@@ -203,13 +208,65 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     None
 }
 
+fn possible_verdicts(world: &World, plot: &Plot, node: &Node) -> &'static [&'static str] {
+    const IMPAIRED: [&str; 9] =
+        ["well", "recovered", "flapping", "old-copy", "strained", "slow", "flaky", "failing", "down"];
+    let is_old = plot.behind.is_some_and(|(server, _)| server == node.index);
+    let is_backup =
+        world.settings.backup.is_some() && plot.is_only_unheard(node.index) && !node.was_impaired();
+
+    match quality(world, node) {
+        _ if world.was_withdrawn(&node.name, "web") && !is_heard(plot, node) => {
+            &["maintenance", "dead", "unchecked"]
+        }
+        Quality::Well if !is_heard(plot, node) && (is_in(world, node) || is_backup) => &["unchecked"],
+        Quality::Well | Quality::Impaired if !is_heard(plot, node) => &["unchecked", "dead"],
+        _ if !is_heard(plot, node) && node.powered => &["unchecked", "dead"],
+        _ if !is_heard(plot, node) => &["dead"],
+        Quality::Well if node.was_impaired() => &IMPAIRED,
+        // The tags of an old node have no room for the reason.
+        Quality::Well if is_old => &["well", "old-copy", "down"],
+        Quality::Well => &["well"],
+        Quality::Impaired => &IMPAIRED,
+        Quality::Errors => &["failing"],
+        Quality::Nothing => &["down", "failing"],
+    }
+}
+
+/// The last mail about the site and about each server must be true.
+fn wrong_alarm(world: &World, plot: &Plot) -> Option<String> {
+    let is_open = |topic: &str, node: &str| {
+        let subject = (topic.into(), "web".into(), node.into());
+        world.outside.last_words.get(&subject).is_some_and(|(is_open, _)| *is_open)
+    };
+    let is_broken = |node: &Node| quality(world, node) > Quality::Impaired;
+    let is_sound = |node: &Node| !is_broken(node) && !node.was_impaired();
+    // A server that is apart sends mails of its own.
+    if plot.apart.is_some() {
+        return None;
+    }
+
+    if world.nodes.iter().all(is_broken) && !is_open("site-down", "") {
+        return Some("no mail says that the site is down".into());
+    }
+    if world.nodes.iter().all(is_sound) && is_open("site-down", "") {
+        return Some("the last mail says that the site fails".into());
+    }
+    let is_wrong = |node: &&Node| {
+        let is_open = is_open("app-down", &node.name);
+        (is_broken(node) && !is_open) || (is_sound(node) && is_in(world, node) && is_open)
+    };
+    let wrong = world.nodes.iter().filter(|node| is_heard(plot, node)).find(is_wrong)?;
+    Some(format!("the last mail about {} is wrong", wrong.name))
+}
+
 fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
     let is_broken = |node: &Node| !node.powered || node.health[0] != Health::Up;
     let is_good = |node: &Node| {
         is_heard(plot, node)
             && is_in(world, node)
             && !is_broken(node)
-            && !node.was_impaired
+            && !node.was_impaired()
             && !world.visitors.cut_off.contains(&node.index)
     };
     let takes = |other: &Node| node.marks.takers.contains(&other.name);

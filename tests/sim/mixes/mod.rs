@@ -16,37 +16,59 @@ use crate::load::Traffic;
 use crate::world::World;
 use crate::{for_seeds, mins, readme, say, secs};
 use judge::Judge;
-use plot::{FEATURES, Feature, Plot};
+use plot::{AFTERMATH, FEATURES, Feature, Plot};
 
 /// How many percentage points visitors may lose more than with plain round-robin.
 const EXCESS_MAX: f64 = 2.0;
-/// A mean of fewer seeds says little about one pair.
+/// A mean of fewer seeds says little.
 const SEEDS_MIN: usize = 10;
 
+/// The time for which the visitors' losses are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Period {
+    Hour,
+    /// See [`Plot::busy_time`].
+    Faults,
+    AfterDatabase,
+}
+
+/// The seeds are judged together for each feature, and for each pair that has enough of them.
 #[test]
 fn mixes() {
-    let by_pair = Mutex::new(BTreeMap::<_, Vec<f64>>::new());
-    for_seeds(180, |seed| {
-        let (features, excess) = play(seed);
-        for pair in pairs().into_iter().filter(|pair| pair.iter().all(|one| features.contains(one))) {
-            by_pair.lock().unwrap().entry(pair).or_default().push(excess);
+    let groups = Mutex::new(BTreeMap::<_, Vec<f64>>::new());
+    for_seeds(4 * pairs().len() as u64, |seed| {
+        let mut world = World::new(seed);
+        let mut features = pairs()[seed as usize % pairs().len()].to_vec();
+        features.push(FEATURES[world.rng.below(FEATURES.len())]);
+
+        let keys = FEATURES.map(|feature| [feature; 2]).into_iter().chain(pairs());
+        let keys = Vec::from_iter(keys.filter(|key| key.iter().all(|one| features.contains(one))));
+        for (period, excess) in play(world, &features) {
+            say(&format!("DATA {seed} {period:?} {excess:.2} {features:?}"));
+            for &key in &keys {
+                groups.lock().unwrap().entry((period, key)).or_default().push(excess);
+            }
         }
     });
 
-    let by_pair = by_pair.into_inner().unwrap();
-    let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
-    let all = Vec::from_iter(by_pair.values().flatten().copied());
-    if all.len() < SEEDS_MIN {
-        return;
-    }
-    let mut means = vec![(mean(&all), None)];
-    means.extend(
-        by_pair.iter().filter(|(_, all)| all.len() >= SEEDS_MIN).map(|(pair, all)| (mean(all), Some(pair))),
-    );
+    let groups = groups.into_inner().unwrap().into_iter().filter(|(_, all)| all.len() >= SEEDS_MIN);
+    let mut means =
+        Vec::from_iter(groups.map(|(key, all)| (all.iter().sum::<f64>() / all.len() as f64, key)));
     means.sort_by(|a, b| b.0.total_cmp(&a.0));
+    means.truncate(5);
 
-    say(&format!("points lost more than with round-robin, at worst: {:.1?}", &means[..means.len().min(3)]));
-    assert!(means[0].0 <= EXCESS_MAX, "{means:.1?}");
+    say(&format!("points lost more than with round-robin, at worst: {means:.1?}"));
+    assert!(means.iter().all(|(mean, _)| *mean <= EXCESS_MAX), "{means:.1?}");
+}
+
+/// `make test` runs these. Without another fault, each seed must keep the limit by itself.
+#[test]
+fn a_shared_outage_costs_no_more_than_without_picored() {
+    for_seeds(32, |seed| {
+        let losses = play(World::new(seed), &[Feature::Database]);
+        say(&format!("ALONE {seed} {losses:.1?}"));
+        assert!(losses.iter().all(|(_, excess)| *excess <= EXCESS_MAX), "{losses:.1?}");
+    });
 }
 
 fn pairs() -> Vec<[Feature; 2]> {
@@ -54,14 +76,15 @@ fn pairs() -> Vec<[Feature; 2]> {
     all.filter(|[first, second]| first < second).collect()
 }
 
-/// Returns the features, and how much more the visitors have lost than with plain round-robin.
-fn play(seed: u64) -> (Vec<Feature>, f64) {
-    let mut world = World::new(seed);
-    let mut features = pairs()[seed as usize % pairs().len()].to_vec();
-    features.push(FEATURES[world.rng.below(FEATURES.len())]);
-
-    let mut world = start(world, &features);
-    let mut plot = Plot::draw(&mut world, &features);
+/// Returns how much more the visitors have lost than with plain round-robin.
+fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
+    let mut world = start(world, features);
+    let mut plot = Plot::draw(&mut world, features);
+    let periods = [
+        (Period::Hour, Some(world.now..world.now + mins(59))),
+        (Period::Faults, plot.busy_time()),
+        (Period::AfterDatabase, plot.database_returns_at.map(|at| at..at + AFTERMATH)),
+    ];
     let backlog = secs([1, 8, 30][world.rng.below(3)]);
     let mut traffic = Traffic::new(&world, secs(60), backlog);
     let mut judge = Judge::new(&world);
@@ -73,13 +96,12 @@ fn play(seed: u64) -> (Vec<Feature>, f64) {
             traffic.run(world, plot.load, secs(1));
             judge.look(world, plot);
         }
-        traffic.lost_percent() - traffic.plain_lost_percent()
     };
 
     run(&mut world, &mut plot, mins(40));
     let calm_since = world.now;
     // That ends before the hour after which the turn of a dead server expires.
-    let excess = run(&mut world, &mut plot, mins(19));
+    run(&mut world, &mut plot, mins(19));
     judge::assert_rest(&mut world, &plot, calm_since);
 
     plot.end_faults(&mut world);
@@ -88,7 +110,7 @@ fn play(seed: u64) -> (Vec<Feature>, f64) {
         let Some(rest) = judge::leftover(&mut world, &plot) else { break };
         assert!(minute < 20, "{}", plot.blame(&world, &format!("the faults are over, but {rest}")));
     }
-    (features, excess)
+    periods.into_iter().filter_map(|(period, time)| Some((period, traffic.excess(&time?)))).collect()
 }
 
 fn start(mut world: World, features: &[Feature]) -> World {

@@ -1,5 +1,6 @@
 //! Draws what happens to the servers, and makes it happen.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use picored::time::Instant;
@@ -22,14 +23,18 @@ pub enum Feature {
     Crash,
     Split,
     OldNode,
+    /// All servers fail within seconds, and are well again at the same moment.
+    Database,
 }
 
-pub const FEATURES: [Feature; 10] = {
+pub const FEATURES: [Feature; 11] = {
     use Feature::*;
-    [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, OldNode]
+    [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, OldNode, Database]
 };
 
 const IDLE: f64 = 0.1;
+/// For how long the visitors of a fault are judged after it: a hold, a TTL, and a full queue.
+pub const AFTERMATH: Duration = mins(2);
 
 #[derive(Clone, Copy, Debug)]
 enum Change {
@@ -61,15 +66,21 @@ pub struct Plot {
     pub apart: Option<usize>,
     /// The server that a release has left out, and when.
     pub behind: Option<(usize, Instant)>,
+    pub database_returns_at: Option<Instant>,
 }
 
 impl Plot {
     pub fn draw(world: &mut World, features: &[Feature]) -> Self {
-        let mut changes = Vec::new();
+        let (mut changes, mut database_returns_at) = (Vec::new(), None);
 
         for feature in FEATURES.into_iter().filter(|feature| features.contains(feature)) {
             let begin = world.now + world.rng.duration_below(mins(4));
             let end = begin + secs(20) + world.rng.duration_below(mins(4));
+            if feature == Feature::Database {
+                changes.extend(shared_outage(world, begin, end));
+                database_returns_at = Some(end);
+                continue;
+            }
             let is_passing = feature == Feature::Turn || world.rng.chance(0.5);
 
             let may_be_shared = matches!(feature, Feature::Flaky | Feature::Slow | Feature::Outage);
@@ -92,7 +103,25 @@ impl Plot {
         }
 
         changes.sort_by_key(|(at, ..)| *at);
-        Self { changes, done: 0, load: IDLE, in_turn: None, apart: None, behind: None }
+        Self { changes, done: 0, load: IDLE, in_turn: None, apart: None, behind: None, database_returns_at }
+    }
+
+    /// From the first change until the last has had its effect.
+    pub fn busy_time(&self) -> Option<Range<Instant>> {
+        let mut times = self
+            .changes
+            .iter()
+            .filter(|(.., change)| !matches!(change, Change::MaintOff))
+            .map(|(at, ..)| *at);
+        let first = times.next()?;
+        Some(first..times.next_back().unwrap_or(first) + AFTERMATH)
+    }
+
+    /// Whether nothing has happened, except to this server's picored.
+    pub fn is_only_unheard(&self, server: usize) -> bool {
+        let is_harmless =
+            |change: &Change| matches!(change, Change::Crash(Down::Process) | Change::BlockGossip);
+        self.changes.iter().all(|(_, index, change)| *index == server && is_harmless(change))
     }
 
     pub fn advance(&mut self, world: &mut World) {
@@ -184,6 +213,18 @@ impl Plot {
     }
 }
 
+/// The site is busy, so that it needs all its servers afterwards.
+fn shared_outage(world: &mut World, begin: Instant, end: Instant) -> Vec<(Instant, usize, Change)> {
+    let health = [Health::Wrong, Health::Hang][world.rng.below(2)];
+    let mut changes = vec![(begin, 0, Change::Load(0.7)), (end + AFTERMATH, 0, Change::Load(IDLE))];
+
+    for server in 0..world.nodes.len() {
+        changes.push((begin + world.rng.duration_below(secs(10)), server, Change::Health(health)));
+        changes.push((end, server, Change::Health(Health::Up)));
+    }
+    changes
+}
+
 /// A fault and its repair. The other features are settings.
 fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Change>)> {
     let choice = world.rng.below(3);
@@ -200,7 +241,7 @@ fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Chang
         }
         Feature::Split => ([Change::Cut, Change::Cut, Change::BlockGossip][choice], Change::Heal),
         Feature::Version => return Some((Change::Release, None)),
-        Feature::Prefer | Feature::OldNode => return None,
+        Feature::Prefer | Feature::OldNode | Feature::Database => return None,
     };
     Some((fault, Some(repair)))
 }
