@@ -357,12 +357,12 @@ fn all_down(report: &mut Report, section: &Section<'_, App>) -> AllDown {
         field.reject(report, "is an empty list; to publish nothing, write \"empty\"");
     }
     match (field.word(report), field.spot()) {
-        (_, None) => AllDown::Best,
+        (_, None) | (Some(AllDownWord::Best), _) => AllDown::Best,
         (Some(AllDownWord::Keep), _) => AllDown::Keep,
         (Some(AllDownWord::All), _) => AllDown::All,
         (Some(AllDownWord::Empty), _) => AllDown::Empty,
         (None, Some(spot)) if !matches!(spot.value.kind, Kind::List(_)) => {
-            report.wrong_type(spot, "\"keep\", \"all\", \"empty\" or a list of addresses");
+            report.wrong_type(spot, "\"best\", \"keep\", \"all\", \"empty\" or a list of addresses");
             AllDown::Keep
         }
         (None, _) => AllDown::Fallback(addresses(report, field.otherwise())),

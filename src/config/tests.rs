@@ -295,7 +295,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     app(
         r#""checks": [], "all_down": "kep""#,
         "\"kep",
-        ".all_down: must be \"keep\", \"all\", \"empty\" or a list of addresses, not \"kep\"",
+        ".all_down: must be \"best\", \"keep\", \"all\", \"empty\" or a list of addresses, not \"kep\"",
     );
     app(
         r#""checks": [], "all_down": []"#,

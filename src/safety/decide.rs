@@ -12,7 +12,7 @@ use crate::check::AppState;
 use crate::membership::State;
 use crate::time::{Instant, earliest, flap};
 pub use crate::view::Probe;
-use crate::view::{Instance, Rank};
+use crate::view::{Instance, Rank, Verdict};
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy)]
@@ -52,7 +52,7 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     (decision.desired, decision.guard) = if good >= needed {
         let kept = facts.last_ipv4(&set);
         decision.held.extend(kept.iter().map(|it| (it.clone(), Reason::LastIpv4 { node: it.node.clone() })));
-        (Some(union(&set, &kept).into()), None)
+        (Some(union(&union(&set, &kept), &facts.returning()).into()), None)
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
         (desired.map(Into::into), Some(guard))
@@ -207,6 +207,19 @@ impl Facts<'_> {
         kept
     }
 
+    /// The published addresses of servers that pass again, and are about to end their hold. Otherwise the first that
+    /// returns from a shared outage would push them out.
+    fn returning(&self) -> Vec<Address> {
+        let is_held = |instance: &Instance| matches!(instance.verdict(), Verdict::Recovered | Verdict::Flapping);
+        if self.policy.all_down != AllDown::Best || !self.instances.iter().any(is_held) {
+            return Vec::new();
+        }
+
+        let mut held = self.addresses_of(&is_held);
+        held.retain(|address| contains(self.published.unwrap_or_default(), address.addr));
+        held
+    }
+
     /// The min_up rule: `all_down` says what to publish when too few instances are good.
     fn below_min_up(
         &self,
@@ -229,8 +242,8 @@ impl Facts<'_> {
             AllDown::All if !undecided && !all.is_empty() => {
                 (Some(union(&all, self.published.unwrap_or_default())), Reason::MinUp { good, needed })
             }
-            AllDown::Best => match self.failing_for_dead().filter(|_| good == 0 && !undecided) {
-                Some(set) => (Some(set), Reason::OnlyFailing),
+            AllDown::Best => match self.best_rank().filter(|_| good == 0 && !undecided) {
+                Some(set) => (Some(set), Reason::BestRank),
                 None => keep(set),
             },
             AllDown::Keep | AllDown::All => keep(set),
@@ -243,31 +256,36 @@ impl Facts<'_> {
         }
     }
 
-    /// The last step of the ranking: if no server does better, those that give errors replace the dead ones. Their
-    /// visitors may be served well, as after a new redirect. Returns `None` if that changes nothing.
-    fn failing_for_dead(&self) -> Option<Vec<Address>> {
+    /// The last step of the ranking: while no server is up, all of the best rank are published. They usually share a
+    /// fault, and the one that has noticed it last could not carry all visitors afterwards. Returns `None` if that
+    /// changes nothing.
+    fn best_rank(&self) -> Option<Vec<Address>> {
         let published = self.published?;
         let rank = |instance: &Instance| instance.verdict().rank();
-        let is_in = |instance: &&Instance| has_instance(published, instance);
-        // A server that min_up has kept in its maintenance may still serve.
-        let has_excluded =
-            self.instances.iter().filter(is_in).any(|instance| rank(instance) == Rank::Excluded);
-        if has_excluded || self.instances.iter().map(rank).min() != Some(Rank::Failing) {
-            return None;
-        }
+        let inside = || self.instances.iter().filter(|instance| has_instance(published, instance));
 
-        let mut failing =
-            Vec::from_iter(self.instances.iter().filter(|instance| rank(instance) == Rank::Failing));
-        if failing.iter().any(is_in) {
-            failing.retain(is_in);
+        let verdict = match self.instances.iter().map(rank).min()? {
+            // A server that min_up has kept in its maintenance may still serve.
+            _ if inside().any(|instance| rank(instance) == Rank::Excluded) => return None,
+            Rank::Failing => Verdict::Failing,
+            // So may one that is not heard.
+            Rank::Dead if inside().next().is_some() && inside().all(|instance| instance.verdict() == Verdict::Down) => Verdict::Down,
+            _ => return None,
+        };
+
+        let is_best = |instance: &&Instance| instance.verdict() == verdict && instance.app == AppState::Down;
+        let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
+        if best.iter().any(|instance| !instance.is_behind) {
+            best.retain(|instance| !instance.is_behind || has_instance(published, instance));
         }
-        let goes = |dead: &&Instance| {
-            (self.has_majority || dead.member.is_running())
-                && can_do_without(dead, self.instances, self.policy, &|other| failing.contains(&other))
+        let goes = |worse: &&Instance| {
+            rank(worse) > verdict.rank()
+                && (self.has_majority || worse.member.is_running())
+                && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
         };
 
         let gone = sorted(self.instances.iter().filter(goes).flat_map(addresses::of).collect());
-        let added = sorted(failing.iter().copied().flat_map(addresses::of).collect());
+        let added = sorted(best.iter().copied().flat_map(addresses::of).collect());
         let set = union(&added, &addresses::difference(published, &gone));
         (set != published).then_some(set)
     }

@@ -68,7 +68,7 @@ pub enum Reason {
     /// min_up with `keep`: the published addresses stay.
     KeepLast { good: usize, needed: usize },
     /// No server passes its checks, and some still answer.
-    OnlyFailing,
+    BestRank,
     /// min_up: the good servers have only IPv6, so this node's IPv4 address stays.
     LastIpv4 { node: Rc<str> },
     /// min_up with `keep`: no published addresses are known, so nothing runs.
@@ -85,7 +85,7 @@ impl Reason {
     /// Returns the value of `PICORED_GUARD`. It is empty for reasons that handlers do not see.
     pub fn guard(&self) -> &'static str {
         match self {
-            Self::OnlyFailing => "min-up",
+            Self::BestRank => "min-up",
             Self::KeepLast { .. } | Self::LastIpv4 { .. } | Self::TooMany { .. } => "keep-last",
             Self::MinUp { .. } => "min-up",
             Self::Fallback { .. } => "fallback",
@@ -253,8 +253,8 @@ impl fmt::Display for Reason {
                 write!(f, "{node} is published, but this node has never seen it alive and makes no changes")?;
                 advise(f, "if it is gone, run `picored sync`")
             }
-            Self::OnlyFailing => {
-                f.write_str("no server is up, so those that still answer replace the dead ones")
+            Self::BestRank => {
+                f.write_str("no server is up, so all of the best rank are published")
             }
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")

@@ -15,6 +15,9 @@ const STAY: u32 = 3;
 /// The same if the site has needed it again as soon as it had left: 4 hours.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
+/// How much later than the first server the others may notice that a shared outage is over.
+const RETURN_SPREAD: Duration = Duration::from_secs(60);
+
 /// What this server has found about itself.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
@@ -37,6 +40,8 @@ pub struct Situation {
 pub struct Standing {
     pub despite_failures: Damping,
     pub despite_copy: Damping,
+    /// Until then, a server that recovers has been down together with the whole site.
+    shared_outage_until: Instant,
 }
 
 /// The damping rule. The others may be well only because this server carries its part. So if load has brought it in, it
@@ -58,6 +63,9 @@ impl Standing {
         let need = situation.need;
         let is_load = config.keeps_overloaded && (need.strained != Strained::None || checks.is_strained);
         let calm_time = config.calm_time();
+        if need.site == SiteState::Down {
+            self.shared_outage_until = now + RETURN_SPREAD;
+        }
 
         // A backup has no visitors, so its passes say nothing about the load.
         let is_untested = situation.is_unpublished
@@ -87,14 +95,21 @@ impl Standing {
         }
     }
 
-    /// Whether the site cannot wait for the rest of the app's hold. `hold_up` itself ends only if nothing else serves.
-    pub fn ends_hold(&self, checks: Findings, situation: Situation) -> bool {
+    /// Whether the site cannot wait for the rest of the app's hold.
+    ///
+    /// After an outage of the whole site, the first server that is in DNS waits for `hold_up`, which gives the others
+    /// time to pass. They then return with it.
+    pub fn ends_hold(&self, now: Instant, checks: Findings, situation: Situation) -> bool {
+        let Situation { need, may_act, is_unpublished, is_desired } = situation;
+        let is_site_down = need.site == SiteState::Down;
+
         let is_needed = match checks.held {
             None => return false,
-            Some(Held::ForHoldUp) => situation.need.site == SiteState::Down && !situation.is_desired,
-            Some(Held::ForFlaps) => situation.need.is_high(),
+            Some(_) if !is_site_down && now < self.shared_outage_until => true,
+            Some(Held::ForHoldUp) => is_site_down && is_unpublished && !is_desired,
+            Some(Held::ForFlaps) => need.is_high(),
         };
-        self.despite_failures.is_in || (is_needed && situation.may_act && situation.is_unpublished)
+        self.despite_failures.is_in || (is_needed && may_act)
     }
 
     /// The value of `a.APP`, for an app whose checks alone would give `state`.

@@ -100,7 +100,7 @@ impl OwnApp {
         self.standing.update(now, facts(&self.app, &self.copy), self.situation);
 
         let is_kept = self.standing.despite_failures.is_in();
-        if self.standing.ends_hold(self.app.findings(), self.situation) {
+        if self.standing.ends_hold(now, self.app.findings(), self.situation) {
             self.app.end_hold(now);
         }
         if is_kept {

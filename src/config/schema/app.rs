@@ -47,7 +47,7 @@ pub static OVERLOAD: Setting<App, OverloadWord> = word("overload", OverloadWord:
 pub static MIN_UP: Setting<App, u64> = number_or_percentage("min_up", 0..=MEMBERS_MAX).default(1);
 
 pub static ALL_DOWN: Setting<App, WordOr<AllDownWord, List>> =
-    set("all_down", 1..=UNLIMITED, &texts(1..=64, Format::Ip)).or_word();
+    set("all_down", 1..=UNLIMITED, &texts(1..=64, Format::Ip)).or_word().default(AllDownWord::Best.as_str());
 
 pub static PUBLISH_MAX: Setting<App, Option<u64>> = number("publish_max", 1..=MEMBERS_MAX);
 
@@ -115,6 +115,7 @@ names! {
 names! {
     /// What `all_down` takes instead of a list.
     pub enum AllDownWord {
+        Best = "best",
         Keep = "keep",
         All = "all",
         Empty = "empty",

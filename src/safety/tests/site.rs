@@ -13,7 +13,7 @@ fn servers(words: &str) -> Vec<Instance> {
             "dead" => (State::Dead, AppState::Up, None),
             "suspected" => (State::Alive, AppState::Up, None),
             "kept" => (State::Alive, AppState::Up, Some(Verdict::Strained)),
-            "flaky" | "failing" => (State::Alive, AppState::Down, Verdict::parse(word)),
+            "flaky" | "failing" | "recovered" => (State::Alive, AppState::Down, Verdict::parse(word)),
             state => (State::Alive, AppState::parse(state).unwrap(), None),
         };
         instances.push(Instance { strain: Strain::parse(word), finding, ..instance(node, member, app) });
@@ -77,15 +77,18 @@ fn a_strained_server_relieves_only_another_strained_one() {
 }
 
 #[test]
-fn failing_servers_replace_dead_ones_unless_all_down_is_set() {
+fn all_of_the_best_rank_are_published_unless_all_down_is_set() {
     for (words, all_down, desired) in [
-        ("dead failing down", AllDown::Best, [2]),
-        ("dead failing down", AllDown::Keep, [1]),
-        ("failing failing", AllDown::Best, [1]),
-        ("dead down", AllDown::Best, [1]),
-        ("maint failing", AllDown::Best, [1]),
+        ("dead failing down", AllDown::Best, &[2][..]),
+        ("dead failing down", AllDown::Keep, &[1]),
+        ("failing failing", AllDown::Best, &[1, 2]),
+        ("down down dead", AllDown::Best, &[1, 2]),
+        ("dead down", AllDown::Best, &[1]),
+        ("maint failing", AllDown::Best, &[1]),
+        ("recovered up recovered", AllDown::Best, &[1, 2]),
+        ("recovered up", AllDown::Keep, &[2]),
     ] {
         let decision = decide(&servers(words), Some(&set(&[1])), &policy(MinUp::Count(1), all_down));
-        assert_eq!(decision.desired, Some(set(&desired)), "{words}");
+        assert_eq!(decision.desired, Some(set(desired)), "{words}");
     }
 }
