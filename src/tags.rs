@@ -43,6 +43,8 @@ pub enum Name<'a> {
     LastFailure(&'a str),
     /// What the node has found about this app, if it is impaired or failing.
     Finding(&'a str),
+    /// What its latest checks say, if that differs from the finding.
+    Latest(&'a str),
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
     /// The last release that the node got from `scripts/deploy`.
@@ -107,6 +109,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
             .chain(subject.strip_prefix("q.").map(Finding))
+            .chain(subject.strip_prefix("l.").map(Latest))
             .chain(subject.strip_prefix("s.").map(Strain))
             .chain(subject.strip_prefix("v.").map(Content))
             .chain(subject.strip_prefix("d.").map(Copy))
@@ -139,6 +142,7 @@ impl<'a> Name<'a> {
             Self::FailingName(app) => ("w.n.", app),
             Self::LastFailure(app) => ("w.f.", app),
             Self::Finding(app) => ("w.q.", app),
+            Self::Latest(app) => ("w.l.", app),
             Self::Strain(app) => ("w.s.", app),
             Self::Release => ("t.release", ""),
             Self::Content(app) => ("w.v.", app),

@@ -143,7 +143,7 @@ impl Agent {
             let own = &mut self.apps[index];
             let Some((kind, is_news)) = own.hand_over.poll_event() else { continue };
             let text = if kind.is_alarm() {
-                "the hand-over has stopped working; run `picored doctor` there"
+                "the tests of the hand-over fail; run `picored doctor` there"
             } else {
                 "the hand-over is no longer broken"
             };

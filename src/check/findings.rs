@@ -20,6 +20,16 @@ pub struct Findings {
     pub has_trouble: bool,
     /// Each check that is down has last failed by its status or body.
     pub gives_errors: bool,
+    pub trend: Trend,
+}
+
+/// What the latest results say about an app with recent trouble. It is for reports; DNS waits for more proof.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trend {
+    Passes,
+    #[default]
+    Mixed,
+    Fails,
 }
 
 /// The checks pass again, but the app still counts as down.

@@ -25,7 +25,7 @@ use crate::rng::Rng;
 use crate::time::{Instant, duration, earliest};
 use attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
 use cause::Cause;
-pub use findings::{Findings, Held, Strain};
+pub use findings::{Findings, Held, Strain, Trend};
 use hold::Hold;
 use listener::Listener;
 use names::Names;
@@ -591,6 +591,11 @@ impl App {
             is_flaky: still_answers && level == Level::Flaky,
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
             gives_errors: self.verdict() == AppState::Down && failing().all(Schedule::has_failed_by_answer),
+            trend: self
+                .checks()
+                .map(|check| check.score().trend(now, check.state()))
+                .max()
+                .unwrap_or_default(),
             ..self.findings
         }
     }

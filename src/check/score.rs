@@ -6,7 +6,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use super::CheckConfig;
+use super::{AppState, CheckConfig, Trend};
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
@@ -123,6 +123,20 @@ impl Score {
         self.trouble.as_ref().is_some_and(|trouble| trouble.delay.is_some())
     }
 
+    /// A few results in a row prove nothing about an app that has failed again and again.
+    pub fn trend(&self, now: Instant, state: AppState) -> Trend {
+        let Some(trouble) = self.trouble() else { return Trend::Passes };
+        let is_quiet = trouble.level != Level::Flaky && now.since(trouble.failed_at) >= QUIET_TIME;
+        let is_one_outage =
+            trouble.level != Level::Flaky && (1..=OUTAGE_BURSTS_MAX).contains(&trouble.bursts);
+
+        match state {
+            AppState::Up if is_quiet || (is_one_outage && trouble.has_been_down) => Trend::Passes,
+            AppState::Down if is_one_outage && trouble.delay.is_none() => Trend::Fails,
+            _ => Trend::Mixed,
+        }
+    }
+
     /// Whether more results are needed soon.
     pub fn is_in_doubt(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.points > 0)
@@ -208,5 +222,8 @@ pub fn silence_max(config: &CheckConfig) -> Duration {
 const FAILURE_POINTS: u16 = 20;
 /// It takes at least six separate failures to get here.
 const FLAKY_POINTS: u16 = 100;
+/// An outage, and one failure shortly before it.
+const OUTAGE_BURSTS_MAX: u8 = 2;
+const QUIET_TIME: Duration = Duration::from_secs(60);
 const CHECKS_COUNTED_MAX: u16 = 200;
 const CALM_TIME_MAX: Duration = Duration::from_secs(600);

@@ -85,6 +85,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::DnsDiffers(_)
             | Name::LastFailure(_)
             | Name::Finding(_)
+            | Name::Latest(_)
             | Name::Strain(_)
             | Name::Release
             | Name::Content(_)

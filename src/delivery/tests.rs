@@ -173,6 +173,8 @@ impl Scene {
             last_failure: None,
             old_address: None,
             finding: None,
+            latest: None,
+            hold: None,
             probe: crate::view::Probe::Failed,
             may_return: false,
             is_behind: false,

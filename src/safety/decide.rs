@@ -210,7 +210,8 @@ impl Facts<'_> {
     /// The published addresses of servers that pass again, and are about to end their hold. Otherwise the first that
     /// returns from a shared outage would push them out.
     fn returning(&self) -> Vec<Address> {
-        let is_held = |instance: &Instance| matches!(instance.verdict(), Verdict::Recovered | Verdict::Flapping);
+        let is_held =
+            |instance: &Instance| matches!(instance.verdict(), Verdict::Recovered | Verdict::Flapping);
         if self.policy.all_down != AllDown::Best || !self.instances.iter().any(is_held) {
             return Vec::new();
         }
@@ -269,7 +270,12 @@ impl Facts<'_> {
             _ if inside().any(|instance| rank(instance) == Rank::Excluded) => return None,
             Rank::Failing => Verdict::Failing,
             // So may one that is not heard.
-            Rank::Dead if inside().next().is_some() && inside().all(|instance| instance.verdict() == Verdict::Down) => Verdict::Down,
+            Rank::Dead
+                if inside().next().is_some()
+                    && inside().all(|instance| instance.verdict() == Verdict::Down) =>
+            {
+                Verdict::Down
+            }
             _ => return None,
         };
 

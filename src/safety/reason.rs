@@ -253,9 +253,7 @@ impl fmt::Display for Reason {
                 write!(f, "{node} is published, but this node has never seen it alive and makes no changes")?;
                 advise(f, "if it is gone, run `picored sync`")
             }
-            Self::BestRank => {
-                f.write_str("no server is up, so all of the best rank are published")
-            }
+            Self::BestRank => f.write_str("no server is up, so all of the best rank are published"),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }

@@ -56,15 +56,29 @@ impl<'a> Site<'a> {
         Self { instances, servers: instances.iter().filter(is_meant).collect() }
     }
 
+    /// The state that the safety rules go by.
     pub fn state(&self) -> SiteState {
+        self.state_by(&Instance::verdict)
+    }
+
+    /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
+    pub fn undamped_state(&self, is_published: &dyn Fn(&Instance) -> bool) -> SiteState {
+        self.state_by(&|server| {
+            let is_lost = server.member == State::Suspect && !is_published(server);
+            if is_lost { Verdict::Dead } else { server.undamped_verdict() }
+        })
+    }
+
+    fn state_by(&self, verdict: &dyn Fn(&Instance) -> Verdict) -> SiteState {
         let any = |test: &dyn Fn(&Instance) -> bool| self.servers.iter().any(|server| test(server));
-        let has_failure = any(&|server| !serves(server) && server.verdict() != Verdict::Pending);
+        let serves = |server: &Instance| serves(server) && verdict(server).rank() < Rank::Failing;
+        let has_failure = any(&|server| !serves(server) && verdict(server) != Verdict::Pending);
         // An impaired server comes in as soon as it hears that it is needed.
         let may_serve = any(&|server| {
-            matches!(server.verdict(), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)
+            matches!(verdict(server), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)
         });
 
-        if any(&Instance::is_overloaded) {
+        if any(&|server| server.is_good() && verdict(server).fails_some_requests()) {
             SiteState::Overloaded
         } else if any(&serves) {
             if has_failure { SiteState::Degraded } else { SiteState::Well }

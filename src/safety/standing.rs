@@ -15,8 +15,8 @@ const STAY: u32 = 3;
 /// The same if the site has needed it again as soon as it had left: 4 hours.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
-/// How much later than the first server the others may notice that a shared outage is over.
-const RETURN_SPREAD: Duration = Duration::from_secs(60);
+/// How much later than the first server the others may notice the beginning or the end of a shared outage.
+const SPREAD: Duration = Duration::from_secs(40);
 
 /// What this server has found about itself.
 #[derive(Clone, Copy)]
@@ -40,8 +40,17 @@ pub struct Situation {
 pub struct Standing {
     pub despite_failures: Damping,
     pub despite_copy: Damping,
-    /// Until then, a server that recovers has been down together with the whole site.
-    shared_outage_until: Instant,
+    outage: OwnOutage,
+}
+
+/// Whether this server's outage is its own, or that of the whole site.
+#[derive(Default)]
+struct OwnOutage {
+    since: Option<Instant>,
+    /// Others have gone on serving, so its recovery says nothing about them.
+    is_alone: bool,
+    /// Until then, the site has just been down.
+    is_shared_until: Instant,
 }
 
 /// The damping rule. The others may be well only because this server carries its part. So if load has brought it in, it
@@ -63,9 +72,7 @@ impl Standing {
         let need = situation.need;
         let is_load = config.keeps_overloaded && (need.strained != Strained::None || checks.is_strained);
         let calm_time = config.calm_time();
-        if need.site == SiteState::Down {
-            self.shared_outage_until = now + RETURN_SPREAD;
-        }
+        self.outage.update(now, checks.state, need.site);
 
         // A backup has no visitors, so its passes say nothing about the load.
         let is_untested = situation.is_unpublished
@@ -105,8 +112,10 @@ impl Standing {
 
         let is_needed = match checks.held {
             None => return false,
-            Some(_) if !is_site_down && now < self.shared_outage_until => true,
-            Some(Held::ForHoldUp) => is_site_down && is_unpublished && !is_desired,
+            Some(_) if !is_site_down && now < self.outage.is_shared_until => true,
+            Some(Held::ForHoldUp) => {
+                is_site_down && (self.outage.is_alone || (is_unpublished && !is_desired))
+            }
             Some(Held::ForFlaps) => need.is_high(),
         };
         self.despite_failures.is_in || (is_needed && may_act)
@@ -173,6 +182,22 @@ fn is_worth_its_failures(Facts { config, checks, .. }: Facts<'_>, need: Need) ->
         need.strained == Strained::Most || (need.is_short && (checks.is_flaky || checks.is_slow))
     } else {
         need.is_short && checks.is_flaky && config.removes_flaky
+    }
+}
+
+impl OwnOutage {
+    fn update(&mut self, now: Instant, state: AppState, site: SiteState) {
+        if site == SiteState::Down {
+            self.is_shared_until = now + SPREAD;
+        }
+
+        if state == AppState::Down {
+            let since = *self.since.get_or_insert(now);
+            self.is_alone |= site == SiteState::Degraded && now.since(since) > SPREAD;
+        } else {
+            self.since = None;
+            self.is_alone = false;
+        }
     }
 }
 

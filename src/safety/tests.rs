@@ -86,6 +86,8 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         last_failure: None,
         old_address: None,
         finding: None,
+        latest: None,
+        hold: None,
         probe: crate::view::Probe::Failed,
         may_return: false,
         is_behind: false,

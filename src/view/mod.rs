@@ -47,6 +47,10 @@ pub struct Instance {
     pub fault: Option<Fault>,
     /// See [`Verdict::announced`].
     pub finding: Option<Verdict>,
+    /// What its latest checks say, where damping hides that. Only reports read it.
+    pub latest: Option<Verdict>,
+    /// Why the hold rule keeps it out after an absence. It is set after the choice, and only reports read it.
+    pub hold: Option<Verdict>,
     /// What the verify rule has found, while the server is published and its node does not check it.
     pub probe: Probe,
     /// It has served without its picored, and the site needs it, so an answer publishes it again.
@@ -82,6 +86,8 @@ impl Instance {
             untried: true,
             has_dropped: true,
             finding: None,
+            latest: None,
+            hold: None,
             probe: Probe::Failed,
             may_return: false,
             is_behind: false,
@@ -211,6 +217,7 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
         && addrs.len() > 1
         && new_address(member).is_some()
         && addrs.contains(&gossip);
+    let finding = Verdict::announced(tags, app);
     Some(Instance {
         node: member.name.clone(),
         member: member.state,
@@ -226,7 +233,9 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
         last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
         addrs,
         old_address: has_moved.then_some(gossip),
-        finding: Verdict::announced(tags, app),
+        finding,
+        latest: finding.and_then(|_| Verdict::parse(tags.get(Name::Latest(app))?)),
+        hold: None,
         probe: Probe::Failed,
         may_return: false,
         is_behind: false,

@@ -69,6 +69,25 @@ impl Verdict {
         }
     }
 
+    /// Follows "the server is". Every report has these words.
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Well => "up",
+            Self::Unchecked => "serving unchecked",
+            Self::Pending => "not checked yet",
+            Self::Recovered => "recovering",
+            Self::Flapping => "flapping",
+            Self::OldCopy => "an old copy",
+            Self::Strained => "strained",
+            Self::Slow => "too slow",
+            Self::Flaky => "unreliable",
+            Self::Failing | Self::Down | Self::Dead | Self::ForcedDown => "down",
+            Self::Unreachable => "unreachable",
+            Self::Maintenance => "in maintenance",
+            Self::Left => "gone",
+        }
+    }
+
     pub fn fails_some_requests(self) -> bool {
         matches!(self, Self::Strained | Self::Slow | Self::Flaky)
     }
@@ -106,6 +125,16 @@ impl Instance {
             (None, Probe::Pending) => Verdict::Pending,
             (None, Probe::Failed) if self.member.is_running() => Verdict::Down,
             (None, Probe::Failed) => Verdict::Dead,
+        }
+    }
+
+    /// The verdict by its latest checks. A server that fails them is not called unreachable.
+    pub fn undamped_verdict(&self) -> Verdict {
+        match self.verdict() {
+            Verdict::Unreachable if !self.member.is_running() => Verdict::Dead,
+            Verdict::Unreachable if !self.is_up() => self.by_its_checks(),
+            verdict if verdict.fails_some_requests() => self.latest.unwrap_or(verdict),
+            verdict => verdict,
         }
     }
 

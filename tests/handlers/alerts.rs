@@ -102,7 +102,7 @@ fn a_death_makes_two_mails_and_a_rolling_reboot_one_for_each_server() {
     let down = "api, web: n4 is down (not reachable) and was removed";
     assert_eq!(subjects[0], down);
     assert!(
-        subjects[1].ends_with("; all is well") && cluster.server.mails()[1].contains("and published again"),
+        subjects[1].ends_with("; all is well") && cluster.server.mails()[1].contains("and is published"),
         "{subjects:#?}"
     );
     let is_planned = |subject: &String| subject.contains("as planned");

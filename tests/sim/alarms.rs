@@ -83,7 +83,11 @@ fn a_server_that_stays_published_although_it_is_down_is_marked() {
     }
     assert_eq!(
         published,
-        ["web: n1 (down, to be removed) n2 n3", "web: n2 (down, to be removed) n3", "web: n3 (down)"]
+        [
+            "web: n1 (down, to be removed) n2 n3",
+            "web: n2 (down, to be removed) n3",
+            "web: n1 (down) n2 (down) n3 (down)"
+        ]
     );
 }
 

@@ -87,7 +87,7 @@ fn a_server_that_dies_and_returns_makes_two_messages() {
         world.start(&node);
         assert_eq!(
             read(&mut world, 30),
-            [format!("web: {node} is back after N min and published again; all is well")]
+            [format!("web: {node} is back after N min and is published; all is well")]
         );
     });
 }

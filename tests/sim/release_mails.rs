@@ -13,7 +13,7 @@ use crate::{first_seed, for_seeds, mailbox, mins, number_from_environment, readm
 
 const NO_MAIL: [&str; 0] = [];
 const FAILED: &str = "web: n2 has failed its turn (exit 3) and was removed; 2 of 3 servers serve";
-const BACK: &str = "web: n2 is back after N min and published again; all is well";
+const BACK: &str = "web: n2 is back after N min and is published; all is well";
 
 /// `NODES` and `SITES` set the size.
 #[test]
@@ -167,10 +167,7 @@ fn other_servers_are_reported_during_a_turn_but_not_that_all_is_well() {
     world.set_health("n3", "web", Health::Down);
     assert!(read(&mut world, 3)[0].starts_with("web: n3 is down"));
     world.set_health("n3", "web", Health::Up);
-    assert_eq!(
-        read(&mut world, 3),
-        ["web: n3 is back after N min and published again; 2 of 3 servers serve"]
-    );
+    assert_eq!(read(&mut world, 3), ["web: n3 is back after N min and is published; 2 of 3 servers serve"]);
 }
 
 #[test]

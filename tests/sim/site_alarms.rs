@@ -99,6 +99,46 @@ fn a_second_outage_soon_after_the_first_is_no_overload() {
 }
 
 #[test]
+fn one_failed_check_before_an_outage_does_not_delay_its_alarm() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3, grouped);
+        for index in 0..3 {
+            let name = world.nodes[index].name.clone();
+            world.set_health(&name, "web", Health::Wrong);
+            while !world.ask(index, r#"{"cmd":"status"}"#)["apps"][0]["summary"]
+                .to_string()
+                .contains("failed")
+            {
+                world.run_for(secs(1));
+            }
+            world.set_health(&name, "web", Health::Up);
+        }
+        world.run_for(secs(5));
+
+        set_everywhere(&mut world, "web", Health::Wrong);
+        world.run_for(secs(25));
+        assert_subjects_begin_with(&world, &["SITE DOWN: "]);
+    });
+}
+
+#[test]
+fn a_site_that_was_slow_once_is_reported_as_well_when_it_is() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3, grouped);
+        for (slowness, time) in [(secs(20), mins(2)), (secs(0), secs(80))] {
+            world.nodes.iter_mut().for_each(|node| node.slowness = slowness);
+            world.run_for(time);
+        }
+        assert!(
+            subjects(&world).last().is_some_and(|last| last.starts_with("site recovered")),
+            "{:#?}",
+            subjects(&world)
+        );
+        assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["code"], 0);
+    });
+}
+
+#[test]
 fn no_message_reads_like_a_failover_after_the_last_good_server_has_died() {
     for_seeds(6, |seed| {
         let mut world = cluster(seed, 2 + seed as usize % 2, grouped);

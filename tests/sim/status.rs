@@ -62,7 +62,7 @@ fn a_flaky_server_is_explained_and_an_overloaded_site_warns_with_advice() {
 
         world.node_mut("n2").failure_share = 0.3;
         world.expect_within(mins(20), "n2 is flaky", |world| has_strain(world, "flaky"));
-        assert_says(&status(&mut world, "n1")["servers"][1]["apps"], "web flaky: fails");
+        assert_says(&status(&mut world, "n1")["servers"][1]["apps"], "web unreliable: fails");
         assert_says(&why(&mut world, "n1", "n2"), "it returns after");
 
         for node in &mut world.nodes {
@@ -74,7 +74,7 @@ fn a_flaky_server_is_explained_and_an_overloaded_site_warns_with_advice() {
         for part in ["WARNING", "the site web is overloaded", "add capacity"] {
             assert_says(&status["summary"], part);
         }
-        assert_says(&why(&mut world, "n1", "n2"), "kept because the site is overloaded (fails");
+        assert_says(&why(&mut world, "n1", "n2"), "kept because the site is overloaded");
     });
 }
 
@@ -149,4 +149,15 @@ fn a_pair_mails_its_packet_loss_without_blame_and_ends_the_alarm_despite_a_resta
         assert!(has_mailed(&world, "packet-loss-over"));
         mailbox::judge(&world);
     });
+}
+
+#[test]
+fn an_app_that_fails_within_its_grace_is_a_warning() {
+    let mut world = crate::hand_over::cluster(crate::first_seed());
+    world.set_health("n1", "web", crate::node::Health::Wrong);
+    world.run_for(mins(1));
+    world.crash("n1", Down::Process);
+    world.start("n1");
+    world.run_for(secs(20));
+    assert_says(&status(&mut world, "n1")["problems"], "web has not come up here");
 }

@@ -5,7 +5,6 @@ use crate::agent::inputs::evidence::Evidence;
 use crate::agent::inputs::failures;
 use crate::delivery::AppDecision;
 use crate::safety::addresses::has_instance;
-use crate::safety::site::Need;
 use crate::safety::standing::Situation;
 
 /// Returns whether that changes the facts, so that the decision is out of date.
@@ -24,7 +23,7 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
         app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !has_instance(set, local));
     own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
 
-    let need = Need { site: app.site, ..app.need };
-    own.situation = Situation { need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
+    own.situation =
+        Situation { need: app.need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
     own.review(now) || has_changed
 }

@@ -3,13 +3,14 @@
 use super::Inputs;
 use crate::agent::OwnApp;
 use crate::agent::inputs::evidence::Evidence;
+use crate::agent::outputs::hints::announced_holds;
 use crate::check::AppState;
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
 use crate::membership::{Knowledge, State};
 use crate::safety::addresses::has_instance;
 use crate::safety::publish::{self, Histories, Scope};
 use crate::safety::site::{Need, Site, SiteState};
-use crate::safety::{Reason, Verify, copies, fence};
+use crate::safety::{Decision, Reason, Verify, copies, fence};
 use crate::time::{Instant, earliest};
 use crate::view::{self, Instance, Probe, Verdict};
 
@@ -18,6 +19,8 @@ struct Judged {
     instances: Vec<Instance>,
     /// For this server.
     need: Need,
+    /// For reports.
+    site: SiteState,
 }
 
 impl Inputs<'_> {
@@ -83,6 +86,8 @@ impl Inputs<'_> {
             None => Need { site: site.state(), ..Need::default() },
         };
 
+        let state = site.undamped_state(&|server| published.is_empty() || is_published(server));
+
         // An open port is too little to add a server: it may be a stranger's by now.
         let asks_for_page = matches!(own.policy.verify.as_deref(), Some(Verify::Http { .. }));
         let may_return = |server: &Instance| {
@@ -93,13 +98,13 @@ impl Inputs<'_> {
         for index in Vec::from_iter((0..instances.len()).filter(|&index| may_return(&instances[index]))) {
             instances[index].may_return = true;
         }
-        Judged { instances, need }
+        Judged { instances, need, site: state }
     }
 
     fn choose(
         &self,
         own: &OwnApp,
-        Judged { instances, need }: Judged,
+        Judged { mut instances, need, site }: Judged,
         histories: &mut Histories,
     ) -> AppDecision {
         let evidence @ Evidence { now, .. } = self.evidence;
@@ -114,13 +119,12 @@ impl Inputs<'_> {
         drop(app);
         overall.until = earliest([overall.until, own.drop_is_intended_at.filter(|at| *at > now)]);
 
-        let site = match (need.site, &self.evidence.rules.may_act) {
-            // This node is cut off, so the others may well serve.
-            (SiteState::Down, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. })) => {
-                SiteState::Unknown
-            }
-            (state, _) => state,
-        };
+        self.note_holds(own, &overall, &mut instances);
+
+        // If this node is cut off, the others may well serve.
+        let is_cut_off =
+            matches!(evidence.rules.may_act, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. }));
+        let doubted = |state| if is_cut_off && state == SiteState::Down { SiteState::Unknown } else { state };
 
         let answers_wrongly = own.app.answers_wrongly();
         let fence = fence::App {
@@ -132,8 +136,8 @@ impl Inputs<'_> {
         };
         let is_broken = answers_wrongly && own.state() == AppState::Down;
         AppDecision {
-            site,
-            need,
+            site: doubted(site),
+            need: Need { site: doubted(need.site), ..need },
             substitutes: fence.substitutes(),
             serving_ports: if is_broken { Vec::new() } else { fence::ports(own.app.config(), &own.policy) },
             name: name.clone(),
@@ -149,6 +153,26 @@ impl Inputs<'_> {
             cause: self.identity.cause(own, self.overrides).map(Into::into),
             sites: Vec::new(),
             has_backups: own.policy.backup.is_some(),
+        }
+    }
+
+    /// Notes why a server that has returned is not published yet, by this node's rules or else by the runner's.
+    fn note_holds(&self, own: &OwnApp, decision: &Decision, instances: &mut [Instance]) {
+        let published = own.shared_record(self.delivery).map(Record::addresses);
+        let mut announced = None;
+
+        for instance in instances.iter_mut().filter(|instance| instance.is_good()) {
+            instance.hold = match decision.held.iter().find(|(address, _)| address.node == instance.node) {
+                Some((_, Reason::JustBack { .. })) => Some(Verdict::Recovered),
+                Some((_, Reason::Flaps { .. })) => Some(Verdict::Flapping),
+                None if published.is_some_and(|set| !has_instance(set, instance))
+                    && decision.desires(&instance.node) =>
+                {
+                    let holds = announced.get_or_insert_with(|| announced_holds(self.evidence.membership));
+                    holds.iter().find(|(node, _)| **node == *instance.node).map(|(_, verdict)| *verdict)
+                }
+                _ => None,
+            };
         }
     }
 

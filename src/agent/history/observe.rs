@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use super::open_span::{OpenSpan, find};
 use crate::agent::{Agent, OwnApp};
-use crate::check::{App, AppState};
+use crate::check::AppState;
+use crate::delivery::inputs::server_status::{Contact, Placement, ServerStatus};
 use crate::delivery::{AppDecision, MAINT_ASSUMED, Place, Verified};
 use crate::history::span::{Authority, Observation, State};
 use crate::membership::State as Member;
@@ -13,11 +14,12 @@ use crate::safety::hand_over::takes_over;
 use crate::safety::site::SiteState;
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::{Fault, Instance, Verdict};
+use crate::view::{Instance, Verdict};
 
 /// What is known of one instance in this pass.
 struct Server<'a> {
     instance: &'a Instance,
+    status: ServerStatus<'a>,
     probe: Option<&'a Verified>,
     /// See [`Observation::published`].
     published: Option<u16>,
@@ -45,11 +47,12 @@ impl Agent {
         for instance in &app.instances {
             let server = Server {
                 instance,
+                status: app.status(instance),
                 probe: app.verified.iter().find(|probe| probe.node == instance.node),
                 published: set.map(|set| if is_in(set, instance) { count as u16 } else { 0 }),
                 previous: find(&own.history.spans, &instance.node),
             };
-            if let Some(mut observation) = self.observe_server(now, &own.app, &server) {
+            if let Some(mut observation) = self.observe_server(now, &server) {
                 observation.is_handed_over = observation.state == State::Down
                     && instance.node == self.identity.node
                     && hands_over(own, app, instance);
@@ -112,10 +115,9 @@ impl Agent {
     }
 
     /// `None` is time that was not seen.
-    fn observe_server(&self, now: Instant, own_app: &App, server: &Server<'_>) -> Option<Observation> {
+    fn observe_server(&self, now: Instant, server: &Server<'_>) -> Option<Observation> {
         let is_own = server.instance.node == self.identity.node;
         let state = match server.state()? {
-            State::Down if is_own && !server.instance.forced => state_of_own_down_app(own_app),
             State::Off if self.due_back_at(now, server.instance).is_some_and(|at| at <= now) => State::Failed,
             state => state,
         };
@@ -154,44 +156,33 @@ impl Agent {
 }
 
 impl Server<'_> {
-    /// The state that every node can see. While the verdict on a member is open, it stays as it was.
+    /// While the verdict on a member is open, its state stays as it was.
     fn state(&self) -> Option<State> {
-        let Self { instance, probe, .. } = self;
+        let ServerStatus { verdict, contact, placement, is_strained, .. } = self.status;
         let previous = self.previous.map(|span| span.observation);
         let was_just_removed = previous.is_some_and(Observation::is_published) && self.published == Some(0);
 
-        Some(match (instance.member, instance.effective()) {
-            (Member::Left, _) => State::Left,
-            (Member::Dead, AppState::Maint) => State::Off,
-            (_, AppState::Maint) => State::Maintenance,
+        Some(match verdict {
+            Verdict::Left => State::Left,
+            Verdict::Maintenance if contact == Contact::Failed => State::Off,
+            Verdict::Maintenance => State::Maintenance,
+            Verdict::Dead => State::Failed,
+            Verdict::Unreachable => State::Unreachable,
+            Verdict::Unchecked => State::Up,
 
-            _ if instance.is_silent() => State::Failed,
-            _ if instance.fault == Some(Fault::Unreachable) && instance.is_up() => State::Unreachable,
-            _ if probe.is_some_and(|probe| probe.answered) => State::Up,
-            _ if probe.is_some_and(|probe| probe.last.is_none()) => previous?.state,
-
-            (Member::Dead, _) => State::Failed,
             // Only the node that runs the handler finds a suspect silent.
-            (Member::Suspect, AppState::Up) if was_just_removed => State::Failed,
-            (Member::Suspect, _) => previous?.state,
+            _ if contact == Contact::Suspected && was_just_removed && self.instance.is_up() => State::Failed,
+            _ if contact == Contact::Suspected => previous?.state,
+            Verdict::Pending => self.probe.and(previous)?.state,
 
-            _ if instance.is_overloaded() || instance.verdict() == Verdict::Flaky => State::Flaky,
-            (_, AppState::Down) => State::Down,
-            (_, AppState::Up) => State::Up,
-            (_, AppState::Unknown) if probe.is_some() => State::Down,
-            (_, AppState::Unknown) => return None,
+            Verdict::Well => State::Up,
+            Verdict::Recovered | Verdict::Flapping if placement == Placement::Held => State::Up,
+            Verdict::Recovered | Verdict::Flapping => State::Recovered,
+            Verdict::OldCopy if placement != Placement::Out => State::Up,
+            Verdict::Strained | Verdict::Slow | Verdict::Flaky => State::Flaky,
+            Verdict::Failing if is_strained => State::Flaky,
+            Verdict::OldCopy | Verdict::Failing | Verdict::Down | Verdict::ForcedDown => State::Down,
         })
-    }
-}
-
-/// An app that is announced as down may serve all or some of its visitors. Only its own node knows.
-fn state_of_own_down_app(app: &App) -> State {
-    if app.findings().held.is_some() {
-        State::Recovered
-    } else if app.findings().is_strained {
-        State::Flaky
-    } else {
-        State::Down
     }
 }
 

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use crate::agent::logging::event_text;
 use crate::agent::logging::events::Event;
-use crate::agent::outputs::hints::announced_hold;
+use crate::agent::outputs::hints::announced_holds;
 use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::check::version::Reading;
@@ -77,7 +77,7 @@ impl Agent {
             has_all_tags: self.membership.members().all(has_current_tags),
             is_unreadable: own.app.version() == Reading::Unreadable,
             has_failed,
-            is_held_out: announced_hold(&self.membership, me).is_some(),
+            is_held_out: announced_holds(&self.membership).iter().any(|(node, _)| **node == **me),
             is_turn_taken: self
                 .membership
                 .members()

@@ -10,7 +10,7 @@ use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent, AppConfig};
 use crate::check::attempt::{Expiry, Outcome};
 use crate::check::version::Reading;
-use crate::check::{self, App, AppState, Findings, Strain, names};
+use crate::check::{self, App, AppState, Findings, Strain, Trend, names};
 use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
@@ -133,6 +133,18 @@ impl OwnApp {
 
     pub fn finding(&self) -> Option<Verdict> {
         self.standing.finding(self.facts()).filter(|_| self.follows_checks())
+    }
+
+    /// The value of `w.l.APP`.
+    pub fn latest(&self) -> Option<Verdict> {
+        self.finding().filter(|finding| finding.fails_some_requests())?;
+        match self.app.findings().trend {
+            Trend::Mixed => None,
+            Trend::Passes if self.copy.state.has_missed_release() => Some(Verdict::OldCopy),
+            Trend::Passes if self.state() == AppState::Up => Some(Verdict::Well),
+            Trend::Passes => Some(Verdict::Recovered),
+            Trend::Fails => Some(Verdict::Failing),
+        }
     }
 
     pub fn strain(&self) -> Option<Strain> {

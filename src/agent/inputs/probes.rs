@@ -82,18 +82,32 @@ impl Agent {
     }
 
     /// `node-failed` does not wait for a probe, so the node that would report it probes the suspects beforehand.
+    ///
+    /// No rule asks about a backup without its picored. For its verdict, every node probes it for as long as it answers.
     fn alarm_probes(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
+        let is_backup =
+            |it: &Instance| app.has_backups && it.member == State::Dead && !app.overall.desires(&it.node);
+        let has_answered = |it: &Instance| {
+            self.rules
+                .probes
+                .last(&Key::node(&app.name, &it.node, Purpose::Alarm))
+                .is_some_and(|last| last.answered)
+        };
         let is_open = |it: &&Instance| match it.member {
             State::Suspect => it.may_be_up(),
-            _ => it.may_still_serve() && now.since(it.since) < VERIFY_EVERY,
+            _ => {
+                it.may_still_serve()
+                    && (now.since(it.since) < VERIFY_EVERY || (is_backup(it) && has_answered(it)))
+            }
         };
-        let mut open = app.instances.iter().filter(is_open).take(WATCHES_MAX).peekable();
+
+        let mut open = Vec::from_iter(app.instances.iter().filter(is_open).take(WATCHES_MAX));
         let members = || Vec::from_iter(self.membership.members());
-        if open.peek().is_none() || !self.delivery.would_report_failure(&self.world(now, &members())) {
-            return Vec::new();
+        if !open.is_empty() && !self.delivery.would_report_failure(&self.world(now, &members())) {
+            open.retain(|it| is_backup(it));
         }
         let prober = Prober { own, app, me: &self.identity.node };
-        let probes = open.filter_map(|it| prober.endpoint(it, Purpose::Alarm));
+        let probes = open.into_iter().filter_map(|it| prober.endpoint(it, Purpose::Alarm));
         probes.map(|probe| Wanted { since: self.rules.started, ..probe }).collect()
     }
 

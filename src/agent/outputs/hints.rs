@@ -1,12 +1,11 @@
 //! Tags that only explain. They tell the other nodes' `status`, `why` and alerts what those cannot see for themselves.
 
-use std::rc::Rc;
-
 use crate::agent::Agent;
 use crate::encoding::names::{Named, names};
 use crate::membership::Membership;
 use crate::safety::Reason;
 use crate::tags::{Entry, Name};
+use crate::view::Verdict;
 
 /// After a partition, half of a large cluster may be held at once.
 const HOLDS_MAX: usize = 4;
@@ -22,6 +21,9 @@ names! {
 impl Agent {
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
+        for own in &self.apps {
+            hints.extend(own.latest().map(|verdict| Name::Latest(own.name()).with(verdict.as_str())));
+        }
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
         hints
     }
@@ -52,13 +54,13 @@ fn hold_hint(reason: &Reason) -> Option<Entry> {
     }
 }
 
-/// Why a runner holds `node` out, if one does.
-pub fn announced_hold(membership: &Membership, node: &Rc<str>) -> Option<Reason> {
-    let mut running = membership.members().filter(|member| member.state.is_running());
-    let hold = running.find_map(|member| Hold::named(member.tags().get(Name::HeldOut(node))?))?;
-
-    Some(match hold {
-        Hold::JustBack => Reason::JustBack { node: node.clone() },
-        Hold::Flaps => Reason::Flaps { node: node.clone() },
-    })
+/// The servers that a runner holds out.
+pub fn announced_holds(membership: &Membership) -> Vec<(&str, Verdict)> {
+    let running = membership.members().filter(|member| member.state.is_running());
+    let verdict =
+        |word| if Hold::named(word) == Some(Hold::Flaps) { Verdict::Flapping } else { Verdict::Recovered };
+    running
+        .flat_map(|member| member.tags().each(Name::HeldOut))
+        .map(|(node, word)| (node, verdict(word)))
+        .collect()
 }

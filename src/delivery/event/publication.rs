@@ -176,7 +176,11 @@ impl<'a> Server<'a> {
         }
 
         let member = self.instance.member;
-        let state = if member.is_running() { self.instance.effective().as_str() } else { member.as_str() };
+        let state = if member.is_running() {
+            self.app.status(self.instance).verdict.words()
+        } else {
+            member.as_str()
+        };
         let mut problem = state.to_string();
         if self.probe_result() == Some(false) {
             problem += ", site down";

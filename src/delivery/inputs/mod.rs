@@ -4,6 +4,7 @@ pub(super) mod config;
 pub mod env_file;
 pub(super) mod event_kind;
 pub(super) mod occurrence;
+pub mod server_status;
 pub mod tag;
 pub mod turn_tag;
 pub mod world;

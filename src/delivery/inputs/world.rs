@@ -40,6 +40,7 @@ pub struct World<'a> {
 pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,
+    /// For reports. The safety rules have the damped state in `need`.
     pub site: SiteState,
     /// How much the site needs this server.
     pub need: Need,

@@ -13,8 +13,10 @@ use crate::driver::os::exit;
 use crate::history::Pending;
 use crate::history::archive::report::{App, Outage, Report};
 use crate::history::row::DAY;
+use crate::history::span::State;
 use crate::text::{duration, rfc3339};
 use crate::tools::history_files;
+use crate::view::Verdict;
 
 const COUNTED: &str = "A failure counts for its server's share of the visitors, from its start until
 DNS has changed and the TTL has run out. A partial failure counts by its share
@@ -88,7 +90,10 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
         };
         let length = secs(outage.secs.into()) + if outage.ongoing { " so far" } else { "" };
         let lost = secs(outage.lost_ms.div_ceil(1000).into());
-        table.row(&[&began, server, &apps, outage.state.as_str(), &length, &lost]);
+        // The history has one state for both.
+        let partial = [Verdict::Slow, Verdict::Flaky].map(Verdict::words).join(" or ");
+        let state = if outage.state == State::Flaky { &partial } else { outage.state.as_str() };
+        table.row(&[&began, server, &apps, state, &length, &lost]);
     }
     table.render(false)
 }

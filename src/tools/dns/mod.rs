@@ -72,6 +72,9 @@ pub struct Answer {
     asked: Vec<NameServer>,
     #[serde(skip)]
     answered: Vec<SocketAddr>,
+    /// Which server has given which address.
+    #[serde(skip)]
+    sources: Vec<(SocketAddr, IpAddr)>,
 }
 
 impl Managed<'_> {
@@ -232,7 +235,7 @@ impl Client {
         let before = answer.answered.len();
         for (server, reply) in self.ask(&answer.asked, name, kind) {
             if reply.is_authoritative {
-                answer.add(&reply.records);
+                answer.add(server, &reply.records);
                 answer.answered.push(server);
             }
         }
@@ -277,12 +280,13 @@ impl Answer {
         if self.is_proxied { PROXY_SECS } else { self.ttl }
     }
 
-    fn add(&mut self, records: &[Record]) {
+    fn add(&mut self, server: SocketAddr, records: &[Record]) {
         for record in records {
             if let Data::Alias(target) = &record.data {
                 self.alias = Some(target.clone());
             }
             let Data::Address(addr) = record.data else { continue };
+            self.sources.push((server, addr));
             if !self.has(addr) {
                 self.addresses.push(addr.to_string());
             }

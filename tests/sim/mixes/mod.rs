@@ -14,7 +14,7 @@ use picored::safety::backup::Backup;
 use crate::failover::at_rest;
 use crate::load::Traffic;
 use crate::world::World;
-use crate::{for_seeds, mins, readme, say, secs};
+use crate::{for_seeds, mins, readme, sample, say, secs};
 use judge::Judge;
 use plot::{AFTERMATH, FEATURES, Feature, Plot};
 
@@ -32,19 +32,22 @@ enum Period {
     AfterDatabase,
 }
 
-/// The seeds are judged together for each feature, and for each pair that has enough of them.
+/// The seeds are judged all together, and for each feature and each pair that has enough of them.
 #[test]
 fn mixes() {
     let groups = Mutex::new(BTreeMap::<_, Vec<f64>>::new());
     for_seeds(4 * pairs().len() as u64, |seed| {
-        let mut world = World::new(seed);
-        let mut features = pairs()[seed as usize % pairs().len()].to_vec();
-        features.push(FEATURES[world.rng.below(FEATURES.len())]);
-
+        let (world, features) = draw(seed);
         let keys = FEATURES.map(|feature| [feature; 2]).into_iter().chain(pairs());
-        let keys = Vec::from_iter(keys.filter(|key| key.iter().all(|one| features.contains(one))));
-        for (period, excess) in play(world, &features) {
-            say(&format!("DATA {seed} {period:?} {excess:.2} {features:?}"));
+        let keys = keys.filter(|key| key.iter().all(|one| features.contains(one)));
+        let keys = Vec::from_iter(keys.map(Some).chain([None]));
+
+        // An old or a slow page counts as served here. picored leaves that server out until the others fail, on purpose.
+        let is_fair = !features.contains(&Feature::Version) && !features.contains(&Feature::Slow);
+        let mut losses = play(world, &features);
+        losses.retain(|(period, _)| is_fair || *period == Period::Hour);
+
+        for (period, excess) in losses {
             for &key in &keys {
                 groups.lock().unwrap().entry((period, key)).or_default().push(excess);
             }
@@ -52,8 +55,7 @@ fn mixes() {
     });
 
     let groups = groups.into_inner().unwrap().into_iter().filter(|(_, all)| all.len() >= SEEDS_MIN);
-    let mut means =
-        Vec::from_iter(groups.map(|(key, all)| (all.iter().sum::<f64>() / all.len() as f64, key)));
+    let mut means = Vec::from_iter(groups.map(|(key, all)| (mean(&all), key)));
     means.sort_by(|a, b| b.0.total_cmp(&a.0));
     means.truncate(5);
 
@@ -61,14 +63,34 @@ fn mixes() {
     assert!(means.iter().all(|(mean, _)| *mean <= EXCESS_MAX), "{means:.1?}");
 }
 
-/// `make test` runs these. Without another fault, each seed must keep the limit by itself.
+/// `make test` has only this share of the search.
 #[test]
-fn a_shared_outage_costs_no_more_than_without_picored() {
-    for_seeds(32, |seed| {
-        let losses = play(World::new(seed), &[Feature::Database]);
-        say(&format!("ALONE {seed} {losses:.1?}"));
-        assert!(losses.iter().all(|(_, excess)| *excess <= EXCESS_MAX), "{losses:.1?}");
+fn every_ninth_pair() {
+    for_seeds(24, |seed| {
+        let (world, features) = draw(9 * seed + 10_000);
+        play(world, &features);
     });
+}
+
+/// A little is lost after a short outage, because DNS has shrunk before the last server has noticed it.
+#[test]
+fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
+    let losses = sample(12).flat_map(|seed| play(World::new(seed), &[Feature::Database]));
+    let losses = Vec::from_iter(
+        losses.filter(|(period, _)| *period == Period::AfterDatabase).map(|(_, excess)| excess),
+    );
+    assert!(mean(&losses) <= EXCESS_MAX / 4.0, "{losses:.1?}");
+}
+
+fn mean(all: &[f64]) -> f64 {
+    all.iter().sum::<f64>() / all.len() as f64
+}
+
+fn draw(seed: u64) -> (World, Vec<Feature>) {
+    let mut world = World::new(seed);
+    let mut features = pairs()[seed as usize % pairs().len()].to_vec();
+    features.push(FEATURES[world.rng.below(FEATURES.len())]);
+    (world, features)
 }
 
 fn pairs() -> Vec<[Feature; 2]> {

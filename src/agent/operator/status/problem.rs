@@ -60,6 +60,8 @@ pub enum Problem<'a> {
     AllAppsDown,
     /// `checks` is their summary, which is only known for this node.
     Down { app: &'a str, instance: &'a control::Instance, checks: Option<&'a str> },
+    /// The checks fail here, and do not count yet.
+    NotStarted { app: &'a str, checks: String },
     /// The maintenance was set on another node. One that was set here is an `Override`.
     Maint { app: &'a str, instance: &'a control::Instance },
     /// The published set is unknown, and the First run rule holds the job back.
@@ -167,15 +169,12 @@ impl fmt::Display for Problem<'_> {
             Self::Override(entry) => of_override(f, entry),
             Self::AllAppsDown => f.write_str("all apps of this node are down"),
             Self::Down { app, instance, checks } => {
-                let state = match instance.verdict.known() {
-                    Some(Verdict::OldCopy) => "has an old copy",
-                    Some(Verdict::Slow) => "is too slow",
-                    _ => "is down",
-                };
-                write!(f, "{app} {state} at {}", instance.node)?;
+                let verdict = instance.verdict.known().unwrap_or(Verdict::Down);
+                write!(f, "{app} is {} at {}", verdict.words(), instance.node)?;
                 // A check's output does not explain a forced state.
                 if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }
             }
+            Self::NotStarted { app, checks } => write!(f, "{app} has not come up here: {checks}"),
             Self::Maint { app, instance } => {
                 write!(f, "{app} is in maintenance at {}", instance.node)?;
                 optional(f, ", set on ", instance.withdrawn_by.as_deref())

@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use super::problem::{HandlerFault, Problem, Severity};
-use super::view::{View, refuses, unreached};
+use super::view::{View, hold, refuses, unreached};
 use crate::agent::OwnApp;
 use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::throttle::Kind;
@@ -197,6 +197,9 @@ impl<'a> View<'a> {
     fn faults(&'a self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
         let (app, overall) = (&*decision.name, &decision.overall);
         let reports = Reports::read(app, own.policy.outside, self.membership.members());
+        if own.awaits_checks() && own.app.has_just_failed() {
+            problems.push(Problem::NotStarted { app, checks: own.summary(self.now) });
+        }
         for instance in &decision.instances {
             let node = &instance.node;
             let is_out = || overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
@@ -209,7 +212,7 @@ impl<'a> View<'a> {
             } else if let Some(text) = unreachable_text(&self.identity.node, own, &reports, instance) {
                 problems.push(Problem::Logged(format!("{app}: {text}")));
             }
-            if let Some(reason @ Reason::Flaps { .. }) = self.hold(decision, instance) {
+            if let Some(reason @ Reason::Flaps { .. }) = hold(decision, instance) {
                 problems.push(Problem::Safety { app, reason });
             }
         }

@@ -10,6 +10,7 @@ use crate::agent::operator::turn_state::Before;
 use crate::agent::{OwnApp, VERSION};
 use crate::check::schedule::Schedule;
 use crate::control;
+use crate::delivery::inputs::server_status::Placement;
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
 use crate::safety::copies::CopyState;
@@ -115,14 +116,14 @@ impl View<'_> {
             member: instance.member.into(),
             state: instance.app.into(),
             forced: instance.forced,
-            verdict: instance.verdict().into(),
+            verdict: decision.status(instance).verdict.into(),
             relieves: may_relieve(own, local, instance),
             takes_over: local.is_some_and(|local| takes_over(instance, local)),
             strain: instance.strain.map(Into::into),
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),
-            held_out: self.hold(decision, instance).is_some(),
+            held_out: decision.status(instance).placement == Placement::Held,
         });
         let checks = own.app.checks().filter(|_| verbose);
         control::App {

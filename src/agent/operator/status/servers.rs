@@ -1,15 +1,15 @@
 //! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
 
 use super::view::View;
-use crate::check::AppState;
 use crate::control;
+use crate::delivery::inputs::server_status::{Placement, VerdictCause};
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::why_failed;
 use crate::delivery::{AppDecision, Config};
 use crate::membership::{Member, PacketLoss};
 use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
-use crate::view::{Fault, Verdict};
+use crate::view::Verdict;
 
 impl<'a> View<'a> {
     pub fn server(&self, member: &Member) -> control::Server {
@@ -33,21 +33,22 @@ impl<'a> View<'a> {
 
     /// Such as `web down: connection refused`.
     fn app_text(&self, member: &Member, app: &AppDecision) -> Option<String> {
-        let instance = app.instance(&member.name)?;
-        let state = match (instance.effective(), instance.fault) {
-            _ if !member.state.is_running() => "unknown",
-            (AppState::Up, Some(Fault::Silent)) => "silent",
-            (AppState::Up, Some(Fault::Unreachable)) => "unreachable",
-            (AppState::Up, _) if self.hold(app, instance).is_some() => "up but held out",
-            (AppState::Up, _) if instance.is_overloaded() => "kept",
-            (AppState::Down, _) if instance.verdict() == Verdict::Flaky => "flaky",
-            (AppState::Down, _) if instance.verdict() == Verdict::OldCopy => "out",
-            (AppState::Maint, _) => "in maintenance",
-            (state, _) => state.as_str(),
+        let status = app.status(app.instance(&member.name)?);
+        let placement = match status.placement {
+            Placement::Kept => " but kept",
+            Placement::Held => " and held out",
+            Placement::Published | Placement::Backup | Placement::Out => "",
         };
-        let cause = self.cause(&member.name, &app.name).filter(|_| member.state.is_running());
-        let cause = if instance.forced { Some("forced".into()) } else { cause };
-        Some(format!("{} {state}{}", app.name, cause.map(|cause| format!(": {cause}")).unwrap_or_default()))
+
+        let cause = match status.cause {
+            VerdictCause::Forced => Some("forced".into()),
+            _ if status.verdict == Verdict::Well => {
+                return Some([&app.name, " ", status.verdict.words()].concat());
+            }
+            _ => self.cause(&member.name, &app.name).filter(|_| status.is_heard()),
+        };
+        let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+        Some(format!("{} {}{placement}{cause}", app.name, status.verdict.words()))
     }
 
     /// Why `member` could not run this job.

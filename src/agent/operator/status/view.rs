@@ -7,15 +7,14 @@ use core::ops::Deref;
 use super::problem::Mismatch;
 use crate::agent::Agent;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
-use crate::agent::outputs::hints::announced_hold;
 use crate::collections::sorted_set;
+use crate::delivery::inputs::server_status::Placement;
 use crate::delivery::{AppDecision, HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Member, Membership, PacketLoss, State};
 use crate::safety::Reason;
-use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
 use crate::time::Instant;
-use crate::view::Instance;
+use crate::view::{Instance, Verdict};
 use crate::wire;
 
 pub struct View<'a> {
@@ -58,21 +57,6 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Why a server that has returned is not published yet, by this node's rules or else by the runner's.
-    pub fn hold(&self, app: &AppDecision, instance: &Instance) -> Option<Reason> {
-        if let Some((_, reason)) = app.overall.held.iter().find(|(address, _)| address.node == instance.node)
-        {
-            return matches!(reason, Reason::JustBack { .. } | Reason::Flaps { .. }).then(|| reason.clone());
-        }
-
-        let published =
-            self.apps.iter().find(|own| *own.name() == *app.name)?.shared_record(&self.delivery)?;
-        if has_instance(published.addresses(), instance) || !app.overall.desires(&instance.node) {
-            return None;
-        }
-        announced_hold(&self.membership, &instance.node)
-    }
-
     pub fn packet_loss(&self, member: &Member) -> PacketLoss {
         if member.name == self.identity.node {
             self.membership.packet_loss().clone()
@@ -90,6 +74,14 @@ impl<'a> View<'a> {
             false => self.membership.member(node)?.tags().get(Name::Why(app)).map(to_text),
         }
     }
+}
+
+/// Why a server that has returned is not published yet.
+pub fn hold(app: &AppDecision, instance: &Instance) -> Option<Reason> {
+    let (status, node) = (app.status(instance), instance.node.clone());
+    let reason =
+        if status.verdict == Verdict::Flapping { Reason::Flaps { node } } else { Reason::JustBack { node } };
+    (status.placement == Placement::Held).then_some(reason)
 }
 
 /// The `join` entries that lead to no running member.

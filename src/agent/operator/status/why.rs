@@ -1,24 +1,24 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
 use super::problem::untried_text;
-use super::view::View;
+use super::view::{View, hold};
 use crate::agent::OwnApp;
 use crate::agent::decisions::sets::app_input;
 use crate::agent::inputs::observer::{unreachable_text, unreached};
 use crate::agent::logging::event_text::SILENT;
-use crate::agent::operator::rolling::turn_ends;
-use crate::check::{AppState, Strain};
+use crate::check::AppState;
 use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_within_limit};
+use crate::delivery::inputs::server_status::{Contact, Placement, ServerStatus, VerdictCause};
 use crate::delivery::inputs::tag;
 use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Record, Verified};
-use crate::membership::{Member, State};
+use crate::membership::Member;
 use crate::safety::addresses::{self, Address, contains, difference, has_node, union};
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
 use crate::tags::Name;
 use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
-use crate::view::{Instance, Verdict};
+use crate::view::{Instance, Rank, Verdict};
 
 /// The most addresses in a shortened reply. With the longest names and reasons they fill half of `REPLY_MAX`.
 const ADDRESSES_MAX: usize = 500;
@@ -129,7 +129,7 @@ impl View<'_> {
         let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
         let late: Vec<&str> = late.map(|(name, _)| *name).collect();
         if !late.is_empty() {
-            let hold = instance.and_then(|instance| self.hold(app, instance));
+            let hold = instance.and_then(|instance| hold(app, instance));
             remarks += &match hold {
                 Some(reason) if publish == Some(true) => {
                     format!("; held out by the runner, because {reason}")
@@ -144,7 +144,7 @@ impl View<'_> {
             node: entry.node.to_string(),
             publish,
             shown: same(by_handler.iter().map(|(_, shown)| *shown)),
-            verdict: instance.map(|instance| instance.verdict().into()),
+            verdict: instance.map(|instance| app.status(instance).verdict.into()),
             strain: instance.and_then(|instance| instance.strain).map(Into::into),
             flags: flags.into_iter().map(Into::into).collect(),
             why: state + &remarks,
@@ -189,7 +189,7 @@ impl View<'_> {
             return (text.into(), Some(Flag::Reassigned));
         }
         let publish = decision.overall.desired.as_deref().map(|set| contains(set, entry.addr));
-        let text = match (implied_by_state(instance), publish, &decision.overall.guard) {
+        let text = match (implied_by(decision.status(instance)), publish, &decision.overall.guard) {
             (Some(wanted), Some(publish), Some(guard)) if wanted != publish => {
                 format!(", but {}", self.explain(guard))
             }
@@ -200,55 +200,82 @@ impl View<'_> {
         (text, None)
     }
 
-    /// Describes the instance's state and who set it.
+    /// Describes how the server is, and whether its picored is heard.
     fn why_state(&self, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> Flagged {
-        let is_own = instance.node == self.identity.node;
+        let status = decision.status(instance);
         let age = duration(self.now.since(instance.since));
-        if instance.member == State::Left {
-            return (format!("left the cluster {age} ago"), None);
-        }
-        if let Some(by) = &instance.withdrawn_by {
-            return (format!("in maintenance, set on {by}"), None);
-        }
-        let found = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
-        let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
-        let by = by.map_or(String::new(), |by| format!(" by {by}"));
-        let cause = || self.cause(&instance.node, &decision.name);
-        let app = match instance.app {
-            AppState::Maint if self.membership.member(&instance.node).and_then(turn_ends).is_some() => {
-                let reason = cause().map(|reason| format!(" ({reason})")).unwrap_or_default();
-                format!("in maintenance{by}: its turn to reboot or to run a command{reason}")
-            }
-            AppState::Maint => format!("in maintenance{by}"),
-            state if instance.forced => format!("forced {}{by}", state.as_str()),
-            AppState::Unknown if instance.has_dropped => "its file no longer has this app".into(),
-            AppState::Unknown if instance.untried => untried_text(cause().as_deref()),
-            AppState::Unknown => "no check result yet".into(),
-            AppState::Up => self.up_with_other_copy(&decision.name, instance).unwrap_or("up".into()),
-            AppState::Down if instance.verdict() == Verdict::OldCopy => {
-                format!("out: {}", visible(cause().as_deref().unwrap_or("its copy is behind")))
-            }
-            AppState::Down if is_own => format!("down: {}", own.summary(self.now)),
-            AppState::Down => format!("down: {}", visible(cause().as_deref().unwrap_or("its checks fail"))),
-        };
-        let app = app + &strain_text(instance, cause().as_deref());
-        let is_well = instance.app == AppState::Up && !instance.forced && !instance.is_overloaded();
-        match instance.member {
-            _ if instance.is_silent() => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
-            State::Dead => {
+        let text = self.why_verdict(own, &instance.node, status);
+
+        match status.contact {
+            Contact::Left => (format!("left the cluster {age} ago"), None),
+            _ if matches!(status.cause, VerdictCause::WithdrawnBy(_)) => (text, None),
+            Contact::Silent => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
+            Contact::Failed => {
                 let tried = decision.verified.iter().find(|tried| tried.node == instance.node);
                 let (probe, flag) = tried.map(|tried| verify_text(self.now, tried)).unwrap_or_default();
-                (format!("failed {age} ago, last known state: {app}{probe}"), flag)
+                (format!("failed {age} ago, {text}{probe}"), flag)
             }
-            State::Suspect => (format!("{app}, suspected"), None),
-            _ => (app, is_well.then_some(Flag::Well)),
+            Contact::Suspected => (format!("{text}, suspected"), None),
+            Contact::Heard => {
+                let is_well = status.verdict == Verdict::Well && status.cause == VerdictCause::Checks;
+                (text, is_well.then_some(Flag::Well))
+            }
         }
     }
 
-    fn up_with_other_copy(&self, app: &str, instance: &Instance) -> Option<String> {
-        let member = self.membership.member(&instance.node)?;
+    /// The verdict with its cause, or with who has set it.
+    fn why_verdict(&self, own: &OwnApp, node: &str, status: ServerStatus<'_>) -> String {
+        let found = self.operator.overrides.of_own(own.name()).filter(|_| *node == *self.identity.node);
+        let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
+        let by = by.map_or(String::new(), |by| format!(" by {by}"));
+        let (words, cause) = (status.verdict.words(), self.cause(node, own.name()));
+
+        match status.cause {
+            VerdictCause::WithdrawnBy(other) => format!("{words}, set on {other}"),
+            VerdictCause::Turn => {
+                let reason = cause.map(|reason| format!(" ({reason})")).unwrap_or_default();
+                format!("{words}{by}: its turn to reboot or to run a command{reason}")
+            }
+            VerdictCause::Maintenance => format!("{words}{by}"),
+            _ if !status.is_heard() => words.into(),
+            VerdictCause::Forced => format!("forced {words}{by}"),
+            VerdictCause::Dropped => "its file no longer has this app".into(),
+            VerdictCause::Untried => untried_text(cause.as_deref()),
+            VerdictCause::Absence => words.into(),
+            VerdictCause::Checks => [words, &self.why_checks(own, node, status, cause)].concat(),
+        }
+    }
+
+    /// Follows the words for a verdict that rests on the server's checks.
+    fn why_checks(
+        &self,
+        own: &OwnApp,
+        node: &str,
+        status: ServerStatus<'_>,
+        cause: Option<String>,
+    ) -> String {
+        let copy = self.other_copy(own.name(), node).unwrap_or_default();
+        if status.verdict == Verdict::Well {
+            return copy + if status.is_strained { ", but some checks have failed lately" } else { "" };
+        }
+
+        let cause =
+            cause.map(|cause| if *node == *self.identity.node { own.summary(self.now) } else { cause });
+        let cause = cause.map(|cause| format!(": {}", visible(&cause))).unwrap_or_default();
+        let outlook = match status.placement {
+            Placement::Kept => "; kept because the site is overloaded",
+            Placement::Out if status.verdict == Verdict::Flaky => {
+                "; it returns after 5 min without repeated failures"
+            }
+            _ => "",
+        };
+        cause + &copy + outlook
+    }
+
+    fn other_copy(&self, app: &str, node: &str) -> Option<String> {
+        let member = self.membership.member(node)?;
         let state = CopyState::parse(member.tags().get(Name::Copy(app))?)?;
-        Some(format!("up, but it {}; {}", state.alarm()?, self.advice_for_copy(state, release_of(member))))
+        Some(format!(", but it {}; {}", state.alarm()?, self.advice_for_copy(state, release_of(member))))
     }
 
     fn why_job(&self, job: &HandlerStatus<'_>) -> WhyJob {
@@ -267,28 +294,14 @@ impl View<'_> {
     }
 }
 
-/// Follows the state of an instance that fails some of its checks.
-fn strain_text(instance: &Instance, cause: Option<&str>) -> String {
-    match (instance.app, instance.strain) {
-        _ if instance.forced || !instance.member.is_running() => String::new(),
-        (AppState::Up, Some(Strain::Suspected)) => ", but some checks have failed lately".into(),
-        (AppState::Up, Some(Strain::Kept)) => {
-            let cause = visible(cause.unwrap_or("fails some of its checks"));
-            format!(", kept because the site is overloaded ({cause})")
-        }
-        (AppState::Down, Some(Strain::Flaky)) => "; it returns after 5 min without repeated failures".into(),
-        _ => String::new(),
-    }
-}
-
-/// Whether the instance's state alone would publish it. `None` means that it stays as it is.
-fn implied_by_state(instance: &Instance) -> Option<bool> {
-    match instance.app {
-        _ if instance.fault.is_some() => Some(false),
-        AppState::Up if instance.member.is_running() => Some(true),
-        AppState::Unknown if instance.member.is_running() => None,
-        AppState::Up | AppState::Unknown if instance.member == State::Dead => None,
-        _ => Some(false),
+/// Whether the server would be published without a safety rule. `None` means that it stays as it is.
+fn implied_by(status: ServerStatus<'_>) -> Option<bool> {
+    match status.verdict.rank() {
+        _ if status.placement == Placement::Kept => Some(true),
+        _ if status.verdict == Verdict::Unchecked => None,
+        Rank::Well => Some(true),
+        Rank::Unknown => None,
+        Rank::Impaired | Rank::Failing | Rank::Dead | Rank::Excluded => Some(false),
     }
 }
 

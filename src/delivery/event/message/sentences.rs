@@ -107,16 +107,12 @@ impl Message<'_> {
             EventKind::AppDown if event.is_failed_turn() && !event.is_reminder() => {
                 format!("{node} has failed its turn{because}")
             }
-            EventKind::AppDown if self.verdict(event) == Some(Verdict::OldCopy) => {
-                format!("{node} has an old copy{so_far}{because}")
+            EventKind::AppDown | EventKind::NodeFailed => {
+                format!(
+                    "{node} {is} {}{so_far}{because}",
+                    self.verdict(event).unwrap_or(Verdict::Down).words()
+                )
             }
-            EventKind::AppDown if self.verdict(event) == Some(Verdict::Flaky) => {
-                format!("{node} {is} unreliable{so_far}{because}")
-            }
-            EventKind::AppDown if self.verdict(event) == Some(Verdict::Slow) => {
-                format!("{node} {is} too slow{so_far}{because}")
-            }
-            EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
             EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
@@ -124,7 +120,8 @@ impl Message<'_> {
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
             EventKind::CertificateExpiring => self.expiry(event, detail),
             EventKind::CopyDiffers => event.why().into(),
-            EventKind::NameFailing | EventKind::HandOverFailing => {
+            EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
+            EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
             }
 
@@ -144,7 +141,7 @@ impl Message<'_> {
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
-            EventKind::HandOverRecovered => format!("the hand-over on {node} is no longer broken{after}"),
+            EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
@@ -153,8 +150,11 @@ impl Message<'_> {
         }
     }
 
+    /// `None` unless it explains an alarm about the app. The server may be better by now, or in a turn.
     fn verdict(&self, event: &Occurrence) -> Option<Verdict> {
-        Some(self.world.app(event.app_name())?.instance(&event.node)?.verdict())
+        let app = self.world.app(event.app_name())?;
+        let verdict = app.status(app.instance(&event.node)?).verdict;
+        (Verdict::Flapping..=Verdict::Down).contains(&verdict).then_some(verdict)
     }
 
     /// Such as `par1 was down for 3 min (HTTP 502)`.
@@ -255,11 +255,7 @@ fn addition(server: &Server<'_>, detail: Detail) -> String {
     }
 
     let pool = server.pool();
-    if pool.serving < pool.size {
-        format!(" and published again; {pool}")
-    } else {
-        " and published again".into()
-    }
+    if pool.serving < pool.size { format!(" and is published; {pool}") } else { " and is published".into() }
 }
 
 fn obstacle(server: &Server<'_>, detail: Detail) -> String {

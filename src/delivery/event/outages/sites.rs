@@ -2,13 +2,12 @@
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
-use crate::check::AppState;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::safety::site::SiteState;
 use crate::tags::Name;
-use crate::view::Instance;
+use crate::view::{Instance, Verdict};
 
 impl Outages {
     /// Returns the site's alarm, if that is new.
@@ -70,17 +69,18 @@ fn why_down(world: &World<'_>, app: &AppDecision) -> String {
 }
 
 fn why_server_is_down(world: &World<'_>, app: &AppDecision, server: &Instance) -> String {
+    let status = app.status(server);
+    let is_by_checks = status.is_heard() && !matches!(status.verdict, Verdict::Well | Verdict::Unreachable);
+
     match world.member(&server.node) {
-        Some(member) if server.member.is_running() && server.app == AppState::Down => {
-            Causes::of_app(world, member, &app.name).text()
-        }
+        Some(member) if is_by_checks => Causes::of_app(world, member, &app.name).text(),
         _ => "not reachable".into(),
     }
 }
 
 /// Names one server as an example: `par1 fails 30 % of its checks: HTTP 502`.
 fn why_overloaded(world: &World<'_>, app: &AppDecision) -> Option<String> {
-    let server = app.instances.iter().find(|server| server.is_overloaded())?;
+    let server = app.instances.iter().find(|server| app.status(server).verdict.fails_some_requests())?;
     let cause = announced_cause(world, world.member(&server.node)?, &app.name)?;
     Some(format!("{} {cause}", server.node))
 }

@@ -1,0 +1,132 @@
+//! What reports say about one server of a site. `status`, `why`, the alerts and the history all read this value.
+//!
+//! It is made after the choice, so it knows the holds. Unlike [`Instance::verdict`], which the safety rules read, it is
+//! not damped.
+
+use super::world::AppDecision;
+use crate::membership::State;
+use crate::safety::addresses::has_instance;
+use crate::view::{Instance, Verdict};
+
+#[derive(Clone, Copy, Debug)]
+pub struct ServerStatus<'a> {
+    pub verdict: Verdict,
+    pub cause: VerdictCause<'a>,
+    pub contact: Contact,
+    pub placement: Placement,
+    /// It has failed several checks lately, and has passed others.
+    pub is_strained: bool,
+}
+
+/// What the verdict rests on.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum VerdictCause<'a> {
+    /// Its node may announce a text for what they have found.
+    Checks,
+    Forced,
+    Maintenance,
+    Turn,
+    /// Its maintenance was set on this other node.
+    WithdrawnBy(&'a str),
+    /// Its node cannot start the checks.
+    Untried,
+    /// Its node's file no longer has the app.
+    Dropped,
+    /// Its checks pass, but its node has been away.
+    Absence,
+}
+
+/// Whether its picored is heard.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Contact {
+    Heard,
+    Suspected,
+    /// By the deadtime rule.
+    Silent,
+    Failed,
+    Left,
+}
+
+/// Where the safety rules want it. DNS may lag.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Placement {
+    Published,
+    /// It is published although it has failed, because the site needs it.
+    Kept,
+    Backup,
+    /// It waits after an absence of its node.
+    Held,
+    Out,
+}
+
+impl AppDecision {
+    pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
+        let placement = if instance.hold.is_some() {
+            Placement::Held
+        } else if self.overall.is_backup(&instance.node) {
+            Placement::Backup
+        } else if !self.overall.desired.as_ref().is_some_and(|set| has_instance(set, instance)) {
+            Placement::Out
+        } else if instance.is_overloaded() {
+            Placement::Kept
+        } else {
+            Placement::Published
+        };
+
+        ServerStatus {
+            verdict: self.verdict_of(instance),
+            cause: cause_of(instance),
+            contact: contact_with(instance),
+            placement,
+            is_strained: instance.strain.is_some(),
+        }
+    }
+
+    fn verdict_of(&self, instance: &Instance) -> Verdict {
+        let verdict = instance.undamped_verdict();
+        if !instance.may_still_serve() || instance.is_silent() {
+            return instance.hold.unwrap_or(verdict);
+        }
+
+        let has_answered =
+            self.sites.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered);
+        let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
+        match (has_answered, instance.member.is_running()) {
+            (Some(true), _) => Verdict::Unchecked,
+            (Some(false), true) => Verdict::Down,
+            (None, true) => Verdict::Pending,
+            (None, false) if is_probed => verdict,
+            (_, false) => Verdict::Dead,
+        }
+    }
+}
+
+fn cause_of(instance: &Instance) -> VerdictCause<'_> {
+    match &instance.withdrawn_by {
+        Some(node) => VerdictCause::WithdrawnBy(node),
+        None if instance.in_maintenance() && instance.has_turn => VerdictCause::Turn,
+        None if instance.in_maintenance() => VerdictCause::Maintenance,
+        None if instance.hold.is_some() => VerdictCause::Absence,
+        None if instance.forced => VerdictCause::Forced,
+        None if instance.has_dropped => VerdictCause::Dropped,
+        None if instance.untried => VerdictCause::Untried,
+        None => VerdictCause::Checks,
+    }
+}
+
+fn contact_with(instance: &Instance) -> Contact {
+    match instance.member {
+        State::Left => Contact::Left,
+        _ if instance.is_silent() => Contact::Silent,
+        State::Dead => Contact::Failed,
+        State::Suspect => Contact::Suspected,
+        State::Alive => Contact::Heard,
+    }
+}
+
+impl ServerStatus<'_> {
+    /// Whether what its node has last said is still worth repeating.
+    pub fn is_heard(&self) -> bool {
+        matches!(self.contact, Contact::Heard | Contact::Suspected)
+    }
+}
