@@ -24,7 +24,7 @@ use picored::driver::net::{error_text, lacks_resources};
 use picored::limits::CONFIG_FILE_MAX;
 use picored::text::passwords::hidden;
 use picored::time::duration;
-use picored::tools::visit::page::{Recorder, WITH_ANSWER};
+use picored::tools::page::{Recorder, WITH_ANSWER};
 use ring::digest;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;

@@ -8,6 +8,7 @@ pub mod dns;
 mod exec_failure;
 pub mod hand_over;
 mod history_files;
+pub mod page;
 mod status_page;
 mod users;
 pub mod visit;

@@ -73,7 +73,7 @@ impl HandOver {
                 }
                 self.written = None;
 
-                if !apps.iter().any(|own| own.hand_over.needs_watching()) {
+                if !self.are_marks_stale && !apps.iter().any(|own| own.hand_over.needs_watching()) {
                     self.test_at = earliest([self.test_at, Some(now + PAUSE_MAX)]);
                     self.pause = PAUSE_MIN;
                     return;

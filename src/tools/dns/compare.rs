@@ -44,7 +44,7 @@ impl Client {
             name: name.name.clone(),
             answer,
             published,
-            kinds: name.kinds().numbers().into_iter().count(),
+            kinds: name.kinds().numbers().count(),
             agreement: Agreement::Same,
         };
         let Comparison { answer, published, .. } = &comparison;

@@ -13,7 +13,7 @@ use super::plan::{Peer, Plan, Site, answer_of};
 use super::web_servers::WebServers;
 use crate::check::attempt::{HttpTarget, Tls};
 use crate::safety::hand_over::Protection;
-use crate::tools::visit::page::Page;
+use crate::tools::page::Page;
 
 /// With these headers, a request from this server counts as a visitor's who comes through a tunnel.
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";

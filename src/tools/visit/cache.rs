@@ -1,8 +1,8 @@
 //! Finds a page cache that answers a check in the application's place.
 
-use super::page::Page;
 use super::site::{TIMEOUT, past_caches};
 use crate::check::attempt::HttpTarget;
+use crate::tools::page::Page;
 
 /// Says what points to a cache. The check must have passed just before, so that a cache has its page. `directive` is
 /// one in the web server's configuration that turns a cache on, because that need not show in any header.

@@ -1,7 +1,6 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
 
 pub mod cache;
-pub mod page;
 pub mod release;
 pub mod site;
 pub mod start_page;

@@ -9,13 +9,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use super::page::Page;
 use super::site::{Caches, Site, TIMEOUT, health_pages, past_caches};
 use crate::check;
 use crate::check::attempt::Target;
 use crate::config::Config;
 use crate::text::visible;
 use crate::tools::hand_over::WebServers;
+use crate::tools::page::Page;
 
 pub const STALE_ADVICE: &str =
     "Let the release restart the application, or keep PHP's opcache from holding old files; see releases.md";

@@ -3,12 +3,12 @@
 use core::time::Duration;
 use std::time::Instant;
 
-use super::page::Page;
 use crate::agent::AppConfig;
 use crate::check::attempt::{HttpTarget, Target, Tls};
 use crate::check::{self, redirect};
 use crate::config::Config;
 use crate::driver::os::clock;
+use crate::tools::page::Page;
 
 /// For a page and its redirects together.
 pub const TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,8 +1,8 @@
 //! Grades a site's start page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
 
 use super::cache;
-use super::page::Page;
 use super::site::{Caches, Site};
+use crate::tools::page::Page;
 
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
