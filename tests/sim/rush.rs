@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use picored::safety::AllDown;
+
 use crate::failover::at_rest;
 use crate::load::Traffic;
 use crate::node::Health;
@@ -59,6 +61,9 @@ impl Setup {
             *settings = readme::settings(self.refuse);
             settings.hands_over = self.hands_over;
             settings.judges_site = self.judges_site;
+            if !self.judges_site {
+                settings.all_down = AllDown::Keep;
+            }
         }))
     }
 
