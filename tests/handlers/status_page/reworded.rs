@@ -61,7 +61,7 @@ fn states_and_figures_are_right_with_every_message_reworded() {
     assert_eq!(site.open(), "Degraded");
     assert_eq!(site.browser.text(".row .state"), "up|up|unreachable|up|up|up");
     let texts = site.browser.text(".address p");
-    assert!(texts.starts_with("~UP_") && texts.contains("|chosen|~UP__BACKUP"), "{texts}");
+    assert!(texts.starts_with("~UNREACHABLE_") && texts.contains("|chosen|~UP__BACKUP"), "{texts}");
 
     wait_for("the witness", SOON, || cluster.nodes[0].status()["witness"] == "1/1");
     assert!(picored("status --prometheus").1.contains("\npicored_witnesses_answering 1\n"));

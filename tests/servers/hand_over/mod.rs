@@ -176,7 +176,7 @@ fn a_quick_release_loses_no_request(sites: &Sites) {
         sites.at(server).write("/release", &release);
     }
 
-    let said = sites.under_a_visitor(&format!("{DEPLOY} --quick --drain 2s --run 'sh /release'"));
+    let said = sites.under_a_visitor("", &format!("{DEPLOY} --quick --drain 2s --run 'sh /release'"));
     assert!(said.contains("Done on") && !said.contains("get errors"), "{said}");
     sites.wait_until_well();
 }

@@ -125,11 +125,11 @@ impl Sites {
     }
 
     /// Runs a command on the operator's machine, while a visitor sends GETs and POSTs to all servers. None may fail.
-    pub fn under_a_visitor(&self, command: &str) -> String {
+    pub fn under_a_visitor(&self, options: &str, command: &str) -> String {
         let desk = self.at("desk");
         let said = desk.run(&format!(
             "until [ -e /tmp/done ]; do for address in 203.0.113.10 198.51.100.7 192.0.2.5; do for get in -G ''; do
-                 curl -sk -m 20 -o /dev/null -w '%{{http_code}}\\n' $get -d a=1 --connect-to ::$address: https://www.example.com/
+                 curl -sk -m 20 -o /dev/null -w '%{{http_code}}\\n' {options} $get -d a=1 --connect-to ::$address: https://www.example.com/
              done; done; sleep 0.3; done >/tmp/answers &
              {command} 2>&1; touch /tmp/done; wait; rm /tmp/done"
         ));

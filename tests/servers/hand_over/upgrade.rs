@@ -34,7 +34,8 @@ fn upgrade(web: Web) {
     for site in SITES {
         sites.wait_for_mark("fra1", site, "pass", true);
     }
-    let said = sites.under_a_visitor(DEPLOY);
+    // Any reload of nginx closes the HTTP/2 connections that have no request yet, and curl does not try again.
+    let said = sites.under_a_visitor("--http1.1", DEPLOY);
     assert!(said.contains("The hand-over works"), "{said}");
     assert!(sites.at("fra1").run("picored --version").contains(env!("CARGO_PKG_VERSION")));
 }
