@@ -276,9 +276,10 @@ fn a_bad_peer_is_passed_over(sites: &Sites) {
     sites.assert_served_by("www", "nyc1", SMALL);
 }
 
+/// One check that has met a reload must leave no mark behind.
 fn kill_picored(sites: &Sites) {
     for server in SERVERS {
-        sites.at(server).run("pkill -x cron; pkill -9 -x picored");
+        sites.at(server).run("pkill -x cron; pkill -9 -x picored; rm -f /var/lib/picored-web/apps/*/pass");
     }
 }
 
