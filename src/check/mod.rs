@@ -386,6 +386,11 @@ impl App {
         self.checks().filter_map(Schedule::last).any(|(_, outcome)| outcome.was_tried() && !outcome.passed())
     }
 
+    /// The same, unless the app was getting slow before, as it does under load.
+    pub fn has_failed_suddenly(&self) -> bool {
+        self.has_just_failed() && !self.checks().any(Schedule::was_busy)
+    }
+
     /// Whether a check is down because of the status or the body that it gets. Its first pass ends that.
     pub fn answers_wrongly(&self) -> bool {
         self.checks.iter().any(|check| check.schedule.answers_wrongly())

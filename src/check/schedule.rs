@@ -42,6 +42,8 @@ pub struct Schedule {
     pub(super) is_in_maintenance: bool,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
+    /// The last right answer took over a fifth of `timeout`.
+    was_busy: bool,
     score: Score,
     loss: LossMeter,
 }
@@ -89,6 +91,7 @@ impl Schedule {
             in_demand_since: None,
             is_in_maintenance: false,
             has_failed_by_answer: false,
+            was_busy: false,
             score: Score::default(),
             loss: LossMeter::default(),
         }
@@ -222,6 +225,10 @@ impl Schedule {
         self.has_failed_by_answer
     }
 
+    pub(super) fn was_busy(&self) -> bool {
+        self.was_busy
+    }
+
     /// Gives a check without results the level that its app had before.
     pub(super) fn resume(&mut self, now: Instant, level: Level) {
         if self.last.is_none() {
@@ -329,13 +336,16 @@ impl Schedule {
         let longest = silence_max(&self.config);
         let has_just_begun =
             self.failing_since.max(self.in_demand_since).is_some_and(|since| now.since(since) < 2 * longest);
-        let does_pay =
-            is_down && self.in_demand_since.is_some() && (has_just_begun || self.score.still_answers(now));
+        let may_be_slow = has_just_begun || self.score.still_answers(now) || self.has_failed_by_answer;
+        let does_pay = is_down && self.in_demand_since.is_some() && may_be_slow;
         let patience = if does_pay { longest } else { interval.min(self.pause) };
         patience.min(PATIENCE_MAX).max(timeout)
     }
 
     fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, counts: bool) {
+        if outcome.passed() {
+            self.was_busy = took > self.config.timeout / 5;
+        }
         let is_late = outcome.passed() && took > self.config.timeout;
         if is_late {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());

@@ -38,16 +38,17 @@ impl Protection {
     }
 }
 
-/// Unlike a DNS record, a mark is undone at once. So one failed check is enough while another server is well. A primary
-/// waits for its verdict, because two servers must not take turns with its visitors.
-pub fn mark(server: &Instance, has_just_failed: bool, all: &[Instance], policy: &AppPolicy) -> Mark {
+/// Unlike a DNS record, a mark is undone at once. So one sudden failure is enough while another server is well. A busy
+/// server waits for its verdict, because its visitors would overload the next. So does a primary, because two servers
+/// must not take turns with its visitors.
+pub fn mark(server: &Instance, has_failed_suddenly: bool, all: &[Instance], policy: &AppPolicy) -> Mark {
     let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain.is_none();
     let has_well_peer = all.iter().any(|other| other.node != server.node && is_well(other));
     let has_primary = policy.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
 
     if is_out(server) {
         Mark::Out
-    } else if has_just_failed && has_well_peer && !has_primary && !server.forced {
+    } else if has_failed_suddenly && has_well_peer && !has_primary && !server.forced {
         Mark::Doubt
     } else {
         Mark::In

@@ -92,6 +92,19 @@ fn the_first_failed_check_passes_the_visitors_on_and_the_next_pass_ends_that() {
 }
 
 #[test]
+fn a_server_that_was_getting_slow_keeps_its_visitors_until_its_verdict() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed);
+        world.node_mut("n1").slowness = secs(3);
+        world.run_for(secs(20));
+
+        world.node_mut("n1").slowness = secs(7);
+        world.expect_within(secs(40), "the mark", |world| world.node("n1").marks.passes);
+        assert!(world.node("n1").marks.is_out);
+    });
+}
+
+#[test]
 fn a_primary_waits_for_its_verdict_and_has_only_the_first_backup() {
     for_seeds(8, |seed| {
         let mut world = at_rest(World::new(seed).nodes(3).with(|settings| {
