@@ -142,6 +142,8 @@ struct Entry {
     asked: Option<Instant>,
     /// The last result is from its own probe, which waited in vain for any answer.
     was_silent: bool,
+    /// The last probe has found an open port, and got no reply to its HTTPS request.
+    was_only_open: bool,
     /// The same for all entries that differ only in the app.
     group: usize,
     phase: Phase,
@@ -209,6 +211,8 @@ impl Steps {
 struct Comparison {
     /// The probed node's unexpected answers.
     wrong: Vec<Outcome>,
+    /// One of its addresses has given the right answer.
+    has_passed: bool,
     /// How many healthy servers have been asked, one at a time.
     asked: usize,
     /// A healthy server answered differently.
@@ -222,7 +226,10 @@ impl Comparison {
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
             (Outcome::Fail(_) | Outcome::Closed(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
-            (Outcome::Pass(_) | Outcome::PassWith(..), 0) => return true,
+            (Outcome::Pass(_) | Outcome::PassWith(..), 0) => {
+                self.has_passed = true;
+                return true;
+            }
             (Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_), 0) => {
                 self.wrong.push(outcome.clone())
             }
@@ -291,6 +298,7 @@ impl EndpointProbes {
                     unsendable_at: None,
                     asked: None,
                     was_silent: false,
+                    was_only_open: false,
                     group: 0,
                     phase: Phase::Waiting { at: now },
                 },
@@ -447,6 +455,10 @@ impl EndpointProbes {
         self.entry(key).and_then(|entry| entry.last)
     }
 
+    pub fn was_only_open(&self, key: &Key) -> bool {
+        self.entry(key).is_some_and(|entry| entry.was_only_open)
+    }
+
     /// When the last answered probe ended.
     pub fn answered_at(&self, key: &Key) -> Option<Instant> {
         self.entry(key).and_then(|entry| entry.answered_at)
@@ -539,6 +551,7 @@ impl Entry {
         }
         self.set_result(LastProbe { began, ended: now, answered });
         let has_no_reply = comparison.wrong.iter().all(|it| *it == Outcome::Wrong("".into()));
+        self.was_only_open = has_no_reply && !comparison.wrong.is_empty() && !comparison.has_passed;
         self.was_silent = !answered && has_no_reply && now.since(began) >= SILENCE_MIN;
         phase.aborts()
     }

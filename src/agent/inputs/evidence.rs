@@ -67,6 +67,13 @@ impl<'a> Evidence<'a> {
             let is_assumed_up = instance.has_dropped && instance.member.is_running();
             return if is_assumed_up { Probe::Answered } else { Probe::Failed };
         }
+        // An open port may keep a server in DNS, but does not bring it back.
+        if instance.may_return
+            && self.rules.probes.was_only_open(&Key::node(own.name(), &instance.node, Purpose::Failed))
+        {
+            return Probe::Failed;
+        }
+
         let result = Probe::of(self.last_probe(own.name(), instance));
         // The deadtime rule's probes are more frequent.
         let watch = self.watch_of(instance);
