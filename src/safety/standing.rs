@@ -41,6 +41,8 @@ pub struct Standing {
     pub despite_failures: Damping,
     pub despite_copy: Damping,
     outage: OwnOutage,
+    /// When it last had visitors, or was needed for them.
+    used_at: Instant,
 }
 
 /// Whether this server's outage is its own, or that of the whole site.
@@ -75,11 +77,14 @@ impl Standing {
         self.outage.update(now, checks.state, need.site);
 
         // A backup has no visitors, so its passes say nothing about the load.
-        let is_untested = situation.is_unpublished
-            && !situation.is_desired
-            && need.site == SiteState::Overloaded
-            && need.is_short;
-        if !checks.still_answers || (!checks.has_trouble && !is_untested) {
+        let is_backup = situation.is_unpublished && !situation.is_desired;
+        let is_untested = is_backup && need.site == SiteState::Overloaded && need.is_short;
+        if !is_backup || need.is_high() {
+            self.used_at = now;
+        }
+        let fails_without_load = checks.state == AppState::Down && now.since(self.used_at) > calm_time;
+
+        if !checks.still_answers || fails_without_load || (!checks.has_trouble && !is_untested) {
             self.despite_failures.end();
         } else {
             let is_needed =

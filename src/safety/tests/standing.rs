@@ -13,6 +13,7 @@ struct Server {
     config: check::Config,
     checks: Findings,
     has_old_copy: bool,
+    is_unpublished: bool,
     standing: Standing,
 }
 
@@ -23,6 +24,7 @@ impl Server {
             config: check::tests::config(vec![check]),
             checks,
             has_old_copy: false,
+            is_unpublished: false,
             standing: Standing::default(),
         }
     }
@@ -36,7 +38,7 @@ impl Server {
         self.standing.update(
             at(minute * 60),
             facts,
-            Situation { need, may_act: true, ..Situation::default() },
+            Situation { need, may_act: true, is_unpublished: self.is_unpublished, ..Situation::default() },
         );
         self.standing.state(facts, self.checks.state) == AppState::Up
     }
@@ -90,4 +92,13 @@ fn after_an_overload_a_server_stays_for_15_minutes_and_after_a_relapse_for_4_hou
             );
         }
     }
+}
+
+#[test]
+fn a_backup_that_goes_on_failing_without_visitors_does_not_stay() {
+    let mut server = Server::new(strained());
+    assert!(server.is_in(0, OVERLOAD));
+
+    server.is_unpublished = true;
+    assert_eq!([1, 5, 6].map(|minute| server.is_in(minute, NONE)), [true, true, false]);
 }
