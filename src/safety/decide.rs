@@ -52,7 +52,7 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     (decision.desired, decision.guard) = if good >= needed {
         let kept = facts.last_ipv4(&set);
         decision.held.extend(kept.iter().map(|it| (it.clone(), Reason::LastIpv4 { node: it.node.clone() })));
-        (Some(union(&union(&set, &kept), &facts.returning()).into()), None)
+        (Some(union(&union(&set, &kept), &facts.sharing_outage()).into()), None)
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
         (desired.map(Into::into), Some(guard))
@@ -207,18 +207,23 @@ impl Facts<'_> {
         kept
     }
 
-    /// The published addresses of servers that pass again, and are about to end their hold. Otherwise the first that
-    /// returns from a shared outage would push them out.
-    fn returning(&self) -> Vec<Address> {
-        let is_held =
-            |instance: &Instance| matches!(instance.verdict(), Verdict::Recovered | Verdict::Flapping);
-        if self.policy.all_down != AllDown::Best || !self.instances.iter().any(is_held) {
+    /// The published addresses that stay because the servers notice a shared outage seconds apart. At its beginning, all
+    /// that are still up have failed their last check. At its end, some pass again and are about to end their hold.
+    fn sharing_outage(&self) -> Vec<Address> {
+        let mut good = self.instances.iter().filter(|instance| self.is_good(instance)).peekable();
+        let is_beginning = good.peek().is_some() && good.all(Instance::is_beginning_to_fail);
+        let stays = |instance: &Instance| match instance.verdict() {
+            Verdict::Recovered | Verdict::Flapping => true,
+            Verdict::Failing => is_beginning,
+            _ => false,
+        };
+        if self.policy.all_down != AllDown::Best || !self.instances.iter().any(stays) {
             return Vec::new();
         }
 
-        let mut held = self.addresses_of(&is_held);
-        held.retain(|address| contains(self.published.unwrap_or_default(), address.addr));
-        held
+        let mut staying = self.addresses_of(&stays);
+        staying.retain(|address| contains(self.published.unwrap_or_default(), address.addr));
+        staying
     }
 
     /// The min_up rule: `all_down` says what to publish when too few instances are good.

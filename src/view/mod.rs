@@ -47,7 +47,7 @@ pub struct Instance {
     pub fault: Option<Fault>,
     /// See [`Verdict::announced`].
     pub finding: Option<Verdict>,
-    /// What its latest checks say, where damping hides that. Only reports read it.
+    /// What its latest checks say, where damping hides that.
     pub latest: Option<Verdict>,
     /// Why the hold rule keeps it out after an absence. It is set after the choice, and only reports read it.
     pub hold: Option<Verdict>,
@@ -234,7 +234,7 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
         addrs,
         old_address: has_moved.then_some(gossip),
         finding,
-        latest: finding.and_then(|_| Verdict::parse(tags.get(Name::Latest(app))?)),
+        latest: tags.get(Name::Latest(app)).and_then(Verdict::parse),
         hold: None,
         probe: Probe::Failed,
         may_return: false,

@@ -138,6 +138,11 @@ impl Instance {
         }
     }
 
+    /// Whether it still counts as well, but has announced that its last check has failed.
+    pub fn is_beginning_to_fail(&self) -> bool {
+        self.verdict() == Verdict::Well && self.latest == Some(Verdict::Pending)
+    }
+
     /// Whether it is meant to be published although it fails some requests.
     pub fn is_overloaded(&self) -> bool {
         self.is_good() && self.verdict().fails_some_requests()

@@ -23,7 +23,8 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
         app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !has_instance(set, local));
     own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
 
+    let latest = own.latest();
     own.situation =
         Situation { need: app.need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
-    own.review(now) || has_changed
+    own.review(now) || has_changed || own.latest() != latest
 }

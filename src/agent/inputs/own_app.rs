@@ -15,6 +15,7 @@ use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
 use crate::safety::publish::Histories;
+use crate::safety::site::SiteState;
 use crate::safety::standing::{Facts, Situation, Standing};
 use crate::safety::steadiness::LastFailure;
 use crate::safety::{self};
@@ -137,6 +138,12 @@ impl OwnApp {
 
     /// The value of `w.l.APP`.
     pub fn latest(&self) -> Option<Verdict> {
+        if self.finding().is_none() && self.follows_checks() && self.state() == AppState::Up {
+            // The others need to hear of a single failure only if a server has failed already.
+            let is_news = self.situation.need.site == SiteState::Degraded && self.app.has_just_failed();
+            return is_news.then_some(Verdict::Pending);
+        }
+
         self.finding().filter(|finding| finding.fails_some_requests())?;
         match self.app.findings().trend {
             Trend::Mixed => None,

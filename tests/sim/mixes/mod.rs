@@ -13,6 +13,7 @@ use picored::safety::backup::Backup;
 
 use crate::failover::at_rest;
 use crate::load::Traffic;
+use crate::node::Health;
 use crate::world::World;
 use crate::{for_seeds, mins, readme, sample, say, secs};
 use judge::Judge;
@@ -72,6 +73,14 @@ fn every_ninth_pair() {
     });
 }
 
+#[test]
+fn seeds_that_once_failed() {
+    for seed in [697, 745, 847, 961, 1068] {
+        let (world, features) = draw(seed);
+        play(world, &features);
+    }
+}
+
 /// A little is lost after a short outage, because DNS has shrunk before the last server has noticed it.
 #[test]
 fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
@@ -80,6 +89,22 @@ fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
         losses.filter(|(period, _)| *period == Period::AfterDatabase).map(|(_, excess)| excess),
     );
     assert!(mean(&losses) <= EXCESS_MAX / 4.0, "{losses:.1?}");
+}
+
+#[test]
+fn dns_does_not_shrink_to_a_last_server_that_has_begun_to_fail() {
+    for_seeds(12, |seed| {
+        let mut world = crate::hand_over::cluster(seed);
+        world.set_health("n1", "web", Health::Wrong);
+        world.run_for(secs(30));
+        world.always("two addresses stay", |world| world.outside.records("web").len() >= 2);
+
+        // A hang takes longer to prove than errors do.
+        world.set_health("n3", "web", Health::Hang);
+        world.expect_within(secs(16), "a failed check", |world| world.node("n3").marks.passes);
+        world.set_health("n2", "web", Health::Wrong);
+        world.run_for(mins(1));
+    });
 }
 
 fn mean(all: &[f64]) -> f64 {
