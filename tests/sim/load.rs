@@ -125,14 +125,16 @@ impl Queue {
     }
 }
 
-/// An impairment counts for [`PROOF_TIME`]. A server proves nothing without its picored, or while no published one is well.
+/// An impairment counts for [`PROOF_TIME`]. A server proves nothing without its picored, nor does a backup while no
+/// published server is well.
 fn note_impaired(world: &mut World) {
     let (now, in_dns) = (world.now, published(world));
     let is_well = |node: &Node| node.powered && node.health[0] == Health::Up && !node.is_impaired();
     let has_well_server = in_dns.iter().any(|&index| is_well(&world.nodes[index]));
 
     for node in &mut world.nodes {
-        if node.is_impaired() || (node.was_impaired() && !(has_well_server && node.is_running())) {
+        let is_untested = world.settings.backup.is_some() && !has_well_server;
+        if node.is_impaired() || (node.was_impaired() && (is_untested || !node.is_running())) {
             node.impaired_until = Some(now + PROOF_TIME);
         }
         node.impaired_until.take_if(|until| *until <= now);

@@ -257,7 +257,9 @@ impl Case<'_> {
         let is_up = |shown: &Shown| {
             shown.member == "alive" && shown.app == "up" && self.may_go(world, shown.addrs[0]).is_err()
         };
-        self.settings.all_down == AllDown::Best && !self.told.members.iter().any(is_up)
+        self.settings.all_down == AllDown::Best
+            && self.told.guard == "min-up"
+            && !self.told.members.iter().any(is_up)
     }
 
     /// The min_up rule.
