@@ -54,8 +54,10 @@ impl Judge {
         for out in outside.into_iter().filter(|node| is_heard(plot, node) && self.in_turn != Some(node.index))
         {
             let quality = self.at_worst(world, plot, out);
-            let worse =
-                inside.iter().filter(|kept| self.at_best(world, kept) > quality).map(|kept| Some(kept.index));
+            let worse = inside
+                .iter()
+                .filter(|kept| self.at_best(world, plot, kept) > quality)
+                .map(|kept| Some(kept.index));
             let has_room = quality == Quality::Well && inside.len() < places(world);
 
             for kept in Vec::from_iter(worse.chain(has_room.then_some(None))) {
@@ -102,8 +104,9 @@ impl Judge {
         })
     }
 
-    fn at_best(&self, world: &World, node: &Node) -> Quality {
+    fn at_best(&self, world: &World, plot: &Plot, node: &Node) -> Quality {
         match quality(world, node) {
+            _ if may_be_slow(world, plot, node) => Quality::Impaired,
             Quality::Impaired if world.now < self.well_at[node.index] + PROOF_TIME => Quality::Well,
             quality => quality,
         }
@@ -119,6 +122,14 @@ fn quality(world: &World, node: &Node) -> Quality {
         Health::Up if node.is_impaired() => Quality::Impaired,
         Health::Up => Quality::Well,
     }
+}
+
+/// Other servers cannot tell a hang from a slow answer, or from a fault of their own, without a well server to compare.
+fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
+    let hangs_unheard = node.powered && node.health[0] == Health::Hang && !is_heard(plot, node);
+    hangs_unheard
+        && is_in(world, node)
+        && world.nodes.iter().all(|other| quality(world, other) != Quality::Well)
 }
 
 fn is_in(world: &World, node: &Node) -> bool {
@@ -246,7 +257,8 @@ fn wrong_alarm(world: &World, plot: &Plot) -> Option<String> {
         return None;
     }
 
-    if world.nodes.iter().all(is_broken) && !is_open("site-down", "") {
+    let is_known_broken = |node: &Node| is_broken(node) && !may_be_slow(world, plot, node);
+    if world.nodes.iter().all(is_known_broken) && !is_open("site-down", "") {
         return Some("no mail says that the site is down".into());
     }
     if world.nodes.iter().all(is_sound) && is_open("site-down", "") {
