@@ -12,10 +12,10 @@ use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::fingerprint;
 use crate::check::AppState;
 use crate::control;
+use crate::delivery::inputs::server_status::{Contact, VerdictCause};
 use crate::delivery::{AppDecision, Door, Phase, Waiting};
 use crate::membership::{Knowledge, Member, PacketLoss, State};
 use crate::safety::Reason;
-use crate::safety::addresses::has_instance;
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
 use crate::safety::site::SiteState;
@@ -202,12 +202,13 @@ impl<'a> View<'a> {
         }
         for instance in &decision.instances {
             let node = &instance.node;
-            let is_out = || overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
-            if instance.member == State::Suspect && instance.is_up() && is_out() {
+            let status = decision.status(instance);
+            let is_lost = overall.desired.is_some() && !overall.desires(node);
+            if matches!(status.contact, Contact::Suspected | Contact::Silent) && instance.is_up() && is_lost {
                 problems.push(Problem::Safety { app, reason: Reason::Suspected { node: node.clone() } });
-            } else if instance.member.is_running() && instance.has_dropped {
+            } else if status.is_heard() && status.cause == VerdictCause::Dropped {
                 problems.push(Problem::Safety { app, reason: Reason::Dropped { node: node.clone() } });
-            } else if instance.member.is_running() && instance.untried {
+            } else if status.is_heard() && status.cause == VerdictCause::Untried {
                 problems.push(Problem::Untried { app, node, cause: self.cause(node, app) });
             } else if let Some(text) = unreachable_text(&self.identity.node, own, &reports, instance) {
                 problems.push(Problem::Logged(format!("{app}: {text}")));
