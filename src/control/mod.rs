@@ -518,7 +518,7 @@ impl Reloaded {
     pub fn sentences(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if !self.changed.is_empty() {
-            lines.push(format!("now in effect: {}", self.changed.join(", ")));
+            lines.push(format!("applied changes to {}", self.changed.join(", ")));
         }
         if !self.at_restart.is_empty() {
             lines.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));

@@ -190,20 +190,20 @@ fn picored_reload_rotates_the_keys_node_after_node_while_agents_follow_by_serf_k
     let cluster = Cluster::start(1, 2);
     // Agents do not reload a key file, and picored also receives their queries. Both ways must agree.
     for i in 0..2 {
-        assert_eq!(cluster.reload(i, &[OLD, NEW]), "now in effect: keys\n");
+        assert_eq!(cluster.reload(i, &[OLD, NEW]), "applied changes to keys\n");
         cluster.stays_whole("a second key");
     }
     cluster.agents[0].keys("install", NEW);
     cluster.files_hold(&[OLD, NEW], "-install");
     for i in 0..2 {
-        assert_eq!(cluster.reload(i, &[NEW, OLD]), "now in effect: keys\n");
+        assert_eq!(cluster.reload(i, &[NEW, OLD]), "applied changes to keys\n");
         cluster.stays_whole("another first key");
     }
     cluster.agents[0].keys("use", NEW);
     cluster.files_hold(&[NEW, OLD], "-use");
     cluster.stays_whole("-use");
     for i in 0..2 {
-        assert_eq!(cluster.reload(i, &[NEW]), "now in effect: keys\n");
+        assert_eq!(cluster.reload(i, &[NEW]), "applied changes to keys\n");
         cluster.stays_whole("no old key");
     }
     cluster.agents[0].keys("remove", OLD);
@@ -257,7 +257,7 @@ fn picoreds_rotate_their_keys_by_reload_alone_and_by_signal() {
                 let taken_over = || cluster.nodes[i].log().matches("event=keys-reload").count() == 2;
                 wait_for("HUP to be obeyed", SOON, taken_over);
             } else {
-                assert_eq!(cluster.reload(i, keys), "now in effect: keys\n");
+                assert_eq!(cluster.reload(i, keys), "applied changes to keys\n");
             }
         }
         cluster.stays_whole(&format!("step {step}"));
@@ -303,7 +303,7 @@ fn a_failed_reload_reports_the_problem_and_changes_nothing() {
     config["apps"] = json!({ "web": { "checks": [{ "tcp": "127.0.0.1:9" }] } });
     config["cluster"] = json!("other");
     node.configure(&config);
-    let expected = "now in effect: log, tags, apps.web\ntakes effect at a restart: cluster\n";
+    let expected = "applied changes to log, tags, apps.web\ntakes effect at a restart: cluster\n";
     let said = String::from_utf8_lossy(&node.run(&["reload"]).stdout).into_owned();
     assert!(said.starts_with(expected) && said.contains("apps.web.verify: is not set"), "{said}");
     assert_eq!(node.tag("n1", "site"), "north");
@@ -331,7 +331,7 @@ fn a_reload_retries_a_log_that_could_not_be_opened() {
     let refused = node.run(&["reload"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("cannot be opened"), "{refused:?}");
     fs::create_dir(folder.file("later")).expect("own folder");
-    for said in ["now in effect: log\n", "nothing changed\n"] {
+    for said in ["applied changes to log\n", "nothing changed\n"] {
         assert_eq!(String::from_utf8_lossy(&node.run(&["reload"]).stdout), said);
     }
     node.wait_for_log();
@@ -353,7 +353,7 @@ fn a_key_file_that_was_changed_meanwhile_is_not_overwritten() {
     assert_eq!(keys_in(&cluster.node_keys(0)), json!(staged));
     assert_eq!(cluster.nodes[0].run(&["status"]).status.code(), Some(1));
     // The operator merges both sets of keys.
-    assert_eq!(cluster.reload(0, &[OLD, NEW, staged[1]]), "now in effect: keys\n");
+    assert_eq!(cluster.reload(0, &[OLD, NEW, staged[1]]), "applied changes to keys\n");
     assert_eq!(cluster.nodes[0].run(&["status"]).status.code(), Some(0));
     cluster.agents[0].keys("use", NEW);
     assert_eq!(keys_in(&cluster.node_keys(0)), json!([NEW, OLD, staged[1]]));

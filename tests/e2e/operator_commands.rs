@@ -251,7 +251,7 @@ fn a_reload_adds_and_removes_apps_and_handlers() {
     more["handlers"]["dns"] = json!({ "run": [handler, outside.path], "apps": ["db"], "debounce": "100ms" });
     node.configure(&more);
     let said = done(&node.run(&["reload"]));
-    assert!(said.contains("now in effect: apps.db, handlers.dns"), "{said}");
+    assert!(said.contains("applied changes to apps.db, handlers.dns"), "{said}");
     wait_for("db to be up", SOON, || node.tag("n1", "a.db") == "up");
 
     node.configure(&before);
@@ -281,7 +281,7 @@ fn a_reload_that_fills_the_metadata_keeps_another_nodes_maintenance() {
     more["log"] = json!({ "level": "debug" });
     n1.configure(&more);
     let said = done(&n1.run(&["reload"]));
-    assert!(said.contains("now in effect: log, tags"), "{said}");
+    assert!(said.contains("applied changes to log, tags"), "{said}");
     wait_for("n2 to have both", SOON, || {
         n2.tag("n1", "dc") == "t".repeat(330) && n2.tag("n1", "m.n2") == app
     });

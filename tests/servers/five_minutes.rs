@@ -202,7 +202,7 @@ fn later_changes(net: &Net) {
     let before = pids();
     desk.run("sed -i 's/\"remind\": \"1d\"/\"remind\": \"12h\"/' ~/picored.json");
     let said = desk.run(DEPLOY);
-    assert!(said.matches("now in effect: handlers.mail").count() == 3 && pids() == before, "{said}");
+    assert!(said.matches("applied changes to handlers.mail").count() == 3 && pids() == before, "{said}");
     assert_eq!(has("12h"), [true; 3]);
 
     // On par1, a folder is in the way of a new file of secrets. The tests pass, because they read the staged copy.

@@ -66,6 +66,7 @@ impl Logged {
     }
 
     pub fn of_site(&mut self, now: Instant, app: &AppDecision) -> Option<Event> {
-        site_text::of_change(now, &app.name, &mut self.site, app.site)
+        let has_maintenance = app.instances.iter().any(|server| server.in_maintenance());
+        site_text::of_change(now, &app.name, &mut self.site, app.site, has_maintenance)
     }
 }

@@ -22,7 +22,13 @@ pub fn describe(state: SiteState) -> &'static str {
 }
 
 /// The event for a change since the `logged` state, which it updates. A healthy start and a time of doubt are no news.
-pub fn of_change(now: Instant, app: &str, logged: &mut SiteState, state: SiteState) -> Option<Event> {
+pub fn of_change(
+    now: Instant,
+    app: &str,
+    logged: &mut SiteState,
+    state: SiteState,
+    has_maintenance: bool,
+) -> Option<Event> {
     if state == *logged || state == SiteState::Unknown {
         return None;
     }
@@ -35,6 +41,11 @@ pub fn of_change(now: Instant, app: &str, logged: &mut SiteState, state: SiteSta
         SiteState::Well | SiteState::Maintenance | SiteState::Unknown => Level::Info,
     };
 
-    let event = Event::new(now, level, LogEvent::SiteState, format!("the site {app} is {}", describe(state)));
+    let mut text = format!("the site {app} is {}", describe(state));
+    if state == SiteState::Well && has_maintenance {
+        text += " on the servers that are not in maintenance";
+    }
+
+    let event = Event::new(now, level, LogEvent::SiteState, text);
     Some(event.with("app", app).with("from", before.as_str()).with("to", state.as_str()))
 }
