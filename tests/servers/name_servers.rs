@@ -84,6 +84,22 @@ fn the_times_fit_all_of_the_names_and_the_provider() {
     }
 }
 
+#[test]
+fn why_asks_four_name_servers_behind_a_slow_resolver() {
+    let records = [2, 3, 4].map(|number| format!("@ NS ns{number}\nns{number} A 192.0.2.53\n")).concat();
+    let Some(net) = with_bind(ONE, &records) else { return };
+    let desk = net.at("desk");
+    configure(desk, "own", json!({ "DNS_NAME": "www.example.com" }));
+    desk.run(&format!(
+        "{PICORED} run --cron; echo nameserver 127.0.0.2 >/etc/resolv.conf
+         python3 /srv/picored/tests/servers/slow_resolver.py >/dev/null 2>&1 &"
+    ));
+    wait_for("both", || desk.try_run(&format!("dig example.com SOA && {PICORED} members")).then_some(()));
+
+    let said = desk.run(&format!("{PICORED} why"));
+    assert!(said.contains("www.example.com has 198.18.0.99"), "{said}");
+}
+
 /// The late secondary has only IPv6, and only the parent zone lists it. The lame server is a cache with a TTL of an hour.
 #[test]
 fn a_drain_waits_for_a_late_secondary_but_not_for_a_dead_or_lame_one() {

@@ -3,6 +3,7 @@
 use core::net::IpAddr;
 use core::time::Duration;
 use std::path::Path;
+use std::time::Instant;
 
 use super::client::{Failure, reply_to};
 use super::render;
@@ -13,28 +14,32 @@ use crate::driver::os::console::{has_colour, print};
 use crate::tools::dns::compare::Comparison;
 use crate::tools::dns::{self, Client, Managed};
 
-/// For all names together. A question that has begun may take a second more.
+/// No further name is looked up after this time.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
+/// For finishing the last one. The resolver gets two questions for each of its name servers.
+const LAST_NAME_TIME_MAX: Duration = Duration::from_secs(7);
 
 pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
     let why: Why = reply_to(socket, request)?.parse()?;
     let config = files::load_parts(config).ok().map(|(config, _)| config);
-    let mut client = Client::for_time(DNS_TIME_MAX);
+    let mut client = Client::for_time(DNS_TIME_MAX).with_more_time(LAST_NAME_TIME_MAX);
+    let began = Instant::now();
 
     let mut answers = Vec::new();
     for app in &why.apps {
         let names = config.iter().flat_map(|config| names_of(config, app));
-        answers.push(names.map(|name| answer(&mut client, &name, app)).collect());
+        answers.push(names.map(|name| answer(&mut client, began, &name, app)).collect());
     }
     Ok(print(&render::why(&why, &answers, has_colour())))
 }
 
-fn answer(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> String {
-    if !client.has_time() {
+fn answer(client: &mut Client, began: Instant, name: &Managed<'_>, app: &WhyApp) -> String {
+    if began.elapsed() > DNS_TIME_MAX {
         return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
     }
     match compare(client, name, app) {
         Some(comparison) => comparison.to_string(),
+        None if !client.has_time() => format!("{}: the resolver or the name servers are too slow", name.name),
         None => format!("{}: no name server has answered in time; is outgoing port 53 open?", name.name),
     }
 }

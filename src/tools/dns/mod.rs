@@ -192,6 +192,11 @@ impl Client {
         Self { deadline: Some(Instant::now() + time), timeout_max: time / 8, ..Self::default() }
     }
 
+    /// Moves the deadline, and leaves each try as short as it is.
+    pub fn with_more_time(self, time: Duration) -> Self {
+        Self { deadline: self.deadline.map(|deadline| deadline + time), ..self }
+    }
+
     /// What the zone's public name servers have for this very name. `None` unless each type has got an answer.
     pub fn public_records(&mut self, name: &str, kinds: Kinds) -> Option<Answer> {
         let mut answer = Answer { asked: self.public_servers_of(name), ..Answer::default() };
