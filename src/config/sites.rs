@@ -4,11 +4,13 @@ use std::{borrow::Cow, collections::BTreeSet};
 
 use super::file::{Entry, Kind, Spot, Value};
 use super::report::{Report, quoted};
+use super::schema::node;
 use super::schema::top::{self, Top};
 use super::{address, section::Section};
 
 pub fn expand(report: &mut Report, file: &mut Value<'_>) {
     let (Some(sites), Kind::Object(parts)) = (read(report, file), &mut file.kind) else { return };
+    let mut has_template = false;
     let mut room = crate::limits::CONFIG_FILE_MAX;
     for part in
         parts.iter_mut().filter(|part| part.key == top::APPS.name() || part.key == top::HANDLERS.name())
@@ -16,6 +18,7 @@ pub fn expand(report: &mut Report, file: &mut Value<'_>) {
         let Kind::Object(entries) = &mut part.value.kind else { continue };
         for entry in core::mem::take(entries) {
             let is_template = entry.key.contains("{site}");
+            has_template |= is_template;
             for (site, names) in if is_template { &sites[..] } else { &[] } {
                 let Entry { at, mut key, mut value } = entry.clone();
                 let host = names.split(' ').next().unwrap_or_default().trim_end_matches('.');
@@ -34,6 +37,34 @@ pub fn expand(report: &mut Report, file: &mut Value<'_>) {
             entries.extend((!is_template).then_some(entry));
         }
     }
+
+    if !has_template {
+        drop_from_nodes(file, &sites);
+    }
+}
+
+/// Takes the sites that are no apps out of each node's `apps`. They become apps in the copy that deploy writes.
+fn drop_from_nodes(file: &mut Value<'_>, sites: &[(String, String)]) {
+    let mut unused = Vec::from_iter(sites.iter().map(|(site, _)| site));
+    for app in member(file, top::APPS.name()).map(entries).unwrap_or_default() {
+        unused.retain(|site| **site != app.key);
+    }
+    let is_unused =
+        |name: &Value<'_>| matches!(&name.kind, Kind::Text(name) if unused.iter().any(|site| *site == name));
+
+    for server in member(file, top::NODES.name()).map(entries).unwrap_or_default() {
+        if let Some(Value { kind: Kind::List(names), .. }) = member(&mut server.value, node::APPS.name()) {
+            names.retain(|name| !is_unused(name));
+        }
+    }
+}
+
+fn entries<'a, 'v>(object: &'a mut Value<'v>) -> &'a mut [Entry<'v>] {
+    if let Kind::Object(entries) = &mut object.kind { entries } else { &mut [] }
+}
+
+fn member<'a, 'v>(object: &'a mut Value<'v>, key: &str) -> Option<&'a mut Value<'v>> {
+    entries(object).iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
 }
 
 /// Calls `fill` for each key and value until it fails. A value that is no string counts as an empty one.
@@ -105,6 +136,19 @@ mod tests {
         );
         assert!(agent.apps[1].check.checks[0].target.to_string().contains("//ab.test"));
         assert!(parse(&file(0)).unwrap().agent.apps.is_empty());
+    }
+
+    #[test]
+    fn a_node_may_list_a_site_that_only_deploy_makes_an_app_of() {
+        let file = r#"{ "insecure": true, "sites": { "shop": "shop.test" },
+            "nodes": { "fra1": { "publish": ["192.0.2.1"], "apps": ["shop"] } },
+            "apps": { "web": { "checks": [{ "tcp": "127.0.0.1:80" }] } } }"#;
+        assert_eq!(parse(file).err(), None);
+
+        for (right, wrong) in [(r#"["shop"]"#, r#"["shap"]"#), ("web", "web-{site}")] {
+            let problems = parse(&file.replace(right, wrong)).err().expect(wrong);
+            assert!(problems[0].contains("there is no app"), "{problems:?}");
+        }
     }
 
     #[test]
