@@ -20,6 +20,8 @@ OWN_TOKENS = f"{FOLDER}/webroot{CHALLENGES}"
 PEERS_MAX = 7
 # What a dead peer costs. It leaves time to repeat one lost SYN.
 TIMEOUT_SECS = 2
+# For a peer that has taken the connection. A small server is busy while it makes its keys.
+ANSWER_SECS = 5
 LONGEST_NAME = "picored." * 30 + "relay.invalid"
 
 
@@ -62,7 +64,8 @@ class Snippets:
             "names": rows("name", self.names),
             "longest_name": LONGEST_NAME,
             "timeout": TIMEOUT_SECS,
-            "total_timeout": TIMEOUT_SECS * (len(self.peers) + 1),
+            "answer_timeout": ANSWER_SECS,
+            "total_timeout": ANSWER_SECS * (len(self.peers) + 1),
         }
         return render(template, values)
 

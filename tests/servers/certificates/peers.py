@@ -5,6 +5,7 @@ import pathlib
 import socket
 import sys
 import threading
+import time
 
 sys.path.insert(0, "/srv/picored/scripts/lib")
 from deployment.relay import snippets_for
@@ -19,7 +20,10 @@ class Peer(http.server.BaseHTTPRequestHandler):
         print(address, *(self.headers[name] for name in ("Host", "Picored-Relay", "Cookie")), flush=True)
         if address == HANGING:
             threading.Event().wait()
-        self.send_response(STATUS.get(address, 200 if self.path == "/.well-known/acme-challenge/far" else 404))
+        token = self.path.removeprefix("/.well-known/acme-challenge/")
+        if (address, token) == (HOLDER, "slow"):
+            time.sleep(2.5)
+        self.send_response(STATUS.get(address, 200 if token in ("far", "slow") else 404))
         self.end_headers()
         self.wfile.write(address.encode())
 

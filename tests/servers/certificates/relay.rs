@@ -38,6 +38,10 @@ fn asks_each_peer_once(web: Web) {
     assert_eq!(get("far"), "2001:db8::7 200", "{}", server.code("tail /var/log/*/*.log").1);
     assert_eq!(take_requests(), each_once);
 
+    // It comes after the wait for the hanging peer.
+    assert_eq!(get("slow -m 20"), "2001:db8::7 200");
+    take_requests();
+
     // Another server has named /etc as its folder. nginx leaves the request to the site, which redirects.
     let answer = get("passwd");
     assert!(answer.ends_with(if web == Web::Nginx { " 301" } else { " 404" }), "{answer}");
