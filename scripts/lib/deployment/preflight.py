@@ -44,14 +44,27 @@ def listen(servers: list[Server]) -> dict[str, bytes]:
     return {server.name: listening[at][1] for at, server in enumerate(servers) if listening[at][0]}
 
 
+@dataclass
+class Circumstances:
+    """What doctor cannot know."""
+
+    # The value of --prefix, or empty.
+    prefix: str
+    # The ports and sites of these servers need not answer.
+    excused: set[str]
+    # These will not be published.
+    absent: list[str]
+
+
 def examine(
-    servers: list[Server], silent: dict[str, bytes], excused: set[str], broken: dict[str, set[str]]
+    servers: list[Server], silent: dict[str, bytes], known: Circumstances, broken: dict[str, set[str]]
 ) -> dict[str, list[Line]]:
-    """The ports and sites of the `excused` servers need not answer, nor need each server's `broken` apps."""
+    """Each server's `broken` apps need not answer."""
+    excused = {*known.excused, *silent}
 
     def report(server: Server) -> tuple[str, list[Line]]:
-        lines = read(*server.attempt("doctor", *sorted(broken[server.name])))
-        lines = [line for line in lines if line.test not in ("port", "verify") or line.name not in {*excused, *silent}]
+        lines = read(*server.attempt("doctor", known.prefix, "\n".join(known.absent), *sorted(broken[server.name])))
+        lines = [line for line in lines if line.test not in ("port", "verify") or line.name not in excused]
         if server.name in silent and all(line.verdict != "fail" for line in lines):
             lines.append(Line("fail", silent[server.name].decode(errors="replace").strip(), "port"))
         # The plan says which supervisor a server without one gets.

@@ -149,17 +149,23 @@ class Deployment:
 
     def examine(self, excused: set[str]) -> dict[str, list[preflight.Line]]:
         silent, before = preflight.listen(self.servers), self.broken_apps()
-        reports = preflight.examine(self.servers, silent, excused, before)
+        known = preflight.Circumstances(self.release.prefix or "", excused, self.unseen())
+        reports = preflight.examine(self.servers, silent, known, before)
 
         # A site may have broken so recently that its daemon has not noticed.
         if any(broken.checks_with("fail", lines) for lines in reports.values()):
             wait_for_none(broken.NEXT_CHECK_SECS, lambda: self.health().unnoticed(reports))
             if (now := self.broken_apps()) != before:
                 before = now
-                reports = preflight.examine(self.servers, silent, excused, before)
+                reports = preflight.examine(self.servers, silent, known, before)
 
         self.down = {name: broken.checks_with("note", lines) & before[name] for name, lines in reports.items()}
         return reports
+
+    def unseen(self) -> list[str]:
+        """The skipped servers that no running one knows."""
+        known = {member["name"] for facts in self.facts.values() for member in facts.members}
+        return sorted(self.cluster.skipped & set(self.wanted.files) - known)
 
     def health(self) -> broken.Broken:
         statuses = at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers + self.leaving)
@@ -202,9 +208,8 @@ class Deployment:
             if entry.name in self.unreached:
                 how = "it cannot be reached" + ("" if self.rotation.keys else ", and is kept out if it comes back")
             steps.append(f"{entry.name}: retire it from DNS and from the cluster ({how})")
-        known = {member["name"] for facts in self.facts.values() for member in facts.members}
-        if steps and (unseen := sorted(self.cluster.skipped & set(self.wanted.files) - known)):
-            steps.append(f"{', '.join(unseen)}: remove from DNS until picored runs there, whatever the dry run says")
+        if steps and (unseen := self.unseen()):
+            steps.append(f"{', '.join(unseen)}: remove from DNS until picored runs there")
         if self.rotation.keys and not self.rotation.final:
             steps.append("change the gossip key, in three rounds and without a split")
         return steps + self.relay.steps()

@@ -301,6 +301,19 @@ fn inspect_configured(program: &Path, root: bool) -> Result<(), Flaw> {
     if starts_dns_program(program) { inspect_own(DNS_PROGRAM) } else { Ok(()) }
 }
 
+/// Checks that root may run the programs that are to be installed in this folder.
+pub fn check_program_folder(folder: &Path) -> Result<(), String> {
+    match fs::metadata(folder).map(|metadata| check_owner_and_mode(folder, &metadata)) {
+        Ok(Err(Flaw::Unsafe(why))) => Err(why),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a configured program is one of picored's own, or starts one.
+pub fn needs_companion(program: &Path) -> bool {
+    program == Path::new(https::PROGRAM) || starts_dns_program(program)
+}
+
 pub fn starts_dns_program(handler: &Path) -> bool {
     read_bounded(handler, SCRIPT_MAX).is_ok_and(|(text, _)| text.contains(DNS_PROGRAM_VARIABLE))
 }

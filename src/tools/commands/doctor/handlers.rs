@@ -23,6 +23,8 @@ use crate::tools::dns::limits::slow_failovers;
 pub fn dry_runs(report: &mut Report, config: &Config, is_staged: bool) {
     // deploy runs this on all servers at once, and they share the provider's limits.
     let share = format!("1/{}", if is_staged { config.servers.len().max(1) } else { 1 });
+    // The servers that deploy skips, and that the cluster does not know.
+    let absent = std::env::var("PICORED_ABSENT_NODES").unwrap_or_default();
     let mut client = Client::default();
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
     let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
@@ -37,7 +39,9 @@ pub fn dry_runs(report: &mut Report, config: &Config, is_staged: bool) {
         let is_per_app = handler.mode.publishes() || handler.mode == Mode::Fence;
         let apps = if is_per_app { &handler.apps[..] } else { &["".into()] };
         for app in apps {
-            match wanted(config, status.as_ref(), app) {
+            let mut set = wanted(config, status.as_ref(), app);
+            set.retain(|address| absent.lines().all(|node| *node != *address.node));
+            match set {
                 set if set.is_empty() && handler.mode.publishes() => {
                     let advice = "list the servers in \"nodes\"";
                     report.note(&format!("not tried for {app}, because no address is known; {advice}"));

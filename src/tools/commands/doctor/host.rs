@@ -11,6 +11,7 @@ use rustix::process::geteuid;
 
 use super::report::{Report, Test};
 use crate::config::Config;
+use crate::driver::disk::files;
 use crate::tools::commands::client;
 use crate::tools::users;
 
@@ -63,6 +64,19 @@ fn ask(command: &str) -> String {
     let done = Command::new("/bin/sh").args(["-c", &script]).output();
     let printed = done.map(|done| done.stdout).unwrap_or_default();
     String::from_utf8_lossy(&printed).lines().next().unwrap_or_default().into()
+}
+
+/// deploy tests the programs in a folder of its own, and names the one that they will get.
+pub fn install_folder(report: &mut Report, config: &Config) {
+    let Ok(folder) = std::env::var("PICORED_INSTALL_FOLDER") else { return };
+    let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
+
+    if is_used
+        && geteuid().is_root()
+        && let Err(why) = files::check_program_folder(Path::new(&folder))
+    {
+        report.fail(&why, &format!("Run `chown root:root {folder}; chmod 755 {folder}` there."));
+    }
 }
 
 /// The daemon creates what is missing, so the nearest path that exists must be writable.

@@ -98,6 +98,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
     }
     report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
     programs.iter().flatten().for_each(|problem| report.fail(problem.to_string().trim(), ""));
+    host::install_folder(report, &config);
     check_config::add_notes(&mut config, path);
     config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
     Some(config)
