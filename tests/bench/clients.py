@@ -2,6 +2,7 @@
 
 import enum
 import http.client
+import itertools
 import random
 import socket
 import ssl
@@ -44,6 +45,8 @@ class Request(NamedTuple):
     # How long the busy machine delayed the start.
     late: float
     answer: Answer
+    # The broken server had left DNS when it began.
+    is_after_removal: bool = False
 
     def has_failed(self) -> bool:
         return self.answer.status != 200
@@ -150,14 +153,17 @@ class Visit:
     def _run(self) -> None:
         # The random start spreads the load of the visits.
         due = time.monotonic() + random.uniform(0, self.period)
+        aliases = itertools.cycle(self.site.aliases or [self.site.name])
         with ThreadPoolExecutor(64) as pool:
             while not self.ended.wait(due - time.monotonic()):
-                self.futures += [pool.submit(self._request, client, due) for client in Client]
+                alias = next(aliases)
+                self.futures += [pool.submit(self._request, client, alias, due) for client in Client]
                 due += self.period
 
-    def _request(self, client: Client, due: float) -> Request:
+    def _request(self, client: Client, alias: str, due: float) -> Request:
+        """The clients without a cache of their own take the aliases in turn, and so meet answers of all ages."""
         began = time.monotonic()
-        answer = self.visitor.ask(client, self.site.name)
+        answer = self.visitor.ask(client, self.site.name if client in self.visitor.tabs else alias)
         took = time.monotonic() - began
         self.site.log(f"visitor {self.visitor.home.place}, {client.value}: {took:.1f} s, {str(tuple(answer))[:80]}")
         return Request(client, began, began - due, answer)

@@ -3,7 +3,7 @@
 import math
 import statistics
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
@@ -39,6 +39,8 @@ ACCURACY = 0.25
 class Result(NamedTuple):
     text: str
     problems: list[str]
+    # These fail the run too, but are recorded with its figures.
+    misses: Sequence[str] = ()
 
 
 class Scenario(NamedTuple):
