@@ -261,12 +261,7 @@ cd /
 ip link set lo up
 mkdir -p /sys
 mount -t sysfs sysfs /sys
-mount -t tmpfs tmpfs /sys/fs/cgroup
-mkdir /sys/fs/cgroup/systemd
-mount -t cgroup -o none,name=systemd cgroup /sys/fs/cgroup/systemd || {
-    umount /sys/fs/cgroup
-    mount -t cgroup2 none /sys/fs/cgroup
-}
+mount -t cgroup2 none /sys/fs/cgroup
 container=room exec /lib/systemd/systemd --system --unit=room.target --log-target=null --show-status=no
 ";
 
