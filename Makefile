@@ -12,6 +12,7 @@ all: ## build picored, picored-https and picored-dns in target/release
 
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
 	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
+	@echo 'demo: compiling picored takes 2 to 5 minutes the first time, and the demo one more'
 	cargo build --release --locked --no-default-features
 	@scripts/dev/demo
 
@@ -39,6 +40,11 @@ certificates: ## move a site from one server to three, and renew its certificate
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@RENEWALS=5 cargo test --locked --test servers certificates:: -- --include-ignored --test-threads=4
+
+systemd: ## walk through the first cluster, the drill, a reboot and an upgrade, on servers with systemd
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@cargo test --locked --test servers first_cluster::systemd:: -- --ignored --test-threads=2
 
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test
@@ -140,4 +146,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test test-rest quick handlers certificates interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help
+.PHONY: all demo test test-rest quick handlers certificates systemd interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help

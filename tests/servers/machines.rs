@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,6 +24,8 @@ pub struct Machine {
     /// The root of its files in its mount namespace.
     root: PathBuf,
     space: Space,
+    /// The script `boot`, once the machine has been switched to systemd.
+    boot: Mutex<Option<Child>>,
 }
 
 /// The namespaces below one `unshare`.
@@ -92,7 +95,7 @@ impl Net {
         // namespace.
         let net = format!("--net=/proc/{}/ns/net", self.space.first);
         must(Command::new("nsenter").args([&net, "sh", "-ec", &pair]));
-        let machine = Machine { name: name.into(), root, space };
+        let machine = Machine { name: name.into(), root, space, boot: Mutex::default() };
         wait_for(&format!("{name} to be up"), || machine.try_run("test -e /run/machine-is-up").then_some(()));
         self.machines.push(machine);
     }
@@ -118,6 +121,7 @@ impl Drop for Net {
     fn drop(&mut self) {
         for machine in &mut self.machines {
             machine.space.end();
+            machine.remove_cgroup();
         }
         self.space.end();
         drop(fs::remove_dir_all(&self.folder));
@@ -128,7 +132,10 @@ impl Machine {
     /// Returns a command that runs its arguments on this machine, as root with a login's PATH.
     fn enter(&self) -> Command {
         let mut command = Command::new("nsenter");
-        let target = format!("--target={}", self.space.first);
+        // A machine that is off runs nothing.
+        let first = self.boot().as_ref().map_or(Some(self.space.first), systemd_below);
+        let Some(first) = first else { return Command::new("false") };
+        let target = format!("--target={first}");
         command.args([&target, "--mount", "--pid", "--net", "--uts", "--ipc", "--root", "--wd"]);
         command.env_clear().env("LC_ALL", "C").env("USER", "root").env("LOGNAME", "root");
         let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -205,6 +212,66 @@ impl Machine {
             mount --bind \"$0\" \"$1\"; mount -o remount,bind,ro \"$1\"";
         must(Command::new("nsenter").args([&mounts, "sh", "-ec", script]).arg(from).arg(to));
     }
+}
+
+impl Machine {
+    /// Ends all programs, and boots with these units enabled.
+    pub fn switch_to_systemd(&self, units: &str) {
+        self.run(&format!(
+            "pkill -x 'sshd|cron'; rm -rf /etc/systemd/system/*.wants; : >/etc/fstab
+             tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id; systemctl --root=/ enable {units}"
+        ));
+        self.switch_on();
+    }
+
+    pub fn switch_on(&self) {
+        must(self.around().args(["sh", "-ec", "ip link set eth0 up; ip route replace default dev eth0"]));
+
+        let mut command = self.around();
+        command.args(self.cgroup("enter")).arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/servers/boot"));
+        *self.boot() = Some(command.arg(&self.root).spawn().expect("nsenter starts"));
+        wait_for(&format!("{} to boot", self.name), || {
+            self.try_run("systemctl is-active multi-user.target").then_some(())
+        });
+    }
+
+    pub fn wait_until_off(&self) {
+        wait_for(&format!("{} to be off", self.name), || self.boot().as_mut()?.try_wait().ok()?);
+        must(self.around().args(["ip", "link", "set", "eth0", "down"]));
+        self.remove_cgroup();
+    }
+
+    fn remove_cgroup(&self) {
+        if let Some(boot) = self.boot().as_mut() {
+            drop(boot.wait());
+            drop(Command::new("env").args(self.cgroup("remove")).output());
+        }
+    }
+
+    fn cgroup(&self, action: &str) -> [String; 7] {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/supervision/cgroup");
+        let (name, folder) =
+            (format!("picored-machine-{}", self.space.first), self.root.display().to_string());
+        ["unshare", "--mount", "sh", script, action, &name, &folder].map(Into::into)
+    }
+
+    /// Like [`Machine::enter`], but outside systemd and with this system's files.
+    fn around(&self) -> Command {
+        let mut command = Command::new("nsenter");
+        command.args([&format!("--target={}", self.space.first), "--mount", "--pid", "--net", "--uts"]);
+        command
+    }
+
+    fn boot(&self) -> MutexGuard<'_, Option<Child>> {
+        self.boot.lock().expect("no panic holds it")
+    }
+}
+
+/// Until that process has become systemd, it still has this system's files.
+fn systemd_below(boot: &Child) -> Option<u32> {
+    let is_systemd =
+        |pid: &u32| fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "systemd\n");
+    number_one(boot.id(), 3).filter(is_systemd)
 }
 
 impl Space {

@@ -1,5 +1,7 @@
 //! Follows `etc/docs/first-cluster.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
 
+mod systemd;
+
 use serde_json::json;
 
 use crate::certificates::moving::{start_pebble, wait_for_dns, wait_for_visit};
@@ -29,31 +31,43 @@ struct Page {
     rollback: &'static str,
 }
 
+impl Page {
+    fn read() -> Self {
+        let blocks = Vec::from_iter(code_blocks(include_str!("../../../etc/docs/first-cluster.md")));
+        let [
+            _apt,
+            health,
+            init,
+            version,
+            recipe,
+            copy,
+            deploy,
+            nginx,
+            certbot,
+            status,
+            sites,
+            release,
+            rollback,
+        ] = blocks.try_into().expect("the test uses every block");
+        Self { health, init, version, recipe, copy, deploy, nginx, certbot, status, sites, release, rollback }
+    }
+}
+
 #[test]
 fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_rollback() {
-    let blocks = Vec::from_iter(code_blocks(include_str!("../../etc/docs/first-cluster.md")));
-    let [_apt, health, init, version, recipe, copy, deploy, nginx, certbot, status, sites, release, rollback] =
-        blocks.try_into().expect("the test uses every block");
-    let page = Page {
-        health,
-        init,
-        version,
-        recipe,
-        copy,
-        deploy,
-        nginx,
-        certbot,
-        status,
-        sites,
-        release,
-        rollback,
-    };
+    let Some(net) = empty_servers(&[]) else { return };
+    let (page, desk) = (Page::read(), net.at("desk"));
+    for server in SERVERS.map(|name| net.at(name)) {
+        server.write("/etc/nginx/nginx.conf", NGINX);
+        server.run(
+            "mkdir -p /run/php; $(ls /usr/sbin/php-fpm* | head -n 1)
+             ln -s /run/php/php*-fpm.sock /run/php/php-fpm.sock; nginx",
+        );
+    }
+    start_php_site(&net, &page);
+    start_visitor(desk);
 
-    let Some(net) = site_on_one_server(&page) else { return };
-    let desk = net.at("desk");
-    desk.run("python3 /srv/picored/tests/servers/certificates/visitor.py www.example.com >~/visits 2>&1 &");
-    wait_for_visit(desk, "203.0.113.10");
-
+    init(desk, &page, "");
     move_to_three_servers(&net, &page);
     add_a_second_site(&net, &page);
     release_and_roll_back(desk, &page);
@@ -62,8 +76,9 @@ fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_roll
     assert_eq!(desk.code("grep -v ' OK$' ~/visits").1, "", "requests were lost");
 }
 
-fn site_on_one_server(page: &Page) -> Option<Net> {
-    Net::new(&[&PROGRAMS[..], &["php"]].concat())?;
+/// No web server runs yet, and DNS has only fra1.
+fn empty_servers(more_programs: &[&str]) -> Option<Net> {
+    Net::new(&[&PROGRAMS[..], &["php"], more_programs].concat())?;
     let net = site::with_bind(THREE, "shop A 203.0.113.10")?;
     net.at("dns").run("sed -i '/AAAA/d; s/198.18.0.99/203.0.113.10/' /var/lib/bind/example.com");
     site::new_dns_key(&net);
@@ -71,33 +86,37 @@ fn site_on_one_server(page: &Page) -> Option<Net> {
 
     for server in SERVERS.map(|name| net.at(name)) {
         wait_for("port 80 to be free", || (!server.try_run("pkill -x nginx")).then_some(()));
-        server.run("rm -rf /etc/letsencrypt");
+        server.run("rm -rf /etc/letsencrypt; mkdir -p /var/www/html");
         server.write("/etc/letsencrypt/cli.ini", CERTBOT);
-        server.write("/etc/nginx/nginx.conf", NGINX);
-        server.run(
-            "mkdir -p /var/www/html /run/php; $(ls /usr/sbin/php-fpm* | head -n 1)
-             ln -s /run/php/php*-fpm.sock /run/php/php-fpm.sock; nginx",
-        );
     }
+    Some(net)
+}
 
+fn start_php_site(net: &Net, page: &Page) {
     let fra1 = net.at("fra1");
     let before = page.nginx.replace("include /etc/picored-web/nginx.conf;", "");
     fra1.write(SITE, &before.replace("/var/www/www.example.com/current", "/var/www/html"));
     fra1.run(&format!("printf '{}' >/var/www/html/index.php", index("first")));
     fra1.run(page.certbot);
     net.at("desk").write("~/site/index.php", &index("first"));
-    Some(net)
+}
+
+fn start_visitor(desk: &Machine) {
+    desk.run("python3 /srv/picored/tests/servers/certificates/visitor.py www.example.com >~/visits 2>&1 &");
+    wait_for_visit(desk, "203.0.113.10");
+}
+
+fn init(desk: &Machine, page: &Page, options: &str) {
+    let is_needed = |line: &&str| *line != "make static" && !line.contains("CLOUDFLARE_API_TOKEN");
+    let init = Vec::from_iter(page.init.lines().filter(is_needed)).join("\n");
+    succeeds(desk, &init.replace("--dns cloudflare", &format!("{FOR_BIND} {options}")));
+    insert(desk, page.version, "\"checks\"");
+    // There is no Internet here for the other witnesses.
+    site::edit(desk, |file| file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]));
 }
 
 fn move_to_three_servers(net: &Net, page: &Page) {
     let [desk, fra1] = ["desk", "fra1"].map(|name| net.at(name));
-    let is_needed = |line: &&str| *line != "make static" && !line.contains("CLOUDFLARE_API_TOKEN");
-    let init = Vec::from_iter(page.init.lines().filter(is_needed)).join("\n");
-    succeeds(desk, &init.replace("--dns cloudflare", FOR_BIND));
-    insert(desk, page.version, "\"checks\"");
-    // There is no Internet here for the other witnesses.
-    site::edit(desk, |file| file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]));
-
     desk.write("~/site/health.php", page.health);
     desk.write("~/site/vendor/autoload.php", "");
     desk.write("~/picored.releases.json", page.recipe);
@@ -142,6 +161,7 @@ fn add_a_second_site(net: &Net, page: &Page) {
         server.run(&for_shop(page.certbot));
     }
     insert(desk, page.sites, "\"apps\": {");
+    site::edit(desk, |file| file["nodes"]["par1"]["apps"] = json!(["web", "shop"]));
 
     let said = succeeds(desk, page.deploy);
     assert!(
