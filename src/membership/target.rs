@@ -202,6 +202,10 @@ impl Join {
         }
         if self.leads_to == LeadsTo::ThisNode || member.is_some_and(Member::is_known_to_run) {
             (self.reached, self.forgotten, self.backoff) = (true, false, RETRY_MIN);
+            // An earlier refusal must not be blamed when the member fails.
+            if let Some((_, error)) = &mut self.error {
+                error.is_refusal = false;
+            }
             if let Phase::Waiting { .. } = self.phase {
                 self.phase = Phase::Idle;
             }
