@@ -155,6 +155,11 @@ impl Score {
 
 impl Trouble {
     fn add(&mut self, now: Instant, failure: &Failure<'_>) {
+        // A late answer says nothing about a fault that begins after a quiet time.
+        if failure.follows_pass && now.since(self.failed_at) >= QUIET_TIME {
+            self.delay = None;
+        }
+
         self.has_timed_out |= failure.has_timed_out;
         if self.points > 0 || !failure.follows_pass {
             self.relapsed_at = Some(now);

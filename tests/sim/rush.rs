@@ -209,6 +209,44 @@ fn restarts_of_picored_do_not_end_an_overload() {
     });
 }
 
+/// The servers answer late for a while, and have then been well for 90 s.
+fn after_a_slow_spell(seed: u64) -> World {
+    let mut world = crate::hand_over::cluster(seed);
+    for (slowness, time) in [(7, 60), (0, 90)] {
+        world.nodes.iter_mut().for_each(|node| node.slowness = secs(slowness));
+        world.run_for(secs(time));
+    }
+
+    let mails = crate::mailbox::list(&std::mem::take(&mut world.outside.mails));
+    assert!(mails.contains("all is well"), "{mails}");
+    world
+}
+
+#[test]
+fn a_restart_after_a_slow_spell_raises_no_alarm() {
+    for_seeds(4, |seed| {
+        let mut world = after_a_slow_spell(seed);
+        world.crash("n1", Down::Process);
+        world.start("n1");
+        world.run_for(mins(3));
+        assert!(world.outside.mails.is_empty(), "{}", crate::mailbox::list(&world.outside.mails));
+    });
+}
+
+#[test]
+fn errors_after_a_slow_spell_are_mailed_as_an_outage() {
+    for_seeds(4, |seed| {
+        let mut world = after_a_slow_spell(seed);
+        for node in world.names() {
+            world.set_health(&node, "web", Health::Wrong);
+        }
+        world.run_for(secs(30));
+
+        let mails = crate::mailbox::list(&world.outside.mails);
+        assert!(mails.contains("SITE DOWN") && !mails.contains("slower"), "{mails}");
+    });
+}
+
 #[test]
 fn the_history_lists_a_dead_server_and_a_dead_site_within_a_rush() {
     let (mut world, mut traffic) = in_a_rush(first_seed(), secs(8));

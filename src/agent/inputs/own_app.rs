@@ -39,6 +39,8 @@ pub struct OwnApp {
     pub situation: Situation,
     /// Why it is out although its checks pass, or what is wrong although it is in.
     standing_cause: Option<Box<str>>,
+    /// The trend that this cause describes.
+    trend: Trend,
     /// [`OwnApp::state`] at the last review, and since when.
     reviewed: (AppState, Instant),
     /// The last desired set of a pass in which this node could act.
@@ -68,6 +70,7 @@ impl OwnApp {
             standing: Standing::default(),
             situation: Situation::default(),
             standing_cause: None,
+            trend: Trend::default(),
             reviewed: (app.state(), now),
             last_desired: None,
             left_dns_at: None,
@@ -110,7 +113,9 @@ impl OwnApp {
         self.app.set_in_demand(now, is_kept || self.situation.need.is_high());
 
         // The share of failures keeps changing, and a tag should not.
-        if before.2 != Some(Strain::Kept) || self.strain() != before.2 || self.standing_cause.is_none() {
+        let trend = self.app.findings().trend;
+        let is_news = core::mem::replace(&mut self.trend, trend) != trend || self.strain() != before.2;
+        if is_news || before.2 != Some(Strain::Kept) || self.standing_cause.is_none() {
             self.standing_cause = self.standing_text(now).map(Into::into);
         }
         if self.reviewed.0 != self.state() {
@@ -156,6 +161,11 @@ impl OwnApp {
 
     pub fn strain(&self) -> Option<Strain> {
         self.standing.strain(self.facts()).filter(|_| self.follows_checks())
+    }
+
+    /// What the next process resumes. It would report an overload for a published server that has recovered.
+    pub fn strain_to_save(&self) -> Option<Strain> {
+        self.strain().filter(|_| !(self.latest() == Some(Verdict::Well) && self.situation.is_desired))
     }
 
     pub fn copy_state(&self) -> CopyState {

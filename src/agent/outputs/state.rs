@@ -306,7 +306,11 @@ impl Agent {
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
             last_failures: self.apps.iter().filter_map(numbered).collect(),
-            strains: self.apps.iter().filter_map(|own| Some((own.name(), own.strain()?.as_str()))).collect(),
+            strains: self
+                .apps
+                .iter()
+                .filter_map(|own| Some((own.name(), own.strain_to_save()?.as_str())))
+                .collect(),
             packet_loss: self.membership.packet_loss().tag(),
             own_addresses: self.identity.addresses.saved(),
             release: Some(self.identity.release).filter(|&number| number > 0),

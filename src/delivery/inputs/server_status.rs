@@ -125,6 +125,15 @@ fn contact_with(instance: &Instance) -> Contact {
 }
 
 impl ServerStatus<'_> {
+    /// Whether it is in use although it has failed lately, and has not been found well since.
+    pub fn is_unsteady(&self) -> bool {
+        match self.placement {
+            Placement::Kept => self.verdict != Verdict::Well,
+            Placement::Published | Placement::Backup | Placement::Held => self.is_strained,
+            Placement::Out => false,
+        }
+    }
+
     /// Whether what its node has last said is still worth repeating.
     pub fn is_heard(&self) -> bool {
         matches!(self.contact, Contact::Heard | Contact::Suspected)

@@ -237,11 +237,12 @@ impl<'a> Message<'a> {
     /// Whether nothing is wrong or suspected, DNS has followed, and this message closes the last alarms.
     fn is_all_well(&self) -> bool {
         let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
-        let mut servers = self.world.apps.iter().flat_map(|app| &app.instances);
+        let apps = self.world.apps.iter();
+        let mut servers = apps.flat_map(|app| app.instances.iter().map(|server| app.status(server)));
 
         self.outages.is_all_well()
             && !self.world.members.iter().any(|member| copies::differs(member))
-            && !servers.any(|server| server.is_up() && server.strain.is_some())
+            && !servers.any(|server| server.is_unsteady())
             && !self.latest.iter().any(|item| self.publication.lags(self.config, &item.event))
             && sent_alarms.all(|alarm| self.batch.events().any(|event| event.replaces(alarm)))
     }
