@@ -304,7 +304,14 @@ fn an_upgrade_that_cannot_run_changes_nothing() {
     );
     assert_eq!((server.run("sha256sum /usr/local/bin/picored"), server.daemon()), before);
     assert!(!net.at("n2").try_run("test -e /usr/local/bin/picored"));
-    // The new program refuses the configuration. The old daemon keeps running, and the script reports that.
+    // Only the new program refuses the configuration.
+    desk.write("/usr/local/stricter", "#!/bin/sh\necho picored 9\n[ $1 = --version ] || exit 78\n");
+    let (code, said) = desk.code(&format!(
+        "cd {HOME} && chmod +x /usr/local/stricter && scripts/install --program /usr/local/stricter n1"
+    ));
+    assert!(code == 1 && said.contains("would not start"), "{said}");
+    assert_eq!((server.run("sha256sum /usr/local/bin/picored"), server.daemon()), before);
+    // Both refuse it. The old daemon keeps running, and the script reports that.
     server.run("echo '{ \"nonsense\": 1 }' >/etc/picored.json");
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2"));
     assert!(

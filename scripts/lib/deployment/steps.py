@@ -209,7 +209,7 @@ class Deployment:
                 how = "it cannot be reached" + ("" if self.rotation.keys else ", and is kept out if it comes back")
             steps.append(f"{entry.name}: retire it from DNS and from the cluster ({how})")
         if steps and (unseen := self.unseen()):
-            steps.append(f"{', '.join(unseen)}: remove from DNS until picored runs there")
+            steps.append(f"{', '.join(unseen)}: remove from DNS, unless it was a member and its site still answers")
         if self.rotation.keys and not self.rotation.final:
             steps.append("change the gossip key, in three rounds and without a split")
         return steps + self.relay.steps()
@@ -268,6 +268,9 @@ class Deployment:
                 say(self.install(server))
             if folder := page_folder(self.work[server.name].files):
                 server.call("make_page_folder", folder)
+            # systemd's ReadWritePaths covers only a folder that exists at the start.
+            if survey := self.relay.sites.get(server.name):
+                hand_over.make_marks(server, survey["plan"])
         for server in self.servers + self.leaving:
             self.accept_keys(server)
         for server in busy:

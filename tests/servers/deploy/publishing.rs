@@ -93,6 +93,8 @@ fn uninstall(net: &Net) {
         assert_eq!(server.run(&format!("{{ {left}; }} 2>/dev/null; true")), "", "{}", server.name);
     }
     assert_eq!(dns(desk), ADDRESSES[1..]);
+    let plan = deploy(desk, "--skip nyc1 --dry-run");
+    assert!(plan.contains("nyc1: remove from DNS") && !plan.contains("would add"), "{plan}");
     deploy(desk, "--uninstall");
 }
 

@@ -66,13 +66,13 @@ fn caddy_and_python_with_the_unit_and_a_user() {
 
     start_python_site(&walk);
     super::start_visitor(desk);
+    restrict_the_unit(walk.net.at("par1"));
     move_python_site(&walk, &page);
 
     desk.write("~/site/app.py", &APPLICATION.replace("first", "second"));
     assert!(!succeeds(desk, page.release).contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);
 
-    restrict_the_unit(walk.net.at("par1"));
     walk.go_on();
 }
 
@@ -150,7 +150,6 @@ fn restrict_the_unit(server: &Machine) {
         "/etc/systemd/system/picored.service.d/override.conf",
         &format!("[Service]\nProtectSystem=strict\n{paths} /var/mail\n"),
     );
-    server.run("systemctl daemon-reload; systemctl restart picored");
 }
 
 impl Walk {
@@ -215,7 +214,7 @@ impl Walk {
 
         wait_slowly(30, "par1 to leave DNS", || !desk.run(dig).contains(PAR1));
         let (code, said) = types(desk, status);
-        assert!(code != 0 && said.contains("par1"));
+        assert!(code != 0 && said.contains("par1") && !said.contains("cannot be joined"));
         self.wait_for_mail("par1");
         assert_eq!(desk.try_run(curl), is_served);
 
@@ -244,6 +243,8 @@ impl Walk {
         let is_new = |server: &Machine| server.run("picored --version").contains(env!("CARGO_PKG_VERSION"));
 
         succeeds(desk, "scripts/deploy --uninstall --purge ~/picored.json");
+        // The deploy of 0.6 makes the folder for the marks too late for that recipe.
+        par1.run("rm -rf /etc/systemd/system/picored.service.d; systemctl daemon-reload");
         // The released version is built without picored-https.
         desk.run("cp /srv/picored/target/static/picored-https-x86_64 /srv/picored-https-0.6");
         succeeds(
