@@ -45,10 +45,11 @@ pub fn mark(server: &Instance, has_failed_suddenly: bool, all: &[Instance], poli
     let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain.is_none();
     let has_well_peer = all.iter().any(|other| other.node != server.node && is_well(other));
     let has_primary = policy.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
+    let must_serve = has_primary || server.forced || server.is_overloaded();
 
     if is_out(server) {
         Mark::Out
-    } else if has_failed_suddenly && has_well_peer && !has_primary && !server.forced {
+    } else if has_failed_suddenly && has_well_peer && !must_serve {
         Mark::Doubt
     } else {
         Mark::In
