@@ -272,7 +272,7 @@ impl Facts<'_> {
 
         let verdict = match self.instances.iter().map(rank).min()? {
             // A server that min_up has kept in its maintenance may still serve.
-            _ if inside().any(|instance| rank(instance) == Rank::Excluded) => return None,
+            _ if inside().any(Instance::may_serve_though_excluded) => return None,
             Rank::Failing => Verdict::Failing,
             // So may one that is not heard.
             Rank::Dead
@@ -289,8 +289,10 @@ impl Facts<'_> {
         if best.iter().any(|instance| !instance.is_behind) {
             best.retain(|instance| !instance.is_behind || has_instance(published, instance));
         }
+        // A server in maintenance stays, because it may be the first that is repaired.
         let goes = |worse: &&Instance| {
             rank(worse) > verdict.rank()
+                && rank(worse) != Rank::Excluded
                 && (self.has_majority || worse.member.is_running())
                 && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
         };

@@ -143,6 +143,11 @@ impl Instance {
         self.verdict() == Verdict::Well && self.latest == Some(Verdict::Pending)
     }
 
+    /// Whether the operator has taken it out, and nothing says that it has stopped serving.
+    pub fn may_serve_though_excluded(&self) -> bool {
+        self.verdict().rank() == Rank::Excluded && self.latest != Some(Verdict::Failing)
+    }
+
     /// Whether it is meant to be published although it fails some requests.
     pub fn is_overloaded(&self) -> bool {
         self.is_good() && self.verdict().fails_some_requests()

@@ -143,6 +143,11 @@ impl OwnApp {
 
     /// The value of `w.l.APP`.
     pub fn latest(&self) -> Option<Verdict> {
+        if self.state() == AppState::Maint {
+            // The others need to hear of its checks only if it may be the last that serves.
+            let fails = self.app.findings().state == AppState::Down && self.app.has_just_failed();
+            return (fails && self.situation.need.site == SiteState::Down).then_some(Verdict::Failing);
+        }
         if self.finding().is_none() && self.follows_checks() && self.state() == AppState::Up {
             // The others need to hear of a single failure only if a server has failed already.
             let is_news = self.situation.need.site == SiteState::Degraded && self.app.has_just_failed();

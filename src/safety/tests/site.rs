@@ -92,3 +92,13 @@ fn all_of_the_best_rank_are_published_unless_all_down_is_set() {
         assert_eq!(decision.desired, Some(set(desired)), "{words}");
     }
 }
+
+#[test]
+fn a_published_server_in_maintenance_stops_the_ranking_only_while_it_may_serve() {
+    for (latest, desired) in [(None, [1, 2]), (Some(Verdict::Failing), [1, 3])] {
+        let mut all = servers("maint down failing");
+        all[0].latest = latest;
+        let decision = decide(&all, Some(&set(&[1, 2])), &policy(MinUp::Count(1), AllDown::Best));
+        assert_eq!(decision.desired, Some(set(&desired)), "{latest:?}");
+    }
+}
