@@ -4,12 +4,13 @@ use core::fmt;
 
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::server_status::{Contact, ServerStatus};
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
 use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::addresses::{Address, has_node};
-use crate::view::Instance;
+use crate::view::{Instance, Verdict};
 
 /// All jobs of this node.
 #[derive(Clone, Copy)]
@@ -75,6 +76,10 @@ impl<'a> Publication<'a> {
 }
 
 impl<'a> Server<'a> {
+    pub fn status(&self) -> ServerStatus<'a> {
+        self.app.status(self.instance)
+    }
+
     fn jobs(&self) -> impl Iterator<Item = (&'a Config, &'a Job)> {
         self.publication.jobs_of(&self.app.name)
     }
@@ -97,13 +102,8 @@ impl<'a> Server<'a> {
 
     /// Whether its site answers although its picored has failed.
     pub fn still_serves(&self) -> bool {
-        self.probe_result() == Some(true)
-    }
-
-    /// Whether a failed member's site has answered its last probe, if there was one.
-    fn probe_result(&self) -> Option<bool> {
-        let probe = self.app.sites.iter().find(|(node, _)| *node == self.instance.node);
-        if self.instance.member.is_running() { None } else { probe.map(|(_, answered)| *answered) }
+        let status = self.status();
+        status.contact == Contact::Failed && status.verdict == Verdict::Unchecked
     }
 
     /// Whether visitors should be sent there, as far as its node and its checks go.
@@ -175,14 +175,13 @@ impl<'a> Server<'a> {
             return None;
         }
 
-        let member = self.instance.member;
-        let state = if member.is_running() {
-            self.app.status(self.instance).verdict.words()
-        } else {
-            member.as_str()
-        };
-        let mut problem = state.to_string();
-        if self.probe_result() == Some(false) {
+        let status = self.status();
+        let mut problem = String::from(match status.contact {
+            Contact::Heard | Contact::Suspected => status.verdict.words(),
+            Contact::Silent | Contact::Failed => State::Dead.as_str(),
+            Contact::Left => State::Left.as_str(),
+        });
+        if status.has_failed_probe {
             problem += ", site down";
         }
         if self.publication.world.may_act.is_ok() && !self.app.overall.desires(&self.instance.node) {

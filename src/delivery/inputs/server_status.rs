@@ -16,6 +16,8 @@ pub struct ServerStatus<'a> {
     pub placement: Placement,
     /// It has failed several checks lately, and has passed others.
     pub is_strained: bool,
+    /// Its node does not check it, and its public address has not answered.
+    pub has_failed_probe: bool,
 }
 
 /// What the verdict rests on.
@@ -79,7 +81,12 @@ impl AppDecision {
             contact: contact_with(instance),
             placement,
             is_strained: instance.strain.is_some(),
+            has_failed_probe: self.has_answered(instance) == Some(false),
         }
+    }
+
+    fn has_answered(&self, instance: &Instance) -> Option<bool> {
+        self.sites.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered)
     }
 
     fn verdict_of(&self, instance: &Instance) -> Verdict {
@@ -88,10 +95,8 @@ impl AppDecision {
             return instance.hold.unwrap_or(verdict);
         }
 
-        let has_answered =
-            self.sites.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered);
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
-        match (has_answered, instance.member.is_running()) {
+        match (self.has_answered(instance), instance.member.is_running()) {
             (Some(true), _) => Verdict::Unchecked,
             (Some(false), true) => Verdict::Down,
             (None, true) => Verdict::Pending,

@@ -238,11 +238,12 @@ fn removal(server: &Server<'_>, detail: Detail) -> String {
 }
 
 fn addition(server: &Server<'_>, detail: Detail) -> String {
-    if server.instance.in_maintenance() {
+    let verdict = server.status().verdict;
+    if verdict == Verdict::Maintenance {
         return ", in maintenance".into();
     }
     if !server.is_expected() {
-        return format!(", but the app is {} there", server.instance.effective().as_str());
+        return format!(", but the app is {} there", verdict.words());
     }
     if server.lags() {
         return format!(" but is NOT PUBLISHED yet{}", obstacle(server, detail));
