@@ -335,12 +335,13 @@ pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
 }
 
 pub fn wait_up_to<T>(limit: Duration, what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + limit;
+    let began = Instant::now();
     loop {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < until, "waited {limit:?} for {what}");
-        thread::sleep(Duration::from_millis(50));
+        assert!(began.elapsed() < limit, "waited {limit:?} for {what}");
+        // Each look starts several processes, so a long wait looks less often.
+        thread::sleep((began.elapsed() / 10).clamp(Duration::from_millis(50), Duration::from_millis(400)));
     }
 }
