@@ -20,6 +20,8 @@ pub struct Findings {
     pub has_trouble: bool,
     /// Each check that is down has last failed by its status or body.
     pub gives_errors: bool,
+    /// A check that is not up has last found its port closed.
+    pub is_closed: bool,
     pub trend: Trend,
 }
 

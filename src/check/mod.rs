@@ -596,6 +596,7 @@ impl App {
             is_flaky: still_answers && level == Level::Flaky,
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
             gives_errors: self.verdict() == AppState::Down && failing().all(Schedule::has_failed_by_answer),
+            is_closed: failing().any(|check| matches!(check.last(), Some((_, Outcome::Closed(_))))),
             trend: self
                 .checks()
                 .map(|check| check.score().trend(now, check.state()))

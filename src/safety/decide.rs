@@ -289,10 +289,14 @@ impl Facts<'_> {
         if best.iter().any(|instance| !instance.is_behind) {
             best.retain(|instance| !instance.is_behind || has_instance(published, instance));
         }
-        // A server in maintenance stays, because it may be the first that is repaired.
+        // A server in maintenance may be the first that is repaired. One that hangs may wait for the same database
+        // for which the others give errors, but must not take one of their limited places.
+        let stays = |worse: &Instance| {
+            rank(worse) == Rank::Excluded || (worse.may_only_hang() && self.policy.backup.is_none())
+        };
         let goes = |worse: &&Instance| {
             rank(worse) > verdict.rank()
-                && rank(worse) != Rank::Excluded
+                && !stays(worse)
                 && (self.has_majority || worse.member.is_running())
                 && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
         };

@@ -47,7 +47,7 @@ pub struct Instance {
     pub fault: Option<Fault>,
     /// See [`Verdict::announced`].
     pub finding: Option<Verdict>,
-    /// What its latest checks say, where damping or maintenance hides that.
+    /// What its latest checks say, where its other tags hide that.
     pub latest: Option<Verdict>,
     /// Why the hold rule keeps it out after an absence. It is set after the choice, and only reports read it.
     pub hold: Option<Verdict>,

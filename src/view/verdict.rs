@@ -48,7 +48,7 @@ pub enum Rank {
     Unknown,
     /// It serves, but is published only while the site needs it.
     Impaired,
-    /// It is published only in place of dead servers.
+    /// It is published only while no server is up.
     Failing,
     Dead,
     /// By the operator.
@@ -146,6 +146,11 @@ impl Instance {
     /// Whether the operator has taken it out, and nothing says that it has stopped serving.
     pub fn may_serve_though_excluded(&self) -> bool {
         self.verdict().rank() == Rank::Excluded && self.latest != Some(Verdict::Failing)
+    }
+
+    /// Whether it is down by its own checks, and has not announced that its port is closed.
+    pub fn may_only_hang(&self) -> bool {
+        self.verdict() == Verdict::Down && self.app == AppState::Down && self.latest != Some(Verdict::Down)
     }
 
     /// Whether it is meant to be published although it fails some requests.

@@ -143,10 +143,8 @@ impl OwnApp {
 
     /// The value of `w.l.APP`.
     pub fn latest(&self) -> Option<Verdict> {
-        if self.state() == AppState::Maint {
-            // The others need to hear of its checks only if it may be the last that serves.
-            let fails = self.app.findings().state == AppState::Down && self.app.has_just_failed();
-            return (fails && self.situation.need.site == SiteState::Down).then_some(Verdict::Failing);
+        if let Some(verdict) = self.hidden_failure() {
+            return (self.situation.need.site == SiteState::Down).then_some(verdict);
         }
         if self.finding().is_none() && self.follows_checks() && self.state() == AppState::Up {
             // The others need to hear of a single failure only if a server has failed already.
@@ -161,6 +159,17 @@ impl OwnApp {
             Trend::Passes if self.state() == AppState::Up => Some(Verdict::Well),
             Trend::Passes => Some(Verdict::Recovered),
             Trend::Fails => Some(Verdict::Failing),
+        }
+    }
+
+    /// What the other tags do not say about its failure. The others need that only to rank servers of which none is up.
+    fn hidden_failure(&self) -> Option<Verdict> {
+        let checks = self.app.findings();
+        let fails = checks.state == AppState::Down && self.app.has_just_failed();
+        match self.state() {
+            AppState::Maint if fails => Some(Verdict::Failing),
+            AppState::Down if checks.is_closed => Some(Verdict::Down),
+            _ => None,
         }
     }
 

@@ -12,11 +12,18 @@ fn servers(words: &str) -> Vec<Instance> {
         let (member, app, finding) = match word {
             "dead" => (State::Dead, AppState::Up, None),
             "suspected" => (State::Alive, AppState::Up, None),
+            "closed" => (State::Alive, AppState::Down, None),
             "kept" => (State::Alive, AppState::Up, Some(Verdict::Strained)),
             "flaky" | "failing" | "recovered" => (State::Alive, AppState::Down, Verdict::parse(word)),
             state => (State::Alive, AppState::parse(state).unwrap(), None),
         };
-        instances.push(Instance { strain: Strain::parse(word), finding, ..instance(node, member, app) });
+        let latest = (word == "closed").then_some(Verdict::Down);
+        instances.push(Instance {
+            strain: Strain::parse(word),
+            finding,
+            latest,
+            ..instance(node, member, app)
+        });
     }
     instances
 }
@@ -81,6 +88,8 @@ fn all_of_the_best_rank_are_published_unless_all_down_is_set() {
     for (words, all_down, desired) in [
         ("dead failing down", AllDown::Best, &[2][..]),
         ("dead failing down", AllDown::Keep, &[1]),
+        ("closed failing", AllDown::Best, &[2]),
+        ("down failing", AllDown::Best, &[1, 2]),
         ("failing failing", AllDown::Best, &[1, 2]),
         ("down down dead", AllDown::Best, &[1, 2]),
         ("dead down", AllDown::Best, &[1]),
@@ -96,7 +105,7 @@ fn all_of_the_best_rank_are_published_unless_all_down_is_set() {
 #[test]
 fn a_published_server_in_maintenance_stops_the_ranking_only_while_it_may_serve() {
     for (latest, desired) in [(None, [1, 2]), (Some(Verdict::Failing), [1, 3])] {
-        let mut all = servers("maint down failing");
+        let mut all = servers("maint closed failing");
         all[0].latest = latest;
         let decision = decide(&all, Some(&set(&[1, 2])), &policy(MinUp::Count(1), AllDown::Best));
         assert_eq!(decision.desired, Some(set(&desired)), "{latest:?}");

@@ -75,7 +75,7 @@ fn every_ninth_pair() {
 
 #[test]
 fn seeds_that_once_failed() {
-    for seed in [697, 745, 847, 961, 1068, 1382, 1771] {
+    for seed in [598, 697, 745, 847, 961, 1068, 1382, 1771] {
         let (world, features) = draw(seed);
         play(world, &features);
     }
@@ -104,6 +104,24 @@ fn dns_does_not_shrink_to_a_last_server_that_has_begun_to_fail() {
         world.expect_within(secs(16), "a failed check", |world| world.node("n3").marks.passes);
         world.set_health("n2", "web", Health::Wrong);
         world.run_for(mins(1));
+    });
+}
+
+#[test]
+fn dns_keeps_hanging_servers_beside_one_that_gives_errors_but_no_stopped_one() {
+    for_seeds(12, |seed| {
+        let mut world = crate::hand_over::cluster(seed);
+        for name in ["n1", "n2", "n3"] {
+            world.set_health(name, "web", Health::Hang);
+        }
+        world.run_for(mins(2));
+
+        world.set_health("n1", "web", Health::Wrong);
+        world.run_for(mins(2));
+        assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+
+        world.set_health("n2", "web", Health::Down);
+        world.expect_within(secs(90), "n2 leaves", |world| world.records("web") == ["n1", "n3"]);
     });
 }
 
