@@ -286,14 +286,16 @@ impl Facts<'_> {
 
         let is_best = |instance: &&Instance| instance.verdict() == verdict && instance.app == AppState::Down;
         let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
+        let candidates = best.len();
         if best.iter().any(|instance| !instance.is_behind) {
             best.retain(|instance| !instance.is_behind || has_instance(published, instance));
         }
+        let has_all_best = best.len() == candidates && self.policy.backup.is_none();
+
         // A server in maintenance may be the first that is repaired. One that hangs may wait for the same database
-        // for which the others give errors, but must not take one of their limited places.
-        let stays = |worse: &Instance| {
-            rank(worse) == Rank::Excluded || (worse.may_only_hang() && self.policy.backup.is_none())
-        };
+        // for which the others give errors, but is never preferred to one of them.
+        let stays =
+            |worse: &Instance| rank(worse) == Rank::Excluded || (worse.may_only_hang() && has_all_best);
         let goes = |worse: &&Instance| {
             rank(worse) > verdict.rank()
                 && !stays(worse)
