@@ -12,8 +12,8 @@ all: ## build picored, picored-https and picored-dns in target/release
 
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
 	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
-	@echo 'demo: compiling picored takes 2 to 5 minutes the first time, and the demo one more'
-	cargo build --release --locked --no-default-features
+	@echo 'demo: compiling picored takes 1 to 2 minutes the first time, and the demo one more'
+	cargo build --profile demo --locked --no-default-features --bin picored
 	@scripts/dev/demo
 
 # `make test test-rest` runs both in one schedule, in which the simulator uses the time that the others wait.
