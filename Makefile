@@ -5,6 +5,8 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
+check test test-rest quick handlers certificates systemd interop acceptance soak supervision arm rss: \
+	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 
 all: ## build picored, picored-https and picored-dns in target/release
 	@scripts/dev/setup build
