@@ -80,6 +80,21 @@ fn without_changes_and_back_to_0_6() {
     without_changes_and_back("0.6", "An upgrade from 0.6 without failures, then a downgrade");
 }
 
+#[test]
+fn runner_first_from_0_7() {
+    runner_first("0.7", "An upgrade from 0.7 while web servers fail, the runner first");
+}
+
+#[test]
+fn runner_last_from_0_7() {
+    runner_last("0.7", "An upgrade from 0.7 while web servers fail, the runner last");
+}
+
+#[test]
+fn without_changes_and_back_to_0_7() {
+    without_changes_and_back("0.7", "An upgrade from 0.7 without failures, then a downgrade");
+}
+
 fn runner_first(version: &'static str, what: &'static str) {
     upgrade_scenario(version, what, |cluster| {
         let [runner, second, third] = cluster.runner_and_others();

@@ -23,7 +23,7 @@ struct Cluster(Net);
 fn an_upgrade_from_0_4_one_server_at_a_time_keeps_powerdns_following() {
     let Some(cluster) = Cluster::new() else { return };
     let [desk, fra1, par1, nyc1] = ["desk", "fra1", "par1", "nyc1"].map(|name| cluster.0.at(name));
-    let Some(_sources) = show_released(desk, "0.4", "0b0a85ba6d9c") else { return };
+    let Some(_sources) = show_released(desk, "0.4") else { return };
 
     desk.run(&format!("{INSTALL_RELEASED} fra1 par1 && {INSTALL_RELEASED} --prefix /opt nyc1"));
     par1.run("sed -i '1a echo \"$PICORED_REMOVE\" >>/var/log/removed' /etc/picored/handlers/powerdns");
@@ -223,7 +223,7 @@ fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
     net.add("n1", "192.0.2.11");
     net.trust("n1", "192.0.2.11 n1");
     let server = net.at("n1");
-    let Some(_sources) = show_released(server, "0.4", "0b0a85ba6d9c") else { return };
+    let Some(_sources) = show_released(server, "0.4") else { return };
     server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
     server.show(&program, "/srv/build/picored");
     start_digitalocean(server, &[]);
@@ -262,8 +262,9 @@ fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
 }
 
 /// Gives the machine a released version, as for [`INSTALL_RELEASED`]. Its sources last as long as the returned folder.
-pub fn show_released(machine: &Machine, version: &str, commit: &str) -> Option<Folder> {
+fn show_released(machine: &Machine, version: &str) -> Option<Folder> {
     let program = support::released(version)?;
+    let (_, commit) = program.to_str().and_then(|path| path.rsplit_once('-')).expect("picored-COMMIT");
     let sources = Folder::new();
 
     let script = "git archive $1 etc scripts README.md LICENSE-MIT LICENSE-APACHE | tar -x -C \"$0\"";
@@ -275,6 +276,14 @@ pub fn show_released(machine: &Machine, version: &str, commit: &str) -> Option<F
     machine.show(&sources.path, "/srv/released");
     machine.show(&program, &format!("/srv/picored-{version}"));
     Some(sources)
+}
+
+/// Also returns the command with which that version deploys itself.
+pub fn show_released_deploy(desk: &Machine, version: &str) -> Option<(Folder, String)> {
+    let sources = show_released(desk, version)?;
+    // The released version is built without picored-https.
+    desk.run(&format!("cp /srv/picored/target/static/picored-https-x86_64 /srv/picored-https-{version}"));
+    Some((sources, format!("/srv/released/scripts/deploy --program /srv/picored-{version}")))
 }
 
 fn hide_curl(server: &Machine) {

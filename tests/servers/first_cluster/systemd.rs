@@ -1,5 +1,5 @@
 //! The first cluster on servers as people rent them: with systemd, and Debian's units and configurations. Each walk goes on
-//! with `etc/docs/drill.md`, a reboot of all servers, and an upgrade from 0.6.
+//! with `etc/docs/drill.md`, a reboot of all servers, and an upgrade from 0.6 or 0.7.
 
 use std::cell::Cell;
 use std::fs;
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Page, SERVERS, pages, succeeds, types};
 use crate::certificates::moving::wait_for_dns;
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
-use crate::providers::show_released;
+use crate::providers::show_released_deploy;
 use crate::recipes::code_blocks;
 use crate::site::{self, ADDRESSES};
 
@@ -48,7 +48,7 @@ fn nginx_and_php_with_cron() {
     super::init(desk, &page, "--mail root");
     super::move_to_three_servers(net, &page);
     super::release_and_roll_back(desk, &page);
-    walk.go_on();
+    walk.go_on("0.7");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn caddy_and_python_with_the_unit_and_a_user() {
     assert!(!succeeds(desk, page.release).contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);
 
-    walk.go_on();
+    walk.go_on("0.6");
 }
 
 fn start_python_site(walk: &Walk) {
@@ -164,11 +164,11 @@ impl Walk {
         }
     }
 
-    fn go_on(&self) {
+    fn go_on(&self, old_version: &str) {
         self.judge_visits(&[]);
         self.drill();
         self.reboot();
-        self.upgrade();
+        self.upgrade(old_version);
         for server in self.servers() {
             assert_eq!(server.code("cat /var/mail/cron 2>/dev/null").1, "", "cron has sent mail");
         }
@@ -237,23 +237,15 @@ impl Walk {
         self.judge_visits(&ADDRESSES);
     }
 
-    fn upgrade(&self) {
+    fn upgrade(&self, old_version: &str) {
         let [desk, par1] = ["desk", "par1"].map(|name| self.net.at(name));
-        let Some(_sources) = show_released(desk, "0.6", "5c73d3cded89") else { return };
+        let Some((_sources, old_deploy)) = show_released_deploy(desk, old_version) else { return };
         let is_new = |server: &Machine| server.run("picored --version").contains(env!("CARGO_PKG_VERSION"));
 
         succeeds(desk, "scripts/deploy --uninstall --purge ~/picored.json");
         // The deploy of 0.6 makes the folder for the marks too late for that recipe.
         par1.run("rm -rf /etc/systemd/system/picored.service.d; systemctl daemon-reload");
-        // The released version is built without picored-https.
-        desk.run("cp /srv/picored/target/static/picored-https-x86_64 /srv/picored-https-0.6");
-        succeeds(
-            desk,
-            &format!(
-                "/srv/released/scripts/deploy --program /srv/picored-0.6 {} ~/picored.json",
-                self.options
-            ),
-        );
+        succeeds(desk, &format!("{old_deploy} {} ~/picored.json", self.options));
         assert_eq!(self.servers().map(is_new), [false; 3]);
 
         // Older Debian systems have these rights. They matter only to root.

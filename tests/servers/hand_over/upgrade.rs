@@ -1,29 +1,33 @@
-//! An upgrade from version 0.6, whose files the web servers include until deploy replaces them.
+//! An upgrade from a released version, whose files the web servers include until deploy replaces them.
 
 use super::sites::{SERVERS, SITES, STOP_APPS, Sites, Web};
-use crate::providers::show_released;
+use crate::providers::show_released_deploy;
 use crate::site::DEPLOY;
 
 #[test]
 fn nginx_loses_no_request() {
-    upgrade(Web::Nginx);
+    upgrade(Web::Nginx, "0.7");
 }
 
 #[test]
-#[ignore = "takes minutes, and only its files differ from those of nginx"]
+fn nginx_loses_no_request_from_0_6() {
+    upgrade(Web::Nginx, "0.6");
+}
+
+#[test]
+#[ignore = "make test-long"]
 fn caddy_loses_no_request() {
-    upgrade(Web::Caddy);
+    upgrade(Web::Caddy, "0.6");
+    upgrade(Web::Caddy, "0.7");
 }
 
 /// fra1's applications are stopped, and the others are well.
-fn upgrade(web: Web) {
+fn upgrade(web: Web, version: &str) {
     let Some(sites) = Sites::new(web) else { return };
     let desk = sites.at("desk");
-    let Some(_sources) = show_released(desk, "0.6", "5c73d3cded89") else { return };
+    let Some((_sources, deploy)) = show_released_deploy(desk, version) else { return };
 
-    // The released version is built without picored-https.
-    desk.run("cp /srv/picored/target/static/picored-https-x86_64 /srv/picored-https-0.6");
-    let old_deploy = "/srv/released/scripts/deploy --yes --program /srv/picored-0.6 ~/picored.json 2>&1";
+    let old_deploy = &format!("{deploy} --yes ~/picored.json 2>&1");
     desk.run(old_deploy);
     for server in SERVERS {
         sites.add_line(server);
