@@ -1,4 +1,7 @@
-"""Requests the given names at every address that DNS has ever answered. A failure is a line that does not end in OK."""
+"""Requests the given names at every address that DNS has ever answered.
+
+Each request is one line, and that of a failed request does not end in OK.
+"""
 
 import http.client
 import pathlib
@@ -19,7 +22,10 @@ def get(name: str, address: str) -> str:
         response = connection.getresponse()
         if name == "example.com" and response.getheader("Location") == "https://www.example.com/":
             return "OK"
-        return response.read().decode()
+        page = response.read().decode()
+        if response.status == 200 and "\n" not in page:
+            return page
+        return f"{response.status} {page!r}"
     except (OSError, http.client.HTTPException) as error:
         return repr(error)
     finally:
