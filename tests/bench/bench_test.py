@@ -13,6 +13,7 @@ from unittest import mock
 
 import costs
 import figures
+import origin
 import peak
 import peers
 import readme_costs
@@ -150,7 +151,8 @@ def peaks() -> None:
 
 def recording() -> None:
     form = "<!-- a -->\n{}\n<!-- /a -->\ntext\n<!-- b -->\n{}\n<!-- /b -->\n"
-    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stderr(io.StringIO()):
+    idle = mock.patch.object(record, "busy_cores", return_value=0.0)
+    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stderr(io.StringIO()), idle:
         page = pathlib.Path(folder, "tests/FIGURES.md")
         page.parent.mkdir()
         page.write_text(form.format("old figures", 0))
@@ -172,8 +174,32 @@ def recording() -> None:
         same("a writer locks others out", page.read_text(), form.format(0, "locked"))
 
 
+def busy_machine() -> None:
+    old = "<!-- a -->\nold figures\n<!-- /a -->\n"
+    short_samples = mock.patch.object(record, "SAMPLE_SECS", 0.3)
+    spin = ["timeout", "60", "sh", "-c", "echo; while :; do :; done"]
+    with tempfile.TemporaryDirectory() as folder, short_samples, subprocess.Popen(spin, stdout=subprocess.PIPE) as load:
+        assert load.stdout
+        load.stdout.readline()
+        page = pathlib.Path(folder, "FIGURES.md")
+        page.write_text(old)
+        try:
+            record.put(page, "a", "new figures")
+            problems.append("recording goes on, although the machine is busy")
+        except SystemExit as stop:
+            same("the refusal says why", "busy" in str(stop), True)
+        finally:
+            load.terminate()
+        same("a busy machine records nothing", page.read_text(), old)
+
+    for script in (origin.ROOT / "scripts/dev").iterdir():
+        text = script.read_text() if script.is_file() else ""
+        if "\nimport record\n" in text and "record.require_idle(" not in text:
+            problems.append(f"{script.name} does not call record.require_idle before it measures")
+
+
 def run(paths: list[str]) -> None:
-    for part in (logs, reckoning, tables, targets, ended_children, peaks, recording):
+    for part in (logs, reckoning, tables, targets, ended_children, peaks, recording, busy_machine):
         part()
     for path in paths:
         problems.extend(f"{path}: {why}" for why in figures.check(record.locate(path).read_text()))

@@ -1,6 +1,7 @@
 """Records measurements in tests/FIGURES.md, each between its markers `<!-- NAME -->` and `<!-- /NAME -->`.
 
 Nothing is written unless FIGURES names the page. README=README.md is an older way to ask for the same.
+Nor is anything written on a busy machine. Each script calls `require_idle` before it measures, and `put` afterwards.
 """
 
 import fcntl
@@ -8,9 +9,16 @@ import os
 import pathlib
 import sys
 import textwrap
+import time
 from collections.abc import Callable, Iterable, Sequence
 
 import origin
+
+# An idle machine's own services take a few hundredths of a core.
+BUSY_CORES_MAX = 0.2
+SAMPLE_SECS = 3
+# A build or a measurement's own processes may still be ending during the first sample.
+SAMPLES = 3
 
 
 def page(argument: str | None = None) -> pathlib.Path | None:
@@ -26,12 +34,39 @@ def locate(name: str) -> pathlib.Path:
     return figures if path.name == "README.md" and figures.exists() else path
 
 
+def require_idle(path: pathlib.Path | None) -> None:
+    """Exits if figures are to be recorded in `path`, and the machine is busy."""
+    if not path:
+        return
+    for _ in range(SAMPLES):
+        busy = busy_cores()
+        if busy <= BUSY_CORES_MAX:
+            return
+    sys.exit(
+        f"figures: nothing is recorded in {path}, because other programs keep {busy:.1f} cores of this machine busy. "
+        "Stop them and measure again, or measure without FIGURES."
+    )
+
+
+def busy_cores() -> float:
+    """The average over one sample. Time that the host has stolen from a virtual machine counts as busy."""
+    before = busy_ticks()
+    time.sleep(SAMPLE_SECS)
+    return (busy_ticks() - before) / os.sysconf("SC_CLK_TCK") / SAMPLE_SECS
+
+
+def busy_ticks() -> int:
+    # proc_stat(5)
+    columns = pathlib.Path("/proc/stat").read_text().split()[1:9]
+    user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, columns)
+    return user + nice + system + irq + softirq + steal
+
+
 def update(path: pathlib.Path, block: str, change: Callable[[str], str]) -> None:
     """Replaces the text of a block with `change(old text)`."""
     begin, end = f"<!-- {block} -->", f"<!-- /{block} -->"
     try:
         with path.open("r+", encoding="utf-8") as file:
-            # scripts/dev/test runs interop and acceptance at the same time.
             fcntl.flock(file, fcntl.LOCK_EX)
             before, _, rest = file.read().partition(begin)
             old, found, after = rest.partition(end)
@@ -48,6 +83,7 @@ def update(path: pathlib.Path, block: str, change: Callable[[str], str]) -> None
 def put(path: pathlib.Path | None, block: str, text: str, complete: bool = True) -> None:
     """Replaces a block. After an incomplete run it only reports that the old figures stay."""
     if path and complete:
+        require_idle(path)
         update(path, block, lambda _: text)
         print(f'figures: updated "{block}" in {path}', file=sys.stderr)
     elif path:
