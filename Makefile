@@ -5,7 +5,8 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
-check test test-rest quick handlers certificates systemd interop acceptance soak supervision arm rss: \
+check test test-share test-rest test-long search picture quick handlers certificates systemd interop acceptance soak \
+supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 
 all: ## build picored, picored-https and picored-dns in target/release
@@ -19,15 +20,37 @@ demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and
 	@scripts/dev/demo
 
 # `make test test-rest` runs both in one schedule, in which the simulator uses the time that the others wait.
-test: ## run the tests that prove the product (see tests/README.md)
+test: ## run the unit tests, and a failover with real sshd, nginx and BIND (see tests/README.md)
+ifeq ($(filter test-rest,$(MAKECMDGOALS)),)
+	@scripts/dev/setup build
+	@scripts/dev/test
+else
 	@scripts/dev/setup test
-	@scripts/dev/test $(if $(filter test-rest,$(MAKECMDGOALS)),--all)
+	@scripts/dev/test --all
+endif
 
-test-rest: ## run all other tests
+test-share: ## run what CI adds to make test: upgrades, the simulator, and this commit's share of the rest (SHARE=3: another)
+	@scripts/dev/setup test
+	@scripts/dev/test --share $(SHARE)
+
+test-rest: ## run all shares
 ifeq ($(filter test,$(MAKECMDGOALS)),)
 	@scripts/dev/setup test
 	@scripts/dev/test --rest
 endif
+
+test-all: ## run everything before a release, in about three hours (PARTS="arm systemd": only those targets)
+	@scripts/dev/test-all $(PARTS)
+
+test-long: ## upgrade sites behind Caddy, and simulate a month of thirty unsteady servers
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/test --test servers --test sim -- --ignored caddy_loses_no_request a_month_by_name_and_by_steadiness
+
+search: MINUTES = 15
+search: ## run the simulator's random searches from new seeds (MINUTES=15; FIRST=: from that seed)
+	@scripts/dev/setup build
+	@scripts/dev/sim --minutes $(MINUTES)
 
 quick: ## run the tests that need no other programs and no waiting
 	@scripts/dev/setup build
@@ -141,6 +164,10 @@ providers: ## measure failovers at five DNS providers, under their rate limits (
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/providers
 
+picture: ## take the manual's picture of the status page again
+	@scripts/dev/setup test
+	@cargo test --locked --test handlers picture:: -- --ignored
+
 install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
 
@@ -148,4 +175,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test test-rest quick handlers certificates systemd interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help
+.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help

@@ -34,7 +34,7 @@ const QUIET: Duration = Duration::from_secs(20);
 const GROWTH_MAX: u64 = 64;
 
 #[test]
-#[ignore = "an hour long: make soak"]
+#[ignore = "make soak"]
 fn an_hour_of_all_troubles() {
     scenario("20 servers: all kinds of faults at once", |row| {
         let seed = setting("ACCEPT_SEED", (now() * 1e3) as u64);

@@ -1,13 +1,16 @@
-//! Follows the README's setup literally, for BIND, after making on one server each mistake that it must catch.
+//! Follows the README's setup literally, for BIND: once as it stands, and once with each mistake that deploy must catch.
 //!
-//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the secret. It skips
-//! only `make static`, which must have run before.
+//! The tests provide what the README assumes: web servers, BIND, cron, and an operator who fills in the secret. They skip
+//! only `make static`.
 
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::bare;
 use crate::machines::{Net, wait_for, wait_up_to};
 use crate::site::{DEPLOY, FILTER, NAMED, THREE, dns, furnished};
+use crate::support::{self, Folder};
 
 pub const FOR_BIND: &str = "--dns nsupdate --dns-server 192.0.2.53 --ttl 30";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
@@ -121,14 +124,45 @@ fn mistakes_with_secrets(net: &Net) {
     );
 }
 
+/// `make test` runs this one, so it must not need the static programs.
+#[test]
+fn the_test_build_fails_over_as_the_readme_says() {
+    let Some(net) = furnished(THREE) else { return };
+    let target = target_with_the_test_build();
+    net.at("desk").show(&target.path, "/srv/picored/target");
+
+    write_the_file(&net);
+    deploy_and_fail_over(&net);
+}
+
 #[test]
 fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched() {
     let Some(_) = bare::program() else { return };
     let Some(net) = furnished(THREE) else { return };
+
+    write_the_file(&net);
+    make_each_mistake(&net);
+    deploy_and_fail_over(&net);
+    later_changes(&net);
+    for server in SERVERS {
+        assert!(!net.at(server).try_run("test -s /var/mail/cron"), "cron had nothing to mail");
+    }
+}
+
+/// A folder `target` in which the programs of this build stand in for the static ones.
+fn target_with_the_test_build() -> Folder {
+    let target = Folder::new();
+    fs::create_dir(target.file("static")).expect("own folder");
+    for program in bare::all_programs(Path::new(support::picored())) {
+        let name = program.file_name().expect("a file").display();
+        support::install(&program, &target.file(&format!("static/{name}-{}", std::env::consts::ARCH)));
+    }
+    target
+}
+
+/// Sets BIND up, and writes the configuration and the secret on the desk.
+fn write_the_file(net: &Net) {
     let (desk, name_server) = (net.at("desk"), net.at("dns"));
-    let mut blocks = blocks().into_iter();
-    let [_, events] = ["sh", "sh"].map(|language| next(&mut blocks, language));
-    assert!(blocks.next().is_none(), "the README has a block that this test does not run");
 
     // BIND, as the page that the README links says.
     let page = include_str!("../../etc/docs/dns.md");
@@ -139,21 +173,30 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     name_server.write("/etc/named.conf", &format!("{NAMED}{}", named_conf.replace("SECRET", secret.trim())));
     name_server.run("named -u root -c /etc/named.conf");
     wait_for("BIND to answer", || desk.try_run("dig +time=1 @192.0.2.53 example.com SOA").then_some(()));
-    let [init, deploy] = commands_for_bind();
+    let [init, _] = commands_for_bind();
     let said = desk.run(&format!("cd /srv/picored\n{{ {init}; }} 2>&1"));
     assert!(said.contains("dns.env") && said.contains("DNS_TSIG="), "{said}");
     assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
     desk.run("grep -q '\"https\": \"https://www.example.com/' ~/picored.json");
     desk.write("~/dns.env", &secret_line.replace("SECRET", secret.trim()));
+}
 
-    mistakes_with_secrets(&net);
+fn make_each_mistake(net: &Net) {
+    mistakes_with_secrets(net);
     for (server, make, undo, cause) in MISTAKES {
         net.at(server).run(&make.replace("FILTER", FILTER));
         net.at(server).reload("nginx");
-        is_caught(&net, server, cause);
+        is_caught(net, server, cause);
         net.at(server).run(undo);
         net.at(server).reload("nginx");
     }
+}
+
+fn deploy_and_fail_over(net: &Net) {
+    let (desk, [_, deploy]) = (net.at("desk"), commands_for_bind());
+    let mut blocks = blocks().into_iter();
+    let [_, events] = ["sh", "sh"].map(|language| next(&mut blocks, language));
+    assert!(blocks.next().is_none(), "the README has a block that this test does not run");
 
     let (code, said) = desk.code(&format!("cd /srv/picored; echo n | {deploy}"));
     let plan = said.split("What would change:").nth(1).unwrap_or_default();
@@ -187,10 +230,6 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     wait_up_to(Duration::from_secs(60), "a mail about it", || SERVERS.iter().any(has_mail).then_some(()));
     net.at("par1").run("nginx");
     wait_up_to(Duration::from_secs(120), "par1 to return", || (dns(desk).len() == 3).then_some(()));
-    later_changes(&net);
-    for server in SERVERS {
-        assert!(!net.at(server).try_run("test -s /var/mail/cron"), "cron had nothing to mail");
-    }
 }
 
 /// A change is a reload. A server that refuses it keeps its old file, and so does the one after it.

@@ -13,7 +13,7 @@ pub const NODES: &str = "fra1=203.0.113.10,par1=198.51.100.7,nyc1=192.0.2.5";
 pub const ADDRESSES: [&str; 3] = ["192.0.2.5", "198.51.100.7", "203.0.113.10"];
 pub const FILTER: &str = "nft 'add table inet t; add chain inet t in { type filter hook input priority 0; }'; nft add rule inet t in";
 pub const DEPLOY: &str = "cd /srv/picored; scripts/deploy --yes ~/picored.json";
-const PROGRAMS: [&str; 16] = [
+const PROGRAMS: [&str; 12] = [
     "ssh",
     "sshd",
     "cron",
@@ -26,10 +26,6 @@ const PROGRAMS: [&str; 16] = [
     "openssl",
     "nft",
     "python3",
-    "sudo",
-    "fish",
-    "tcsh",
-    "script",
 ];
 
 /// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the

@@ -99,7 +99,7 @@ fn play(mut world: World, time: Duration) -> (f64, usize) {
 
 /// Beside nodes of version 0.3, all choose by name.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "make test-long"]
 fn a_month_by_name_and_by_steadiness() {
     let [by_name, by_steadiness] = [("name", 4), ("steadiness", 0)].map(|(order, old_nodes)| {
         let (failed, changes) = play(pool(30, Joins::All, old_nodes), hours(30 * 24));

@@ -4,6 +4,7 @@
 
 mod circles;
 mod sentences;
+mod tiers;
 mod tokens;
 
 use std::collections::BTreeMap;

@@ -38,7 +38,7 @@ fn add_server(history: &mut History, app: &str, node: &str) {
 }
 
 #[test]
-#[ignore = "replaces a file of the source tree"]
+#[ignore = "make picture"]
 fn for_the_readme() {
     let (folder, mut history) = (page_folder(), History::default());
     for app in ["blog", "docs", "forum", "shop"] {

@@ -21,13 +21,13 @@ fn a_site_with_certbots_nginx_plugin_moves_in_and_renews() {
 }
 
 #[test]
-#[ignore = "make certificates runs it"]
+#[ignore = "make certificates"]
 fn a_site_with_a_webroot_moves_in_and_renews() {
     moves_in_and_renews(Web::Webroot);
 }
 
 #[test]
-#[ignore = "make certificates runs it"]
+#[ignore = "make certificates"]
 fn a_site_with_apache_moves_in_and_renews() {
     moves_in_and_renews(Web::Apache);
 }

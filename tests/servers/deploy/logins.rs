@@ -10,6 +10,7 @@ const ADMIN: &str = "mkdir -p /home /etc/sudoers.d; useradd -m -N -s /usr/bin/SH
 
 /// All three are called debian. Each has another login shell, and two have a user with sudo.
 fn rented() -> Option<Net> {
+    Net::new(&["sudo", "fish", "tcsh", "script"])?;
     let net = with_bind(THREE, "@ A 203.0.113.10\nshop 3600 A 203.0.113.10")?;
     for server in SERVERS.map(|name| net.at(name)) {
         server.run("hostname debian; echo 127.0.1.1 debian >>/etc/hosts");

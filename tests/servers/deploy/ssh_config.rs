@@ -38,6 +38,7 @@ const DEPLOY: &str = "/home/operator1/picored/scripts/deploy picored.json";
 /// The operator is an ordinary user, and his key has a passphrase. fra1 has another port, and is nyc1's jump host. par1
 /// takes only his own name with a password, and its host key is new to him.
 fn furnished() -> Option<Net> {
+    Net::new(&["sudo", "script"])?;
     let net = with_bind(THREE, "")?;
     let desk = net.at("desk");
     init(desk, "http://www.example.com:8080/", NODES);

@@ -6,7 +6,7 @@ use crate::machines::Machine;
 use crate::site::{init, with_bind};
 
 #[test]
-#[ignore = "a benchmark: scripts/dev/deploy-times"]
+#[ignore = "scripts/dev/deploy-times"]
 fn until_it_asks() {
     let hosts: Vec<String> = (1..=16).map(|n| format!("203.0.113.{n} n{n}")).collect();
     let net = with_bind(&hosts.join("\n"), "").expect("test machines");

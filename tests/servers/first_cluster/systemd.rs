@@ -28,7 +28,7 @@ struct Walk {
 }
 
 #[test]
-#[ignore = "make systemd runs it"]
+#[ignore = "make systemd"]
 fn nginx_and_php_with_cron() {
     let Some(net) = super::empty_servers(&["systemctl"]) else { return };
     let application = net.at("desk").run("basename /lib/systemd/system/php*-fpm.service").trim().into();
@@ -52,7 +52,7 @@ fn nginx_and_php_with_cron() {
 }
 
 #[test]
-#[ignore = "make systemd runs it"]
+#[ignore = "make systemd"]
 fn caddy_and_python_with_the_unit_and_a_user() {
     let Some(net) = super::empty_servers(&["systemctl", "gunicorn"]) else { return };
     let walk = Walk {

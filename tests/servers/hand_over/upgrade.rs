@@ -5,7 +5,7 @@ use crate::providers::show_released_deploy;
 use crate::site::DEPLOY;
 
 #[test]
-fn nginx_loses_no_request() {
+fn nginx_loses_no_request_from_0_7() {
     upgrade(Web::Nginx, "0.7");
 }
 

@@ -64,7 +64,7 @@ fn mixes() {
     assert!(means.iter().all(|(mean, _)| *mean <= EXCESS_MAX), "{means:.1?}");
 }
 
-/// `make test` has only this share of the search.
+/// `make test-rest` has only this part of the search.
 #[test]
 fn every_ninth_pair() {
     for_seeds(24, |seed| {
