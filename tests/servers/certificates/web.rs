@@ -87,7 +87,7 @@ impl Web {
             Self::Apache => {
                 server.run(&format!(
                     "a2enmod rewrite headers proxy_http remoteip &&
-                     sed -i '/<VirtualHost/a {line}' /etc/apache2/sites-available/000-default.conf"
+                     sed -i '/<VirtualHost/a {line}' /etc/apache2/sites-available/000-default*.conf"
                 ));
                 server.reload("apache2");
             }
