@@ -39,7 +39,7 @@ ifeq ($(filter test,$(MAKECMDGOALS)),)
 	@scripts/dev/test --rest
 endif
 
-test-all: ## run everything before a release, in about three hours (PARTS="arm systemd": only those targets)
+test-all: ## run the tests for a release, in about three hours (PARTS="arm systemd": only those targets)
 	@scripts/dev/test-all $(PARTS)
 
 test-long: ## upgrade sites behind Caddy, and simulate a month of thirty unsteady servers
