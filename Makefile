@@ -112,11 +112,11 @@ fuzz: ## run libFuzzer on nine targets (SECONDS=60 for each)
 	@scripts/dev/setup fuzz
 	@SECONDS_EACH=$(SECONDS) scripts/dev/fuzz
 
-static: ## build the programs for any Linux, in target/static (ARCH=aarch64: for ARM)
+static: ## build the program for any Linux, in target/static (ARCH=aarch64: for ARM)
 	@ARCH="$(ARCH)" scripts/dev/setup static
 	@ARCH="$(ARCH)" scripts/dev/static
 
-dist: ## build a tar.gz and a .deb for x86_64 and ARM, and the operator's archive, in target/dist (ARCH=: one pair)
+dist: ## build the program, a tar.gz and a .deb for x86_64 and ARM, and the operator's archive, in target/dist (ARCH=: one pair)
 ifeq ($(ARCH),)
 	@scripts/dev/dist-all
 else

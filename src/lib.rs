@@ -36,6 +36,11 @@ pub mod daemon;
 // layer 13
 pub mod tools;
 // layer 14
+#[cfg(feature = "https")]
+pub mod https;
+// layer 15
+pub mod dns;
+// layer 16
 pub mod cli;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The messages between the daemon and `picored-https`, which makes HTTPS requests for it.
+//! The messages between the daemon and the child that makes an HTTPS request for it.
 //!
 //! The request goes to standard input, so that no password appears in the process list. It is a list of `name=value`,
 //! each followed by a NUL. The reply's first line is a word for the kind of [`Outcome`], and its text. Further lines
@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use super::attempt::{Body, Exit, Expiry, HttpTarget, Outcome, Remarks, Tls, clean};
 
-/// The name of the program.
+/// The name under which picored makes such a request.
 pub const PROGRAM: &str = "picored-https";
 
 /// The system's trust store on Debian, Alpine and Arch; on Fedora and RHEL; on openSUSE; and elsewhere.

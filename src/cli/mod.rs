@@ -1,51 +1,52 @@
 //! Reads the command line, and starts the daemon, an operator's command or one of the daemon's workers.
+//!
+//! Under a name that begins with `picored-https` or `picored-dns`, the program does that job instead.
 
+mod apart;
 mod arguments;
 pub mod syntax;
 pub mod usage;
 
-use std::env::ArgsOs;
-use std::path::PathBuf;
+use std::ffi::OsStr;
+use std::path::Path;
 use std::process::ExitCode;
 
-use crate::check::version::READ_FILE;
 use crate::daemon;
-use crate::driver::children::{AUDIT, EXEC, HAND_OVER, RESOLVE, STORE};
-use crate::driver::os::console::{fail, print, print_or_fail};
+use crate::driver::children::EXEC;
+use crate::driver::disk::files::DNS_PROGRAM;
+use crate::driver::os::console::{fail, print};
 use crate::driver::os::exit;
-use crate::tools::commands::doctor::renewals;
-use crate::tools::commands::{self, check_config, last_run, records};
-use crate::tools::workers::{audit, exec, resolve, store, version};
-use crate::tools::{hand_over, visit};
+use apart::{Child, Internal, Tool};
 use arguments::{Action, Invocation};
 
 pub fn main() -> ExitCode {
     let mut args = std::env::args_os();
-    let first = args.nth(1).unwrap_or_default();
+    let program = args.next().unwrap_or_default();
 
-    // The internal commands run often and need no option parsing.
-    ExitCode::from(match first.to_str() {
-        Some(EXEC) => exec::run(args),
-        Some(RESOLVE) => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
-        Some(AUDIT) => audit::run(&path(args)),
-        Some(HAND_OVER) => hand_over::run(args),
-        Some(visit::VISIT) => visit::run(args),
-        Some(STORE) => store::run(args),
-        Some(READ_FILE) => version::run(&path(args)),
-        Some(check_config::LIST) => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),
-        Some(records::RECORDS) => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
-        Some(last_run::LAST_RUN) => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
-        Some(renewals::RENEWALS) => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
-        Some(daemon::DETACHED) => daemon::run_detached(&path(args)),
-        _ => match arguments::parse(lexopt::Parser::from_env()) {
+    #[cfg(feature = "https")]
+    if is_called(&program, crate::check::https::PROGRAM) {
+        return apart::child(Child::Https).into();
+    }
+    if is_called(&program, DNS_PROGRAM) {
+        return apart::dns_handler().into();
+    }
+
+    let first = args.next().unwrap_or_default();
+    let first = first.to_str().unwrap_or_default();
+    ExitCode::from(match (first, Internal::named(first)) {
+        (EXEC, _) => apart::child(Child::Trampoline(args)),
+        (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args)),
+        (_, Some(command)) => apart::tool(Tool::Internal(command, args)),
+        (_, None) => match arguments::parse(lexopt::Parser::from_env()) {
             Ok(invocation) => perform(invocation),
             Err(error) => fail(exit::USAGE, &error),
         },
     })
 }
 
-fn path(mut args: ArgsOs) -> PathBuf {
-    args.next().unwrap_or_default().into()
+/// The name may have an ending, as in `picored-dns-x86_64`.
+fn is_called(program: &OsStr, name: &str) -> bool {
+    Path::new(program).file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(name.as_bytes()))
 }
 
 fn perform(Invocation { action, options }: Invocation) -> u8 {
@@ -53,6 +54,6 @@ fn perform(Invocation { action, options }: Invocation) -> u8 {
         Action::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
         Action::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
         Action::Daemon => daemon::run(&options.config, options.socket.as_deref()),
-        Action::Command(command) => commands::run(*command, &options),
+        Action::Command(command) => apart::tool(Tool::Command(command, &options)),
     }
 }

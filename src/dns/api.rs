@@ -5,17 +5,17 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use picored::text::shortened;
+use crate::text::shortened;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::account::Account;
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::http::{Client, Fault, Method, REPLY_MAX, Reply, Request};
-use crate::parallel::lock;
-use crate::profile::Profile;
-use crate::settings::Settings;
+use crate::dns::account::Account;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::http::{Client, Fault, Method, REPLY_MAX, Reply, Request};
+use crate::dns::parallel::lock;
+use crate::dns::profile::Profile;
+use crate::dns::settings::Settings;
 
 /// After HTTP 429 that names no time.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(3);

@@ -4,15 +4,15 @@
 
 use core::net::IpAddr;
 
-use picored::tools::dns::providers::PROXY_TTL;
-use picored::tools::dns::{Client, Kinds};
+use crate::tools::dns::providers::PROXY_TTL;
+use crate::tools::dns::{Client, Kinds};
 
-use crate::account;
-use crate::plan::{Plan, Step, Wanted, plan};
-use crate::profile::Profile;
-use crate::records::{Family, Record, normal};
-use crate::report::Report;
-use crate::settings::Settings;
+use crate::dns::account;
+use crate::dns::plan::{Plan, Step, Wanted, plan};
+use crate::dns::profile::Profile;
+use crate::dns::records::{Family, Record, normal};
+use crate::dns::report::Report;
+use crate::dns::settings::Settings;
 
 #[derive(Default)]
 pub struct Survey {

@@ -5,8 +5,8 @@
 use core::net::IpAddr;
 use core::ops::RangeInclusive;
 
-use crate::error::{Error, Kind, Result};
-use crate::records::{Data, Family, Record, Set, ancestors, words};
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::records::{Data, Family, Record, Set, ancestors, words};
 
 #[derive(Clone, Debug)]
 pub struct Wanted {
@@ -138,7 +138,7 @@ fn refuse_private(change: &Change, wanted: &Wanted) -> Result<()> {
 
 /// A test on one machine publishes loopback addresses on purpose.
 fn is_private(address: IpAddr) -> bool {
-    picored::view::is_private(address) && !address.is_loopback()
+    crate::view::is_private(address) && !address.is_loopback()
 }
 
 impl Wanted {

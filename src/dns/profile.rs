@@ -2,8 +2,8 @@
 
 use core::ops::RangeInclusive;
 
-use crate::error::Error;
-use crate::records::Zone;
+use crate::dns::error::Error;
+use crate::dns::records::Zone;
 
 /// RFC 2181, 8.
 pub const TTL_MAX: u32 = i32::MAX as u32;

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Mutex;
 
-use picored::delivery::RETRY_AFTER;
-use picored::text::cut;
+use crate::delivery::RETRY_AFTER;
+use crate::text::cut;
 
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::parallel::lock;
-use crate::profile::Profile;
-use crate::records::{Record, normal, words};
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::parallel::lock;
+use crate::dns::profile::Profile;
+use crate::dns::records::{Record, normal, words};
 
 /// A longer line of changes says each change once, for all names that have it.
 const CHANGES_MAX: usize = 1_000;

@@ -2,21 +2,21 @@
 
 use core::time::Duration;
 
-use picored::tools::dns::limits::{Cost, count_domains};
+use crate::tools::dns::limits::{Cost, count_domains};
 
-use crate::account::{self, Account, Occasion, Priority};
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::name_servers::Survey;
-use crate::parallel;
-use crate::profile::Profile;
-use crate::providers::Connect;
-use crate::records::Zone;
-use crate::report::{self, Outcome, Report};
-use crate::settings::{self, Settings};
-use crate::update::{Task, update};
-use crate::zones::{self, Finder};
+use crate::dns::account::{self, Account, Occasion, Priority};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::name_servers::Survey;
+use crate::dns::parallel;
+use crate::dns::profile::Profile;
+use crate::dns::providers::Connect;
+use crate::dns::records::Zone;
+use crate::dns::report::{self, Outcome, Report};
+use crate::dns::settings::{self, Settings};
+use crate::dns::update::{Task, update};
+use crate::dns::zones::{self, Finder};
 
 struct Run<'a> {
     profile: &'static Profile,

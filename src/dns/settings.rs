@@ -4,13 +4,13 @@ use core::net::IpAddr;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use picored::text::shortened;
+use crate::text::shortened;
 
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::plan::{Ttl, Wanted};
-use crate::profile::{ExistingTtl, Profile};
-use crate::records::{Family, is_inside, normal, words};
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::plan::{Ttl, Wanted};
+use crate::dns::profile::{ExistingTtl, Profile};
+use crate::dns::records::{Family, is_inside, normal, words};
 
 const TIMEOUT_RANGE: RangeInclusive<u32> = 1..=600;
 /// RFC 1035, 2.3.4, with the dot at the end.
@@ -166,7 +166,7 @@ fn url(profile: &Profile, environment: &Environment) -> Result<String> {
         let text = format!("{setting} must be the API's address without user, password, query or spaces");
         return Err(Error::setting(text));
     }
-    if scheme == "http" && profile.needs_https && !is_loopback(crate::http::host(url)) {
+    if scheme == "http" && profile.needs_https && !is_loopback(crate::dns::http::host(url)) {
         let why = format!("the token would be readable on the way to {}", quoted(url));
         return Err(Error::setting(format!("{setting} must begin with https://: {why}")));
     }

@@ -1,12 +1,12 @@
 //! Updates the names of one zone: reads, plans, lets the provider write, and confirms the result.
 
-use picored::tools::dns::parents;
+use crate::tools::dns::parents;
 
-use crate::error::{Error, Kind, Result};
-use crate::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};
-use crate::records::{Record, Zone, normal, words};
-use crate::report::Report;
-use crate::settings::Settings;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};
+use crate::dns::records::{Record, Zone, normal, words};
+use crate::dns::report::Report;
+use crate::dns::settings::Settings;
 
 /// An adapter for one API.
 pub trait Provider: Sync {

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::{self, Store};
-use crate::error::{Error, Kind, Result};
-use crate::parallel::{self, lock};
-use crate::profile::{Lookup, Profile};
-use crate::records::{Zone, ancestors};
-use crate::update::Provider;
+use crate::dns::account::{self, Store};
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::parallel::{self, lock};
+use crate::dns::profile::{Lookup, Profile};
+use crate::dns::records::{Zone, ancestors};
+use crate::dns::update::Provider;
 
 /// When requests are scarce, the many runs of a deploy share their answers for this long.
 pub const AGE_MAX: Duration = Duration::from_secs(60);

@@ -94,7 +94,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_date_is_read_as_it_was_written(secs in 0..8_000_000_000u64) {
-            let text = picored::text::rfc3339(Duration::from_secs(secs))[..19].replace(['-', ':', 'T'], "") + "Z";
+            let text = crate::text::rfc3339(Duration::from_secs(secs))[..19].replace(['-', ':', 'T'], "") + "Z";
             prop_assert_eq!(time((0x18, text.as_bytes())), Some(secs));
             if *text < *"2050" {
                 prop_assert_eq!(time((UTC_TIME, &text.as_bytes()[2..])), Some(secs));

@@ -8,8 +8,8 @@ use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::sign::CertifiedKey;
 
-use crate::certificate::{Certificate, element};
-use crate::file::{CertificateFile, Contents};
+use crate::https::certificate::{Certificate, element};
+use crate::https::file::{CertificateFile, Contents};
 
 const NO_KEY: &str = "has no private key; append the certificate's key to the file, in PEM format";
 const UNSUPPORTED: &str = "its key is of an unsupported kind, such as P-521; use P-256, P-384, Ed25519, or RSA with \

@@ -2,11 +2,11 @@
 
 use std::io;
 
-use picored::check::attempt::{HttpTarget, Outcome};
-use picored::driver::net::error_text;
+use crate::check::attempt::{HttpTarget, Outcome};
+use crate::driver::net::error_text;
 use rustls::{AlertDescription, Error};
 
-use crate::trust;
+use crate::https::trust;
 
 /// Says what an error means and what to do about it.
 pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {

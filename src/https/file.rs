@@ -4,13 +4,13 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt;
 
-use picored::driver::net::error_text;
-use picored::limits::REASON_MAX;
-use picored::text::shortened;
+use crate::driver::net::error_text;
+use crate::limits::REASON_MAX;
+use crate::text::shortened;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::certificate::{Certificate, element};
+use crate::https::certificate::{Certificate, element};
 
 /// The file is read into memory. Debian's whole trust store has about 220 kB.
 const FILE_MAX: u64 = 4 << 20;

@@ -1,4 +1,4 @@
-//! The cryptography that rustls uses, in `picored-https` and in `picored-dns`.
+//! The cryptography that rustls uses, for the checks and for the DNS providers.
 
 use std::sync::Arc;
 

@@ -9,10 +9,10 @@ use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, OnceLock};
 
-use picored::check::attempt::{Outcome, Tls};
-use picored::check::https::{BUNDLES, Trusted};
-use picored::text::{rfc3339, shortened};
-use picored::wire::base64;
+use crate::check::attempt::{Outcome, Tls};
+use crate::check::https::{BUNDLES, Trusted};
+use crate::text::{rfc3339, shortened};
+use crate::wire::base64;
 use ring::digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -21,8 +21,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 
-use crate::certificate::Certificate;
-use crate::file::CertificateFile;
+use crate::https::certificate::Certificate;
+use crate::https::file::CertificateFile;
 
 /// A name in a message is cut to this many bytes, so that the advice still fits into a reason.
 const NAME_MAX: usize = 50;
@@ -97,7 +97,7 @@ impl Trust {
         let parsed = ParsedCertificate::try_from(own).map_err(|error| refuse(flaw(&error)))?;
         let hash = store.hash(own, others, now.as_secs());
         if !hash.as_ref().is_some_and(|hash| self.remembers(hash, now.as_secs())) {
-            let roots = store.roots_for(own, &chain, now.as_secs()).map_err(crate::untried)?;
+            let roots = store.roots_for(own, &chain, now.as_secs()).map_err(crate::https::untried)?;
             // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
             if !roots.is_listed {
                 let all = self.algorithms.all;

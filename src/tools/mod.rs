@@ -1,7 +1,6 @@
 //! The code of all short-lived processes. The daemon runs none of it, so it may block, and need not be small.
 //!
-//! `scripts/dev/commands.ld` keeps it out of the daemon's resident memory. The functions that `cli` calls are
-//! `#[inline(never)]`, or the compiler would move them into `main`.
+//! It stays out of the daemon's resident memory as long as it is called only through `cli/apart.rs`.
 
 pub mod commands;
 pub mod dns;

@@ -2,11 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for};
-use crate::support::skip;
+use crate::site;
+use crate::support::{self, skip};
 
 /// What PICORED_STATIC names, or what `make static` built.
 pub fn program() -> Option<PathBuf> {
@@ -40,18 +42,45 @@ fn all_programs_are_static_and_name_no_path_of_the_machine_they_were_built_on() 
     }
 }
 
-/// The marks are the source path of rustls and a banner in ring's assembly code.
 #[test]
-fn only_picored_https_and_picored_dns_contain_tls() {
+fn the_other_programs_are_names_of_the_same_file() {
     let Some(program) = program() else { return };
-    for file in all_programs(&program) {
-        let expected = file != program;
-        let bytes = fs::read(&file).expect("it is there");
-        for mark in ["/crates/rustls-", "CRYPTOGAMS"] {
-            let found = bytes.windows(mark.len()).any(|window| window == mark.as_bytes());
-            assert_eq!(found, expected, "{mark} in {}", file.display());
-        }
+    for helper in ["picored-https", "picored-dns"] {
+        let file = beside(&program, helper);
+        assert_eq!(support::inode(&file), support::inode(&program));
+
+        let (_, said) = support::run(Command::new(file).arg("--version"));
+        assert_eq!(said, format!("{helper} {}\n", env!("CARGO_PKG_VERSION")));
     }
+}
+
+/// TLS, the commands and the DNS providers are in the three segments of code that follow the daemon's own.
+#[test]
+fn after_https_checks_and_a_failover_the_daemon_has_mapped_no_code_but_its_own() {
+    let Some(program) = program() else { return };
+    let Some(net) = site::furnished("203.0.113.10 fra1") else { return };
+    let server = net.at("fra1");
+    let config = json!({
+        "advertise": "203.0.113.10", "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
+        "apps": { "web": { "checks": [{ "https": "https://www.example.com/" }], "interval": "2s", "rise": 1 } },
+        "handlers": { "dns": { "run": ["/bin/echo"], "debounce": "0s" } },
+        "safety": { "settle": "1s" },
+    });
+    server.write("/etc/picored.json", &config.to_string());
+    server.show(&program, "/usr/local/bin/picored");
+    server.run("picored run --cron");
+
+    let wait_for_event = |text: &str| {
+        wait_for(text, || server.try_run(&format!("picored events | grep -q '{text}'")).then_some(()));
+    };
+    wait_for_event("dns for web succeeded");
+    server.run("picored status -v; picored why; picored reload && nginx -s stop");
+    wait_for_event("web is down");
+
+    let script = "awk '/^[0-9a-f]+-/ { is_code = / r-xp .*picored/ } is_code && /^Rss:/ { print $2 }'";
+    let resident_kib = server.run(&format!("{script} /proc/{}/smaps", server.daemon()));
+    let segments = Vec::from_iter(resident_kib.lines());
+    assert!(matches!(segments[..], [own, "0", "0", "0"] if own != "0"), "{segments:?}");
 }
 
 pub fn assert_no_local_path(bytes: &[u8]) {

@@ -346,10 +346,37 @@ fn picored_dns_comes_and_goes_with_the_daemon_and_its_absence_is_reported() {
     });
 }
 
-/// The installer must give `purpose` if `helper` is missing. `needs_it` must then fail and name it.
-fn comes_and_goes_with_the_daemon(helper: &str, purpose: &str, needs_it: fn(&Machine) -> (i32, String)) {
+#[test]
+fn one_file_replaces_three_programs_and_answers_to_their_names() {
     let Some(net) = net(&["n1"]) else { return };
     let (desk, server) = (net.at("desk"), net.at("n1"));
+    let files = || server.run("stat -c %i /usr/local/bin/* | sort -u").lines().count();
+    assert_eq!(install(desk, "n1").0, 0);
+    assert_eq!(files(), 3);
+
+    desk.run(&format!("cd {HOME}; install -D /usr/local/second /usr/local/alone/picored"));
+    desk.run(&format!("cd {HOME}; scripts/install --program /usr/local/alone/picored n1"));
+    assert_eq!(files(), 1);
+    for name in ["picored", "picored-https", "picored-dns"] {
+        assert!(server.run(&format!("{name} --version")).starts_with(&format!("{name} ")));
+    }
+
+    assert_eq!(install(desk, "n1").0, 0);
+    assert_eq!(files(), 3);
+    desk.run(&format!(
+        "cd {HOME}; scripts/install --program /usr/local/alone/picored n1; scripts/uninstall n1"
+    ));
+    assert_eq!(server.run("ls /usr/local/bin"), "");
+}
+
+/// With a daemon of version 0.7, the installer must give `purpose` if `helper` is missing. `needs_it` must then fail and
+/// name it.
+fn comes_and_goes_with_the_daemon(helper: &str, purpose: &str, needs_it: fn(&Machine) -> (i32, String)) {
+    let Some(released) = crate::support::released("0.7") else { return };
+    let Some(net) = net(&["n1"]) else { return };
+    let (desk, server) = (net.at("desk"), net.at("n1"));
+    desk.show(&released, "/srv/released");
+    desk.run("cd /usr/local && cp /srv/released first && cp first second && echo >>second");
     let install =
         || desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/build/picored-arch n1"));
     let sum = |machine: &Machine, path: &str| machine.run(&format!("sha256sum <{path}"));
@@ -365,7 +392,7 @@ fn comes_and_goes_with_the_daemon(helper: &str, purpose: &str, needs_it: fn(&Mac
     // The one with the daemon's ending is preferred.
     desk.run(&format!("cd /usr/local/build && cp ../{helper} {helper}-arch && echo other >{helper}"));
     let (code, said) = install();
-    assert!(code == 0 && !said.contains(helper), "{said}");
+    assert!(code == 0 && !said.contains(&format!("no {helper}")), "{said}");
     let first = installed();
     assert_eq!(first[1], sum(desk, &format!("/usr/local/{helper}")));
     let (code, said) = needs_it(server);

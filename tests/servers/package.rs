@@ -106,13 +106,14 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     dist(&again, &program(), 1, "077; export TZ=Asia/Tokyo LC_ALL=C.UTF-8");
     let names: Vec<_> =
         fs::read_dir(&first).expect("it was made").map(|entry| entry.expect("one").file_name()).collect();
-    assert_eq!(names.len(), 3, "{names:?}");
+    assert_eq!(names.len(), 4, "{names:?}");
     for name in names {
         let same = fs::read(first.join(&name)).ok() == fs::read(again.join(&name)).ok();
         assert!(same, "{} differs from the one made before", name.display());
     }
     at.show(&first, "/packages");
-    at.run("cd /packages && sha256sum -c SHA256SUMS-x86_64");
+    at.run("cd /packages && sha256sum -c SHA256SUMS-x86_64 && grep -q ' picored-x86_64$' SHA256SUMS-x86_64");
+    at.run("/packages/picored-x86_64 --version");
     at.run("mkdir -p /srv && cd /srv && tar -xzf /packages/picored-1.0.1-linux-x86_64.tar.gz");
     let home = "/srv/picored-1.0.1-linux-x86_64";
     at.run(&format!("cd {home} && sha256sum -c SHA256SUMS"));
@@ -135,10 +136,11 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
 
 #[test]
 fn a_package_without_picored_https_installs_and_says_so() {
+    let Some(released) = crate::support::released("0.7") else { return };
     let Some((net, folder)) = machine("alone") else { return };
     let at = net.at("alone");
     let alone = folder.path.join("picored");
-    fs::copy(program(), &alone).expect("it is built");
+    fs::copy(released, &alone).expect("it is built");
     dist(&folder.path, &alone, 1, "022");
     at.show(&folder.path, "/packages");
     at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");

@@ -225,7 +225,9 @@ fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
     let server = net.at("n1");
     let Some(_sources) = show_released(server, "0.4") else { return };
     server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
-    server.show(&program, "/srv/build/picored");
+    // This version does not answer to the name picored-dns.
+    let Some(daemon) = support::released("0.7") else { return };
+    server.show(&daemon, "/srv/build/picored");
     start_digitalocean(server, &[]);
 
     server.run(&format!("ssh-keygen -q -A && /usr/sbin/sshd && {INSTALL_RELEASED} n1"));

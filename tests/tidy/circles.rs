@@ -64,7 +64,7 @@ fn defined_in(tree: &Tree, from: &Module, path: &[String]) -> Option<Module> {
     for (index, part) in path.iter().enumerate().filter(|_| path.len() > 1) {
         let child = [&module[..], core::slice::from_ref(part)].concat();
         match part.as_str() {
-            "crate" => module = crate_root(tree, from),
+            "crate" => module.clear(),
             "super" => drop(module.pop()),
             "self" => {}
             _ if tree.contains_key(&child) => module = child,
@@ -77,12 +77,6 @@ fn defined_in(tree: &Tree, from: &Module, path: &[String]) -> Option<Module> {
         }
     }
     Some(module)
-}
-
-/// A folder with a `main.rs` is a program, and so a crate of its own.
-fn crate_root(tree: &Tree, from: &Module) -> Module {
-    let is_program = tree.contains_key(&vec![from[0].clone(), "main".into()]);
-    if is_program { from[..1].to_vec() } else { Module::new() }
 }
 
 fn imports(code: &[String]) -> Vec<Vec<String>> {
@@ -118,11 +112,4 @@ fn folders_can_form_a_circle_although_their_files_do_not() {
     assert_eq!(circle(&files), None);
     assert_eq!(circle_of_folders(&files, "a").as_deref(), Some("a::b uses a::c uses a::b"));
     assert_eq!(circle_of_folders(&files[..4], "a"), None);
-}
-
-#[test]
-fn circles_are_found_in_the_other_programs() {
-    let files = [("p main", ""), ("p a", "use crate::b::B;"), ("p b", "use crate::a::A;")];
-    let files = files.map(|(module, text)| (module.split(' ').map(Into::into).collect(), text.into()));
-    assert_eq!(circle(&files).as_deref(), Some("p::a uses p::b uses p::a"));
 }

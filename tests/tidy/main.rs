@@ -32,7 +32,7 @@ const FORBIDDEN: [&str; 15] = [
     "getrandom",
 ];
 /// The modules that may use the operating system.
-const IO_MODULES: [&str; 7] = ["driver", "daemon", "tools", "cli", "main", "https", "dns"];
+const IO_MODULES: [&str; 8] = ["driver", "daemon", "tools", "cli", "main", "bin", "https", "dns"];
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.
@@ -121,7 +121,7 @@ fn scan(layers: &Layers, file: &Path, text: &str) -> Vec<String> {
     if !["https", "dns"].contains(&module)
         && paths(&code).iter().any(|path| ["rustls", "ureq"].contains(&&*path[0]))
     {
-        problems.push("names rustls or ureq, which the daemon must not link".into());
+        problems.push("names rustls or ureq, which the daemon must not run".into());
     }
     if text.lines().count() > LINES_MAX {
         problems.push(format!("has more than {LINES_MAX} lines"));
@@ -189,9 +189,9 @@ fn io_outside_the_driver_is_found() {
 }
 
 #[test]
-fn tls_outside_its_own_program_is_found() {
+fn tls_outside_its_own_modules_is_found() {
     assert_eq!(problems("driver/mod.rs", "use rustls::Stream;").len(), 1);
-    assert_eq!(problems("https/main.rs", "use rustls::Stream; use std::fs;"), [""; 0]);
+    assert_eq!(problems("https/mod.rs", "use rustls::Stream; use std::fs;"), [""; 0]);
 }
 
 #[test]

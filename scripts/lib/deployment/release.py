@@ -18,15 +18,21 @@ from . import ROOT, Failure
 
 # The operator's archive has a finished folder for each architecture instead (scripts/dev/dist-deploy).
 HAS_SOURCES = (ROOT / "scripts/lib/stage").exists()
+PROGRAM_NAMES = ("picored", "picored-https", "picored-dns")
 
 
 @dataclass
 class Archive:
     """It is laid out as the one from `make dist`."""
 
-    content: bytes
+    tar: bytes
     digest: str
     names: list[str]
+
+    @functools.cached_property
+    def content(self) -> bytes:
+        """Most runs install nothing, and need only the digest."""
+        return gzip.compress(self.tar, 6)
 
 
 @dataclass
@@ -90,9 +96,13 @@ def files_in(folder: pathlib.Path) -> dict[str, pathlib.Path]:
 def archive_of(files: dict[str, pathlib.Path]) -> Archive:
     """The same files give the same bytes, so the digest tells whether a server has them."""
     buffer = io.BytesIO()
+    programs: dict[bytes, str] = {}
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         for name, file in files.items():
             content, info = file.read_bytes(), tarfile.TarInfo(name)
             info.size, info.mode = len(content), 0o755 if file.stat().st_mode & 0o100 else 0o644
+            # The program's other names become hard links.
+            if name in PROGRAM_NAMES and programs.setdefault(content, name) != name:
+                info.type, info.linkname, info.size = tarfile.LNKTYPE, programs[content], 0
             tar.addfile(info, io.BytesIO(content))
-    return Archive(gzip.compress(buffer.getvalue(), 6), hashlib.sha256(buffer.getvalue()).hexdigest(), list(files))
+    return Archive(buffer.getvalue(), hashlib.sha256(buffer.getvalue()).hexdigest(), list(files))

@@ -11,14 +11,14 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Instant, SystemTime};
 
-use picored::tools::dns::limits::{self, Cost};
+use crate::tools::dns::limits::{self, Cost};
 
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::http::Method;
-use crate::parallel::lock;
-use crate::profile::Profile;
-use crate::settings::Settings;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::http::Method;
+use crate::dns::parallel::lock;
+use crate::dns::profile::Profile;
+use crate::dns::settings::Settings;
 pub use budget::Priority;
 use budget::{Budget, Usage, Wait};
 pub use occasion::Occasion;

@@ -1,7 +1,7 @@
 //! Why the handler runs, as the daemon's variables say.
 
 use super::budget::{Priority, Share};
-use crate::environment::Environment;
+use crate::dns::environment::Environment;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Occasion {

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::io::ErrorKind;
 use std::sync::OnceLock;
 
-use picored::driver::net::error_text;
+use crate::driver::net::error_text;
 use ureq::http;
 use ureq::tls::{RootCerts, TlsConfig};
 use ureq::unversioned::transport::DefaultConnector;
@@ -12,7 +12,7 @@ use ureq::{Agent, AsSendBody, Error, Timeout};
 
 use super::eyeballs::HappyEyeballs;
 use super::{Fault, REPLY_MAX, Reply, Request, proxy, trust};
-use crate::environment::Environment;
+use crate::dns::environment::Environment;
 
 /// A server may close an idle connection just as a request is sent. Apache does so after 5 s, and others later.
 const IDLE_MAX: Duration = Duration::from_secs(4);
@@ -65,7 +65,7 @@ impl<'a> Direct<'a> {
             roots = trust::roots(self.environment).map_err(|why| Failure::Tls(Fault::Setting(why)))?;
         }
 
-        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(super::provider::provider());
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(crate::https::provider::provider());
 
         let config = Agent::config_builder()
             .tls_config(tls.root_certs(RootCerts::Specific(roots.into())).build())

@@ -16,7 +16,7 @@ use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver
 use ureq::unversioned::transport::NextTimeout;
 use ureq::{Error, Timeout};
 
-use crate::parallel::lock;
+use crate::dns::parallel::lock;
 
 /// The head start of each address. It is curl's.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);

@@ -7,16 +7,13 @@ mod direct;
 #[cfg(feature = "https")]
 mod eyeballs;
 #[cfg(feature = "https")]
-#[path = "../../https/provider.rs"]
-mod provider;
-#[cfg(feature = "https")]
 mod proxy;
 #[cfg(feature = "https")]
 mod trust;
 
 use core::time::Duration;
 
-use crate::environment::Environment;
+use crate::dns::environment::Environment;
 
 /// A zone of ten thousand records fits.
 pub const REPLY_MAX: usize = 4 << 20;

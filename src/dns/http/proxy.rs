@@ -7,7 +7,7 @@ use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
 use super::host;
-use crate::environment::Environment;
+use crate::dns::environment::Environment;
 
 /// curl's, for a proxy whose URL has none.
 const DEFAULT_PORT: u16 = 1080;
@@ -45,7 +45,7 @@ fn is_excepted(host: &str, exceptions: &str) -> bool {
         _ if exceptions == "*" => true,
         Ok(address) => entries.any(|entry| is_in_network(address, entry).unwrap_or(false)),
         Err(_) => entries.any(|entry| {
-            crate::records::is_inside(
+            crate::dns::records::is_inside(
                 &host.to_ascii_lowercase(),
                 &entry.trim_matches('.').to_ascii_lowercase(),
             )

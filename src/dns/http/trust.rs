@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use picored::check::https::BUNDLES;
-use picored::driver::disk::files::{head_of, reason};
+use crate::check::https::BUNDLES;
+use crate::driver::disk::files::{head_of, reason};
 use ureq::tls::{Certificate, PemItem, parse_pem};
 
-use crate::environment::Environment;
+use crate::dns::environment::Environment;
 
 /// Debian's bundle has about 220 kB.
 const FILE_MAX: usize = 4 << 20;

@@ -9,16 +9,16 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, read_names};
-use crate::api::{Answer, Api};
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::http::Method;
-use crate::plan::{Plan, RecordStep};
-use crate::profile::{ExistingTtl, Lookup, Profile};
-use crate::records::{Family, Record, Set, Zone};
-use crate::settings::{Settings, consists_of, quoted};
-use crate::update::{Provider, Update};
-use crate::zones::is_international;
+use crate::dns::api::{Answer, Api};
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::http::Method;
+use crate::dns::plan::{Plan, RecordStep};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::records::{Family, Record, Set, Zone};
+use crate::dns::settings::{Settings, consists_of, quoted};
+use crate::dns::update::{Provider, Update};
+use crate::dns::zones::is_international;
 
 pub const PROFILE: Profile = Profile {
     name: "cloudflare",

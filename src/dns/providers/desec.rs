@@ -8,15 +8,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, all_pages};
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::Result;
-use crate::http::Method;
-use crate::plan::Plan;
-use crate::profile::{ExistingTtl, Lookup, Profile};
-use crate::records::{Record, Set, Zone};
-use crate::settings::{Settings, consists_of};
-use crate::update::{Provider, Update};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::Result;
+use crate::dns::http::Method;
+use crate::dns::plan::Plan;
+use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::records::{Record, Set, Zone};
+use crate::dns::settings::{Settings, consists_of};
+use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "desec",

@@ -5,15 +5,15 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, all_zones, read_names};
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::Result;
-use crate::http::Method;
-use crate::plan::{Plan, RecordStep};
-use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
-use crate::records::{Family, Record, Zone};
-use crate::settings::Settings;
-use crate::update::{Provider, Update};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::Result;
+use crate::dns::http::Method;
+use crate::dns::plan::{Plan, RecordStep};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::records::{Family, Record, Zone};
+use crate::dns::settings::Settings;
+use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "digitalocean",

@@ -5,15 +5,15 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, read_names};
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::Result;
-use crate::http::Method;
-use crate::plan::{Plan, SetStep};
-use crate::profile::{ExistingTtl, Lookup, Profile};
-use crate::records::{Record, Set, Zone};
-use crate::settings::Settings;
-use crate::update::{Provider, Update};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::Result;
+use crate::dns::http::Method;
+use crate::dns::plan::{Plan, SetStep};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::records::{Record, Set, Zone};
+use crate::dns::settings::Settings;
+use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "gandi",

@@ -12,15 +12,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::pages::{Page, all_zones, read_names};
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::http::Method;
-use crate::plan::{Plan, SetStep, Step, Wanted};
-use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
-use crate::records::{Family, Record, Set, Zone};
-use crate::settings::Settings;
-use crate::update::{Provider, Update};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::http::Method;
+use crate::dns::plan::{Plan, SetStep, Step, Wanted};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::records::{Family, Record, Set, Zone};
+use crate::dns::settings::Settings;
+use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "hetzner",

@@ -8,12 +8,12 @@ mod hetzner;
 mod pages;
 mod powerdns;
 
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::Result;
-use crate::profile::Profile;
-use crate::settings::Settings;
-use crate::update::Provider;
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::Result;
+use crate::dns::profile::Profile;
+use crate::dns::settings::Settings;
+use crate::dns::update::Provider;
 
 pub const ALL: [(&Profile, Connect); 6] = [
     (&cloudflare::PROFILE, cloudflare::connect),

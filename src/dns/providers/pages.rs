@@ -1,7 +1,7 @@
 //! Reads lists that come in pages.
 
-use crate::error::{Error, Kind, Result};
-use crate::records::{Record, Zone};
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::records::{Record, Zone};
 
 /// Of one list.
 const PAGES_MAX: u32 = 50;

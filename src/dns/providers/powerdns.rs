@@ -6,15 +6,15 @@ use std::sync::RwLock;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use crate::api::Api;
-use crate::environment::Environment;
-use crate::error::{Error, Kind, Result};
-use crate::http::Method;
-use crate::plan::{Plan, SetStep};
-use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
-use crate::records::{Data, Record, Zone, normal};
-use crate::settings::{Settings, consists_of, quoted};
-use crate::update::{Provider, Update};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Kind, Result};
+use crate::dns::http::Method;
+use crate::dns::plan::{Plan, SetStep};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::records::{Data, Record, Zone, normal};
+use crate::dns::settings::{Settings, consists_of, quoted};
+use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "powerdns",

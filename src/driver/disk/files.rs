@@ -19,7 +19,9 @@ use crate::driver::os::console::without_number;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
 
-/// The program that the handlers for DNS providers start.
+/// A build without it needs a `picored-https` from another build.
+const HAS_TLS: bool = cfg!(feature = "https");
+/// The name by which the handlers for DNS providers start this program.
 pub const DNS_PROGRAM: &str = "picored-dns";
 /// The `PATH` of every child, as in root's login shell.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -294,7 +296,7 @@ pub fn check_program(path: &Path) -> Result<(), String> {
 fn inspect_configured(program: &Path, root: bool) -> Result<(), Flaw> {
     let inspect_own = |name| inspect_program(&companion(name).map_err(Flaw::Unusable)?, root);
     if program == Path::new(https::PROGRAM) {
-        return inspect_own(https::PROGRAM);
+        return if HAS_TLS { Ok(()) } else { inspect_own(https::PROGRAM) };
     }
 
     inspect_program(program, root)?;
@@ -311,7 +313,7 @@ pub fn check_program_folder(folder: &Path) -> Result<(), String> {
 
 /// Whether a configured program is one of picored's own, or starts one.
 pub fn needs_companion(program: &Path) -> bool {
-    program == Path::new(https::PROGRAM) || starts_dns_program(program)
+    (program == Path::new(https::PROGRAM) && !HAS_TLS) || starts_dns_program(program)
 }
 
 pub fn starts_dns_program(handler: &Path) -> bool {

@@ -1,6 +1,6 @@
 //! The history of all apps on all servers, which the servers merge until they agree.
 //!
-//! The daemon never holds it, and `scripts/dev/commands.ld` keeps this code out of its resident memory.
+//! The daemon never holds it, and never runs this code.
 
 mod clock_step;
 mod loss;

@@ -81,7 +81,6 @@ pub const LIST: &str = "__list";
 
 /// Returns a line `server NAME ADDRESS` for each entry of `nodes`, and `secret PATH` for each file of secrets. Those files
 /// are on the servers, so they are not read.
-#[inline(never)]
 pub fn list(path: &Path) -> Result<String, String> {
     let (text, _) = files::read_config(path).map_err(|why| format!("{}: {why}", path.display()))?;
     let mut secrets = String::new();

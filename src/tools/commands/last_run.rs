@@ -29,7 +29,6 @@ struct Request {
 }
 
 /// Returns the handler's output.
-#[inline(never)]
 pub fn run(path: &Path) -> Result<String, String> {
     let request = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
     let request: Request = json::read(&request).map_err(|error| error.to_string())?;

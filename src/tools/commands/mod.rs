@@ -73,7 +73,6 @@ pub enum Command {
 }
 
 /// Returns the exit code.
-#[inline(never)]
 pub fn run(command: Command, common: &CommonOptions) -> u8 {
     let CommonOptions { ref config, is_named, json, .. } = *common;
 

@@ -31,7 +31,6 @@ struct Line<'a> {
 }
 
 /// Returns a line of JSON for each managed name, and for the names that visitors would try instead.
-#[inline(never)]
 pub fn list(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     let managed = dns::managed(&config);

@@ -25,7 +25,6 @@ use proof::Tester;
 pub use survey::names_of_app;
 pub use web_servers::{Line, WebServers, caddy_has_line, lines};
 
-#[inline(never)]
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let step = args.next().unwrap_or_default();
     let config = PathBuf::from(args.next().unwrap_or_default());

@@ -12,21 +12,14 @@ pub const MARK: &str = "picored's status page";
 /// The hash of version 0.4's `index.html` from its third line on. That page has its script inside.
 const INDEX_OF_0_4: u32 = 0xf861_5f2c;
 
-/// An array, unlike a reference, has a section with this module's name, which `scripts/dev/commands.ld` moves.
-macro_rules! built_in {
-    ($name:ident, $path:literal) => {
-        static $name: [u8; include_bytes!($path).len()] = *include_bytes!($path);
-    };
-}
-
-built_in!(INDEX, "../../../etc/status/index.html");
-built_in!(SCRIPT, "../../../etc/status/picored.js");
-built_in!(STYLE, "../../../etc/status/picored.css");
-built_in!(ICON, "../../../etc/status/picored.svg");
+const INDEX: &[u8] = include_bytes!("../../../etc/status/index.html");
+const SCRIPT: &[u8] = include_bytes!("../../../etc/status/picored.js");
+const STYLE: &[u8] = include_bytes!("../../../etc/status/picored.css");
+const ICON: &[u8] = include_bytes!("../../../etc/status/picored.svg");
 
 /// Writes the files that `index.html` loads, and replaces an unedited copy of version 0.4's page.
 pub fn update(folder: &Path) -> Result<(), String> {
-    for (name, content) in [("picored.js", &SCRIPT[..]), ("picored.css", &STYLE), ("picored.svg", &ICON)] {
+    for (name, content) in [("picored.js", SCRIPT), ("picored.css", STYLE), ("picored.svg", ICON)] {
         let path = folder.join(name);
         if !is_foreign(&path, MARK) && fs::read(&path).unwrap_or_default() != content {
             write(&path, content)?;
@@ -35,14 +28,14 @@ pub fn update(folder: &Path) -> Result<(), String> {
 
     let index = folder.join("index.html");
     if !index.is_symlink() && is_of_0_4(&index) {
-        write(&index, &INDEX)?;
+        write(&index, INDEX)?;
     }
     Ok(())
 }
 
 /// An `index.html` that exists may have the operator's edits, and stays.
 pub fn create_index(path: &Path) -> Result<(), String> {
-    if has_content(path) { Ok(()) } else { write(path, &INDEX) }
+    if has_content(path) { Ok(()) } else { write(path, INDEX) }
 }
 
 /// Whether somebody else has written this file.

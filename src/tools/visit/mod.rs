@@ -40,7 +40,6 @@ struct Line<'a> {
     proves_release: bool,
 }
 
-#[inline(never)]
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let (Some(step), Some(file)) = (args.next(), args.next()) else { return exit::DONE };
     let folder = args.next().map(|root| Folder(root.into()));

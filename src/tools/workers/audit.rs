@@ -16,7 +16,6 @@ use crate::tools::dns::{self, Client, providers};
 /// The daemon kills this child after a minute.
 const TIME_MAX: Duration = Duration::from_secs(45);
 
-#[inline(never)]
 pub fn run(path: &Path) -> u8 {
     let input = io::read_to_string(io::stdin()).unwrap_or_default();
     let Ok(config) = files::load(path) else { return exit::CONFIGURATION };

@@ -1,5 +1,5 @@
 //! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that
-//! other daemons do between fork and exec, and then executes the program.
+//! other daemons do between fork and exec, and then executes the program. An HTTPS request needs no other program.
 //!
 //! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach
 //! the child, because safe Rust cannot close them.
@@ -24,10 +24,21 @@ use crate::driver::os::console::fail;
 use crate::tools::exec_failure::{CANNOT_RUN, NOT_FOUND, TEMPORARY_FAILURE, cannot_run, is_temporary};
 use crate::tools::users::switch_user;
 
-/// Runs [`EXEC`]. Returns an exit code only if the program could not be executed.
-#[inline(never)]
-pub fn run(args: impl Iterator<Item = OsString>) -> u8 {
-    let (Ok(failure) | Err(failure)) = parse(args).map(|job| exec_program(&job));
+/// Makes the HTTPS request on standard input, and returns the exit code.
+pub type Https = fn() -> u8;
+
+/// Runs [`EXEC`]. Returns an exit code only if no program was executed. `https` is `None` in a build without TLS.
+pub fn run(args: impl Iterator<Item = OsString>, https: Option<Https>) -> u8 {
+    let failure = match parse(args).and_then(|job| detach().map(|()| job)) {
+        Ok(job) => match https.filter(|_| job.argv.first().is_some_and(|name| name == https::PROGRAM)) {
+            Some(request) => {
+                end_with_the_daemon();
+                return request();
+            }
+            None => exec_program(&job),
+        },
+        Err(failure) => failure,
+    };
     fail(failure.code, &failure.text)
 }
 
@@ -51,17 +62,23 @@ fn parse(mut args: impl Iterator<Item = OsString>) -> Result<Job, Failure> {
     Ok(Job { is_check, user, argv: args.collect() })
 }
 
+fn detach() -> Result<(), Failure> {
+    // Fails only if we lead a session already, which is what we want.
+    let _ = rustix::process::setsid();
+    rustix::process::umask(Mode::from_raw_mode(0o077));
+    rustix::process::chdir("/").map_err(|error| cannot_run(format!("cannot change to /: {error}")))
+}
+
+/// Nothing would time out a check once the daemon is dead.
+fn end_with_the_daemon() {
+    let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
+}
+
 /// Executes the program. Returns only on failure.
 fn exec_program(job: &Job) -> Failure {
     let Some((name, args)) = job.argv.split_first() else {
         return cannot_run(format!("{EXEC}: no program given"));
     };
-    // Fails only if we lead a session already, which is what we want.
-    let _ = rustix::process::setsid();
-    rustix::process::umask(Mode::from_raw_mode(0o077));
-    if let Err(error) = rustix::process::chdir("/") {
-        return cannot_run(format!("cannot change to /: {error}"));
-    }
     reset_signals();
     let program = match (name == https::PROGRAM).then(|| files::companion(https::PROGRAM)) {
         Some(Ok(program)) => program,
@@ -93,10 +110,9 @@ fn exec_program(job: &Job) -> Failure {
         Ok(_) => &mut command,
         Err(failure) => return failure,
     };
-    // Nothing would time out the check once the daemon is dead. This comes last, because changing the user
-    // clears the setting.
+    // This comes last, because changing the user clears the setting.
     if job.is_check {
-        let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
+        end_with_the_daemon();
     }
     let error = command.exec();
     let failure = explain(&program, &error);

@@ -11,7 +11,6 @@ use crate::limits::MEMBERS_MAX;
 use crate::membership::{THIS_MACHINE, Target};
 
 /// Prints the addresses of `host`, one per line. The daemon enforces the timeout.
-#[inline(never)]
 pub fn run(host: &str) -> u8 {
     let _ = rustix::process::setsid();
     match look_up(host) {

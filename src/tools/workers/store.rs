@@ -21,7 +21,6 @@ use crate::driver::tasks::control::{SOCKET, remove_file};
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 
 /// Performs a file operation for the daemon, whose event loop must not block on a disk.
-#[inline(never)]
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     // Do not receive the terminal's signals.
     let _ = rustix::process::setsid();

@@ -9,7 +9,6 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::limits::HTTP_BODY_MAX;
 
-#[inline(never)]
 pub fn run(path: &Path) -> u8 {
     print_or_fail(digest(path).map_err(|error| format!("{}: {error}", path.display())), exit::REFUSED)
 }

@@ -1,7 +1,6 @@
 //! Daemons with `http` and `https` checks, and their probes of each other.
 
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::servers::{App, certificates, serve};
-use crate::support::{Daemon, Folder, code, free_addr, free_port, picored, text, wait_for};
+use crate::support::{Daemon, Folder, free_addr, free_port, picored, text, wait_for};
 
 const SOON: Duration = Duration::from_secs(90);
 
@@ -78,8 +77,8 @@ fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
         nodes[2].start_as(Command::new(bin.0.file("picored")));
         published("n1 n2 n3");
     }
-    // Without picored-https, nobody can tell a stranger from the site. The open port keeps it.
-    fs::remove_file(bin.0.file("picored-https")).expect("own file");
+    // Without the CA's file, nobody can tell a stranger from the site. The open port keeps it.
+    fs::remove_file(folder.file("ca.crt")).expect("own file");
     nodes[2].kill();
     stranger();
     let why = || text(&nodes[0].run(&["why", "web"]));
@@ -87,13 +86,6 @@ fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
         nodes[0].member_state("n3") == "failed" && why().contains("n3 failed but still serves")
     });
     assert_eq!(folder.read("published").trim(), "n1 n2 n3", "{}", why());
-    let said = Command::new(bin.0.file("picored"))
-        .arg("-c")
-        .arg(nodes[0].config_path())
-        .arg("check-config")
-        .output();
-    let said = said.expect("it was copied");
-    assert!(code(&said) == 78 && text(&said).contains("picored-https is missing"), "{}", text(&said));
 }
 
 /// nginx listens only at the servers' own addresses, behind a load balancer, and wants a token.
@@ -161,16 +153,13 @@ fn behind_nat_a_check_of_the_own_address_uses_localhost() {
     wait_for("a pass", SOON, || node.tag("n1", "a.web") == "up");
 }
 
-/// Both programs in a folder of their own.
+/// The program alone in a folder, without its name picored-https.
 struct Programs(Folder);
 
 impl Programs {
     fn new() -> Self {
         let folder = Folder::new();
-        let https = PathBuf::from(env!("CARGO_BIN_EXE_picored-https"));
-        for (from, name) in [(PathBuf::from(picored()), "picored"), (https, "picored-https")] {
-            fs::hard_link(from, folder.file(name)).expect("both are in the build's folder");
-        }
+        fs::hard_link(picored(), folder.file("picored")).expect("both are in the build's folder");
         Self(folder)
     }
 }

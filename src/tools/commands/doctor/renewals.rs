@@ -95,7 +95,6 @@ pub(super) fn test(report: &mut Report, config: &Config, renewals: &[Renewal]) {
 }
 
 /// `picored __renewals FILE`. It prints `null` if this server shares no name.
-#[inline(never)]
 pub fn list(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     Ok(json::text(&survey(&config, &find())) + "\n")

@@ -1,30 +1,30 @@
-//! `picored-https` makes one HTTPS request for the daemon, which has no TLS of its own. See `check/https.rs` for its
-//! input and output.
+//! Makes one HTTPS request in a child process, because the daemon itself runs no TLS. `check/https.rs` has the input and
+//! the output. A daemon of version 0.7 or older starts this by the name `picored-https`.
 
 mod certificate;
 mod client_cert;
 mod errors;
 mod file;
-mod provider;
+pub(crate) mod provider;
 mod trust;
 
 use core::time::Duration;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-use picored::check::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
-use picored::check::http::Exchange;
-use picored::check::https::{PROGRAM, Trusted, parse_request, reply};
-use picored::check::redirect;
-use picored::config::address::{Host, host_port};
-use picored::driver::net::request::Connection;
-use picored::driver::net::{error_text, lacks_resources};
-use picored::limits::CONFIG_FILE_MAX;
-use picored::text::passwords::hidden;
-use picored::time::duration;
-use picored::tools::page::{Recorder, WITH_ANSWER};
+use crate::check::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
+use crate::check::http::Exchange;
+use crate::check::https::{PROGRAM, Trusted, parse_request, reply};
+use crate::check::redirect;
+use crate::config::address::{Host, host_port};
+use crate::driver::net::request::Connection;
+use crate::driver::net::{error_text, lacks_resources};
+use crate::driver::os::exit;
+use crate::limits::CONFIG_FILE_MAX;
+use crate::text::passwords::hidden;
+use crate::time::duration;
+use crate::tools::page::{Recorder, WITH_ANSWER};
 use ring::digest;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -42,20 +42,28 @@ const MARGIN_MAX: Duration = Duration::from_millis(250);
 const USAGE: &str =
     "picored runs this program for each check of the kind \"https\". To try a check, run `picored doctor`.";
 
-fn main() -> ExitCode {
-    let mut answer = None;
+/// `picored-https`. Returns the exit code.
+pub fn main() -> u8 {
     let (text, code) = match std::env::args_os().nth(1) {
-        None if !io::stdin().is_terminal() => {
-            (run(&mut answer).unwrap_or_else(|failure| reply(&failure, None)), 0)
+        None if !io::stdin().is_terminal() => return serve(),
+        Some(word) if word == "--version" => {
+            (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), exit::DONE)
         }
-        Some(word) if word == "--version" => (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), 0),
-        word => (format!("{USAGE}\n"), if word.is_some_and(|word| word == "--help") { 0 } else { 64 }),
+        Some(word) if word == "--help" => (format!("{USAGE}\n"), exit::DONE),
+        _ => (format!("{USAGE}\n"), exit::USAGE),
     };
     let _ = io::stdout().write_all(text.as_bytes());
-    if let Some(answer) = answer {
-        let _ = io::stdout().write_all(&answer);
-    }
-    code.into()
+    code
+}
+
+/// Makes the request on standard input, and prints the reply. Returns the exit code.
+pub fn serve() -> u8 {
+    let mut answer = None;
+    let text = run(&mut answer).unwrap_or_else(|failure| reply(&failure, None));
+
+    let mut out = io::stdout();
+    let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(&answer.unwrap_or_default()));
+    exit::DONE
 }
 
 /// Returns the reply. An error means that the request was not begun. See [`WITH_ANSWER`] for `answer`.

@@ -19,20 +19,20 @@ mod update;
 mod zones;
 
 use std::io::{self, Write};
-use std::process::ExitCode;
 
-use picored::driver::disk::files::DNS_PROGRAM;
-use picored::driver::os::exit;
+use crate::driver::disk::files::DNS_PROGRAM;
+use crate::driver::os::exit;
 
 use environment::Environment;
 use report::Report;
 
-fn main() -> ExitCode {
+/// Returns the exit code.
+pub fn main() -> u8 {
     let word = std::env::args_os().nth(1).unwrap_or_default();
     if let Some((profile, connect)) = providers::ALL.into_iter().find(|(profile, _)| word == profile.name) {
         let environment = Environment::of_process();
         let report = Report::new(profile, &environment);
-        return report.finish(run::run(profile, connect, &environment, &report)).into();
+        return report.finish(run::run(profile, connect, &environment, &report));
     }
 
     let (text, code) = if word == "--version" {
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         (usage(), if word == "--help" { exit::DONE } else { exit::USAGE })
     };
     let _ = writeln!(io::stdout(), "{text}");
-    code.into()
+    code
 }
 
 fn usage() -> String {

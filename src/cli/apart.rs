@@ -1,0 +1,107 @@
+//! The ways into all code that the daemon never runs.
+//!
+//! The static build gives each of these functions a segment of its own, with everything that the daemon cannot reach
+//! except through it. That code therefore takes none of the daemon's memory. `scripts/dev/link` finds the functions by
+//! their names, so they must not be inlined.
+
+use std::env::ArgsOs;
+use std::path::PathBuf;
+
+use crate::check::version::READ_FILE;
+use crate::driver::children::{AUDIT, HAND_OVER, RESOLVE, STORE};
+use crate::driver::os::console::print_or_fail;
+use crate::driver::os::exit;
+use crate::tools::commands::doctor::renewals;
+use crate::tools::commands::{self, Command, CommonOptions, check_config, last_run, records};
+use crate::tools::workers::{audit, exec, resolve, store, version};
+use crate::tools::{hand_over, visit};
+
+/// What every check and every handler begins with.
+pub enum Child {
+    Trampoline(ArgsOs),
+    #[cfg(feature = "https")]
+    Https,
+}
+
+pub enum Tool<'a> {
+    Internal(Internal, ArgsOs),
+    Command(Box<Command>, &'a CommonOptions),
+}
+
+/// The commands that the daemon and `scripts/deploy` run. They need no parsing of options.
+#[derive(Clone, Copy)]
+pub enum Internal {
+    Resolve,
+    Audit,
+    HandOver,
+    Visit,
+    Store,
+    ReadFile,
+    List,
+    Records,
+    LastRun,
+    Renewals,
+}
+
+#[inline(never)]
+pub fn child(child: Child) -> u8 {
+    match child {
+        #[cfg(feature = "https")]
+        Child::Trampoline(args) => exec::run(args, Some(crate::https::serve)),
+        #[cfg(not(feature = "https"))]
+        Child::Trampoline(args) => exec::run(args, None),
+        #[cfg(feature = "https")]
+        Child::Https => crate::https::main(),
+    }
+}
+
+#[inline(never)]
+pub fn tool(tool: Tool<'_>) -> u8 {
+    match tool {
+        Tool::Internal(command, args) => command.run(args),
+        Tool::Command(command, options) => commands::run(*command, options),
+    }
+}
+
+#[inline(never)]
+pub fn dns_handler() -> u8 {
+    crate::dns::main()
+}
+
+impl Internal {
+    pub fn named(word: &str) -> Option<Self> {
+        Some(match word {
+            RESOLVE => Self::Resolve,
+            AUDIT => Self::Audit,
+            HAND_OVER => Self::HandOver,
+            visit::VISIT => Self::Visit,
+            STORE => Self::Store,
+            READ_FILE => Self::ReadFile,
+            check_config::LIST => Self::List,
+            records::RECORDS => Self::Records,
+            last_run::LAST_RUN => Self::LastRun,
+            renewals::RENEWALS => Self::Renewals,
+            _ => return None,
+        })
+    }
+
+    fn run(self, mut args: ArgsOs) -> u8 {
+        match self {
+            Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
+            Self::Audit => audit::run(&path(args)),
+            Self::HandOver => hand_over::run(args),
+            Self::Visit => visit::run(args),
+            Self::Store => store::run(args),
+            Self::ReadFile => version::run(&path(args)),
+            Self::List => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),
+            Self::Records => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
+            Self::LastRun => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
+            Self::Renewals => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
+        }
+    }
+}
+
+/// The next argument.
+pub fn path(mut args: ArgsOs) -> PathBuf {
+    args.next().unwrap_or_default().into()
+}
