@@ -189,9 +189,13 @@ impl Agent {
         unix: Duration,
         mut saved: Option<Saved>,
     ) -> Self {
+        let foreign = saved.take_if(|saved| saved.is_of_another_cluster(&config.membership));
         let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut());
         agent.store = state::Store::new(now);
         agent.wall.set(now, unix);
+        if foreign.is_some() {
+            agent.emit(event_text::state_of_another_cluster(now));
+        }
         agent.start(now, saved)
     }
 

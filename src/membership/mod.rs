@@ -70,7 +70,7 @@ use member::Table;
 pub use member::{Member, State};
 pub use probe::Evidence;
 pub use rules::NotForgotten;
-pub use saved::{Saved, Saving, stamp};
+pub use saved::{Listed, Saved, Saving, stamp};
 pub use target::{JoinEntry, JoinError, THIS_MACHINE};
 pub use watch::Watch;
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::member::{Source, WireAddr};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
-use super::{Absences, Event, Member, Membership, State};
+use super::{Absences, Config, Event, Member, Membership, State, Target};
 use crate::encoding::json::{Each, objects};
 use crate::encoding::names::names;
 use crate::limits;
@@ -114,7 +114,26 @@ impl Serialize for Saving<'_> {
     }
 }
 
+/// How many of the saved members a configuration names, and how many it does not.
+pub struct Listed {
+    pub named: usize,
+    pub unnamed: usize,
+}
+
 impl Saved {
+    /// A member counts as named if `members` has its name, or `join` has its address or its name.
+    pub fn listed_in(&self, config: &Config) -> Listed {
+        let is_named = |member: &&SavedMember| {
+            let is_meant = |target: &Target| match target {
+                Target::Addr(addr) => *addr == member.addr,
+                Target::Name { host, .. } => *host == member.name || Target::are_alike(host, &member.name),
+            };
+            config.members.contains(&member.name) || config.join.iter().any(is_meant)
+        };
+        let named = self.members.iter().filter(is_named).count();
+        Listed { named, unnamed: self.members.len() - named }
+    }
+
     /// The addresses of the members that have not left.
     pub fn addrs(&self) -> impl Iterator<Item = SocketAddr> {
         self.members.iter().filter(|member| member.state != SavedState::Left).map(|member| member.addr)

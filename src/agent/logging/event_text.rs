@@ -312,6 +312,12 @@ pub fn restored(now: Instant, from: &str, members: usize) -> Event {
     Event::info(now, LogEvent::StateRestored, text).with("from", from)
 }
 
+pub fn state_of_another_cluster(now: Instant) -> Event {
+    let text =
+        "starting without the saved state, because it is of a cluster with other servers and another key";
+    Event::new(now, Level::Warn, LogEvent::StateForeign, text)
+}
+
 pub fn state_not_stored(now: Instant, problem: &str) -> Event {
     Event::new(now, Level::Error, LogEvent::StateNotStored, problem)
 }

@@ -88,6 +88,7 @@ names! {
         StateRestored = "state-restored",
         StateUnread = "state-unread",
         StateDamaged = "state-damaged",
+        StateForeign = "state-foreign",
         StateDoubtful = "state-doubtful",
         StateStored = "state-stored",
         StateNotStored = "state-not-stored",

@@ -17,10 +17,11 @@ use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
-use crate::membership::PacketLoss;
+use crate::membership::{Listed, PacketLoss};
 use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
 use crate::safety::standing::Damping;
 use crate::time::Instant;
+use crate::wire::crypt::Key;
 use crate::{delivery, membership, safety};
 
 /// The format that is written. Every earlier one is still read.
@@ -37,6 +38,9 @@ objects! {
         /// The version of the format.
         pub v: u32,
         pub node: Box<str>,
+        /// The fingerprints of the gossip keys. Versions up to 0.7 have not saved them.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub keys: Vec<Box<str>>,
         pub membership: membership::Saved,
         pub delivery: delivery::Saved,
         pub safety: safety::Saved,
@@ -85,6 +89,8 @@ objects! {
 struct Saving<'a> {
     v: u32,
     node: &'a str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    keys: Vec<String>,
     membership: membership::Saving<'a>,
     delivery: &'a delivery::Delivery,
     safety: safety::Saved,
@@ -155,6 +161,22 @@ impl Saved {
             Some(apps) => apps.iter().any(|name| **name == *app),
             None => self.acts_since.is_some() && self.check_results.iter().any(was_up),
         }
+    }
+
+    /// Whether the server has moved to another cluster since it saved this. Such a state would bring the old members and
+    /// their addresses along.
+    pub(crate) fn is_of_another_cluster(&self, config: &membership::Config) -> bool {
+        let Listed { named, unnamed } = self.membership.listed_in(config);
+        if unnamed == 0 {
+            return false; // At most the key has changed.
+        }
+        if self.keys.is_empty() {
+            // Without the old keys, only the servers can tell, and only if the file names them.
+            return named == 0
+                && !config.members.is_empty()
+                && config.join.iter().all(|one| one.addr().is_some());
+        }
+        !config.keys.keys.iter().any(|key| self.keys.contains(&key.fingerprint().into()))
     }
 
     /// Drops the node-specific parts if the file has another node's name, as after a copy or a rename.
@@ -298,6 +320,7 @@ impl Agent {
         let saving = Saving {
             v: FORMAT,
             node: &self.identity.node,
+            keys: self.membership.keys().keys.iter().map(Key::fingerprint).collect(),
             membership: self.membership.saved(now, date),
             delivery: &self.delivery,
             safety: self.rules.voters.saved(),

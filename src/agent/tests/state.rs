@@ -249,6 +249,45 @@ fn the_node_specific_state_of_another_node_is_not_restored() {
 }
 
 #[test]
+fn the_state_is_dropped_only_when_the_server_has_moved_to_another_cluster() {
+    let with_keys = |keys: &[u8]| {
+        let mut config = config(Vec::new());
+        config.membership.keys = Default::default();
+        for &byte in keys {
+            config.membership.keys.install(&[byte; 16]).unwrap();
+        }
+        config
+    };
+    let start =
+        |config, saved| World::of(Agent::with_state(config, Seed::from_u64(7), Instant::ZERO, UNIX, saved));
+
+    let mut file = serde_json::to_value(start(with_keys(&[1]), None).last_saved()).unwrap();
+    file["membership"]["members"] = Vec::from_iter([("par1", 2), ("nyc1", 3)].map(|(name, host)| {
+        serde_json::json!({ "name": name, "addr": format!("10.9.9.{host}:7946"), "incarnation": 1, "state": "alive",
+            "since": UNIX.as_secs(), "tags": "", "vsn": [1, 5, 2, 2, 5, 5] })
+    }))
+    .into();
+    let current = Saved::parse(&file.to_string()).unwrap();
+    let of_0_7 = Saved { keys: Vec::new(), ..current.clone() };
+
+    for (what, saved, keys, servers, is_kept) in [
+        ("the others were replaced", &current, &[1][..], "osa1", true),
+        ("a change of the key has begun", &current, &[2, 1], "par1", true),
+        ("it has missed a change of the key", &current, &[2], "par1 nyc1 osa1", true),
+        ("it has moved", &current, &[2], "osa1", false),
+        ("it has moved together with par1", &current, &[2], "par1", false),
+        ("an old state, and nyc1 was retired", &of_0_7, &[2], "par1", true),
+        ("an old state, and a file without nodes", &of_0_7, &[2], "", true),
+        ("an old state, and it has moved", &of_0_7, &[2], "osa1", false),
+    ] {
+        let mut config = with_keys(keys);
+        config.membership.members = servers.split_whitespace().map(Into::into).collect();
+        let world = start(config, Some(saved.clone()));
+        assert_eq!(world.agent.membership.member("nyc1").is_some(), is_kept, "{what}");
+    }
+}
+
+#[test]
 fn a_clock_jump_updates_the_state_file() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
