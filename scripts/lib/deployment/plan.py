@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from . import Failure
 from .facts import Facts
 from .release import Release
+from .sites import dns_names
 from .wanted import CONFIG, Entry, Files, Wanted, entries_in, expanded, gossip_keys, settings
 
 
@@ -100,6 +101,7 @@ def describe(path: str, old: Files, new: Files) -> str:
 def to_retire(wanted: Wanted, found: dict[str, Facts]) -> list[Entry]:
     """The servers that the cluster has and the file has not."""
     refuse_strangers(wanted, found)
+    refuse_other_sites(wanted, found)
     entries = {entry.name: entry for facts in found.values() for entry in entries_in(settings(facts.files))}
     for name, facts in found.items():
         # With "join", a file need not list all members. Serf agents have no version.
@@ -118,6 +120,27 @@ def refuse_strangers(wanted: Wanted, found: dict[str, Facts]) -> None:
         outside = {peer for peer in found[name].peers() - set(wanted.files) if not found[name].is_called(peer)}
         if outside and any(members.isdisjoint(others) for others in known.values()):
             raise Failure(f"{name} runs in another cluster, with {', '.join(sorted(outside))}. Retire it there first")
+
+
+def refuse_other_sites(wanted: Wanted, found: dict[str, Facts]) -> None:
+    """A file that keeps none of a server's DNS names, and only some of its peers, is that of another cluster."""
+    for name, facts in found.items():
+        # A secret that the operator does not have stays on the server, and may hold DNS_NAME.
+        old, new = dns_names_in(facts.files), dns_names_in(facts.files | wanted.files[name])
+        peers = {entry.name for entry in entries_in(settings(facts.files))} | facts.peers()
+        missing = {peer for peer in peers - set(wanted.files) if not facts.is_called(peer)}
+
+        if old and old.isdisjoint(new) and missing:
+            raise Failure(
+                f"{name} belongs to another cluster, which has {', '.join(sorted(missing))} and serves {min(old)}. "
+                "Retire it there first; if it was retired while it was down, remove picored from it with "
+                "`scripts/uninstall --purge`. To change both the servers and all sites of one cluster, deploy twice. "
+                "Nothing was changed."
+            )
+
+
+def dns_names_in(files: Files) -> set[str]:
+    return {name for handler in expanded(files, "handlers").values() for name in dns_names(handler, files)}
 
 
 def to_keep_out(wanted: Wanted, found: dict[str, Facts], unreached: list[str]) -> list[str]:

@@ -97,6 +97,17 @@ class Plans(unittest.TestCase):
         with self.assertRaisesRegex(Failure, "x runs in another cluster"):
             plan.to_retire(wanted("ax"), {"a": server("a", "a", "a"), "x": server("x", "xyz", "xyz")})
 
+    def test_a_file_for_other_sites_retires_nobody(self):
+        def site(names):
+            return {"handlers": {"dns": {"run": ["/dns"], "env": {"DNS_NAME": names}}}}
+
+        for members in "abc", "":
+            found = {"a": server("a", "abc", members, **site("www.a.test")), "x": Facts("x")}
+            with self.assertRaisesRegex(Failure, "a belongs to another cluster, which has b, c and serves www.a.test"):
+                plan.to_retire(wanted("ax", **site("staging.a.test")), found)
+            self.assertEqual(len(plan.to_retire(wanted("ax", **site("staging.a.test www.a.test")), found)), 2)
+            self.assertEqual(plan.to_retire(wanted("abcx", **site("staging.a.test")), found), [])
+
     def test_a_dead_server_is_kept_out_until_it_is_in_the_file_again(self):
         found = {"a": server("a", "a", "a", safety={"retired": ["b", "c"]})}
         self.assertEqual(plan.to_keep_out(wanted("ab"), found, ["d"]), ["c", "d"])
