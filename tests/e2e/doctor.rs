@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::support::{Daemon, Folder, code, free_addr, text, wait_for};
+use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -50,6 +51,24 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
         assert_eq!(notes.iter().filter(|line| line.contains(page)).count(), 1, "{said}");
     }
     assert!(!daemon.folder.file("state").exists(), "it has changed nothing");
+}
+
+#[test]
+fn doctor_proposes_only_a_text_that_the_check_would_find() {
+    let whole = Web::with_page("<html>Welcome</html>".into());
+    let long = Web::with_page(format!("<html>{}</html>", "x".repeat(70_000)));
+    let apps = json!({
+        "whole": { "checks": [{ "http": whole.url() }] },
+        "long": { "checks": [{ "http": long.url() }] },
+        "strict": { "checks": [{ "http": long.url() }, { "http": whole.url(), "body_contains": "Welcome" }] },
+        "port": { "checks": [{ "tcp": whole.addr }] },
+    });
+    let said = text(&Daemon::new("n1", json!({ "apps": apps })).run(&["doctor"]));
+
+    let note = |app: &str| lines(&said, &format!("note  page {app}")).concat();
+    assert!(note("whole").contains(r#""body_contains": "</html>""#), "{said}");
+    assert!(note("long").contains("body_contains") && !note("long").contains("</html>"), "{said}");
+    assert_eq!([note("strict"), note("port")], ["", ""]);
 }
 
 fn pair(mut handler: impl FnMut(usize) -> Value) -> [Daemon; 2] {

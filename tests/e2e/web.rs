@@ -18,6 +18,10 @@ pub struct Web {
 impl Web {
     /// Answers 200 while up and 503 while not.
     pub fn start() -> Self {
+        Self::with_page("OK\n".into())
+    }
+
+    pub fn with_page(page: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port on loopback");
         let addr = listener.local_addr().expect("a bound listener has an address");
         let (up, ended) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(false)));
@@ -35,8 +39,10 @@ impl Web {
                     continue;
                 }
                 let status = if up.load(Ordering::SeqCst) { "200 OK" } else { "503 Service Unavailable" };
-                let reply =
-                    format!("HTTP/1.1 {status}\r\nContent-Length: 3\r\nConnection: close\r\n\r\nOK\n");
+                let length = page.len();
+                let reply = format!(
+                    "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{page}"
+                );
                 if stream.write_all(reply.as_bytes()).is_ok() {
                     served.fetch_add(1, Ordering::SeqCst);
                 }

@@ -1,12 +1,16 @@
-//! Finds what a passing check hides: a page cache, an old release that still runs, and private files that are served.
+//! Finds what a passing check hides: a page cache, a page that is cut short, an old release that still runs, and private
+//! files that are served.
 
 use super::report::{Report, Test};
 use crate::check;
+use crate::check::attempt::Body;
 use crate::config::Config;
+use crate::limits::HTTP_BODY_MAX;
 use crate::tools::hand_over::WebServers;
+use crate::tools::page::Page;
 use crate::tools::visit::cache;
 use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
-use crate::tools::visit::site::health_pages;
+use crate::tools::visit::site::{TIMEOUT, health_pages};
 
 pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
     let web_servers = WebServers::read();
@@ -20,6 +24,13 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
             ));
         }
 
+        if let Some(text) = text_to_require(app) {
+            report.note(&format!(
+                "no check looks at the page's text, so an error with status 200 would go unnoticed, such as a fatal error \
+                 of PHP. Add \"body_contains\": {text}"
+            ));
+        }
+
         let Some(folder) = Folder::of(app) else { continue };
         if let Err(exposure) = folder.test_private_files(config) {
             report.note(&exposure);
@@ -27,6 +38,24 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
         if let Running::Other(id) = folder.running(app) {
             report.note(&format!("the application still runs release {id}. {STALE_ADVICE}"));
         }
+    }
+}
+
+/// Proposes a text that only a whole page has. `None` if a check has one already, or if none asks for a page.
+fn text_to_require(app: &check::Config) -> Option<&'static str> {
+    if health_pages(app).any(|request| request.body != Body::Any) {
+        return None;
+    }
+
+    let page = Page::fetch(health_pages(app).next()?, TIMEOUT).ok()?;
+    // A check reads no further.
+    let seen = &page.body[..page.body.len().min(HTTP_BODY_MAX)];
+    if seen.trim_ascii().is_empty() {
+        None
+    } else if String::from_utf8_lossy(seen).contains("</html>") {
+        Some("\"</html>\" to the check")
+    } else {
+        Some("\"TEXT\" to the check, with a late part of the page that never changes")
     }
 }
 
