@@ -77,6 +77,21 @@ fn starts_and_starts_again(cron: Cron) {
 }
 
 #[test]
+fn doctor_fails_for_a_table_that_debians_cron_ignores() {
+    if !can_test(&[Cron::Debian.program()]) {
+        return;
+    }
+    let room =
+        Cron::Debian.room(&shipped("etc/cron.d/picored"), &[("etc/picored.json", &config(json!({})))], "");
+    room.wait_for_daemon(None, SOON);
+
+    for (change, is_ignored) in [("chmod 664", true), ("chmod 644", false), ("chown nobody", true)] {
+        let said = room.must(&format!("{change} /etc/cron.d/picored; picored doctor | grep supervisor"));
+        assert_eq!(said.starts_with("FAIL") && said.contains("cron ignores"), is_ignored, "{change}: {said}");
+    }
+}
+
+#[test]
 fn debians_cron_replaces_a_hung_daemon() {
     replaces_one_that_hangs(Cron::Debian);
 }

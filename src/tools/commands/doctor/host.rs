@@ -42,9 +42,15 @@ pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> O
 fn supervisor(report: &mut Report) -> Option<String> {
     if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
         let advice = "Install and start cron, or picored will not come back after a reboot.";
-        match ask("cron_runs && echo yes") == "yes" {
-            true => report.ok(&format!("cron starts picored as {user} ({file})")),
-            false => report.fail(&format!("{file} has picored's line, but cron is not running"), advice),
+        if ask("cron_runs && echo yes") != "yes" {
+            report.fail(&format!("{file} has picored's line, but cron is not running"), advice);
+        } else if is_ignored_by_cron(Path::new(file)) {
+            report.fail(
+                &format!("cron ignores {file}, because another user than root may write it"),
+                &format!("Run `chown root {file}; chmod 644 {file}`."),
+            );
+        } else {
+            report.ok(&format!("cron starts picored as {user} ({file})"));
         }
         return Some(user.into());
     }
@@ -56,6 +62,12 @@ fn supervisor(report: &mut Report) -> Option<String> {
     report.ok(&format!("{service} is enabled"));
     let unit = fs::read_to_string(service).unwrap_or_default();
     unit.lines().find_map(|line| line.strip_prefix("User=")).map(str::to_owned)
+}
+
+/// cron(8): the system's tables "must be owned by root, and must not be group- or other-writable".
+fn is_ignored_by_cron(table: &Path) -> bool {
+    let is_of_system = table.starts_with("/etc/cron.d") || table == Path::new("/etc/crontab");
+    is_of_system && table.metadata().is_ok_and(|file| file.uid() != 0 || file.mode() & 0o022 != 0)
 }
 
 /// Runs `command` with the functions that the installers detect supervisors with. Returns its first line.
