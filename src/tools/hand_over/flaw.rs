@@ -5,6 +5,7 @@ pub enum Flaw {
     Unreadable,
     Outdated,
     NotFirst,
+    PageFirst,
     LocationPages,
     HiddenPages,
     FrontController,
@@ -33,6 +34,9 @@ impl Flaw {
             }
             Self::Outdated => "a setting of nginx has changed since picored copied it; run scripts/deploy",
             Self::NotFirst => "other rules come before picored's line; move it to the top of the block",
+            Self::PageFirst => {
+                "an error_page for 502 comes before picored's line, and takes its place; move the line to the top of the block"
+            }
             Self::LocationPages => {
                 "a location has its own error_page, so a stopped application loses requests there; put \
                  `error_page 502 = @picored;` first in that location"

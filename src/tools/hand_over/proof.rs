@@ -170,7 +170,10 @@ impl<'a> Tester<'a> {
                 }
                 Way::Silent => {
                     ways.extend(Some(peer.addr).filter(|addr| marks::had_way(self.plan, name, *addr)));
-                    faults.push(format!("no way to {}: {SILENT}", peer.node));
+                    // With that flaw, the test ends at the site's error page, and never asks the peer.
+                    if !flaws.contains(&Flaw::PageFirst) {
+                        faults.push(format!("no way to {}: {SILENT}", peer.node));
+                    }
                 }
                 Way::Wrong(why) => faults.push(format!("no way to {}: {why}", peer.node)),
             }

@@ -15,7 +15,8 @@ pub const FOLDER: &str = "/etc/picored-web";
 const NGINX_FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
 const NGINX_BODY_DEFAULT: u64 = 1 << 20;
 /// What turns each off in a location. nginx may lack the module unless the operator uses it.
-const NGINX_RESETS: [(&str, &str); 7] = [
+const NGINX_RESETS: [(&str, &str); 8] = [
+    ("add_header_inherit", "add_header_inherit on"),
     ("mirror", "mirror off"),
     ("limit_req", "limit_req_dry_run on"),
     ("limit_conn", "limit_conn_dry_run on"),
@@ -243,16 +244,17 @@ impl WebServers {
         flaws
     }
 
-    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 8] {
+    fn nginx_flaws(&self, server: &Directive) -> [(Flaw, bool); 9] {
         let is_on = |name| self.is_on(server, name);
         let is_unbuffered =
             |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
         let has_other_pages = server.children("error_page").is_empty()
             && self.nginx.children("error_page").iter().any(|page| statuses(page) != ["502"]);
-        let mut above_line = server.block.iter().take_while(|one| !one.mentions(FOLDER));
+        let above_line = || server.block.iter().take_while(|one| !one.mentions(FOLDER));
 
         [
-            (Flaw::NotFirst, above_line.any(|one| one.word(0) == "rewrite" || page_for_502(one).is_some())),
+            (Flaw::NotFirst, above_line().any(|one| one.word(0) == "rewrite")),
+            (Flaw::PageFirst, above_line().any(|one| page_for_502(one).is_some())),
             (Flaw::LocationPages, server.find("location").into_iter().any(hides_our_page)),
             (Flaw::HiddenPages, has_other_pages),
             (
@@ -410,12 +412,19 @@ mod tests {
     }
 
     #[test]
+    fn merged_headers_are_not_added_again_on_the_way() {
+        let found = read("merge", "http { add_header_inherit merge; server { LINE } }", "", "");
+        assert_eq!(found.nginx_settings().resets, ["add_header_inherit on"]);
+    }
+
+    #[test]
     fn each_flaw_of_nginx_is_found_only_in_the_sites_own_block() {
         let cdn =
             "map $a $b { 1 1; } geo $realip_remote_addr $a { default 1; } log_format x $realip_remote_addr;";
         for (http, server, expected) in [
             ("", "LINE error_page 502 /a; location / { error_page 404 /b; }", None),
-            ("", "error_page 502 /a; LINE", Some(Flaw::NotFirst)),
+            ("", "error_page 502 /a; LINE", Some(Flaw::PageFirst)),
+            ("", "rewrite ^/a /b; LINE", Some(Flaw::NotFirst)),
             ("", "LINE location / { error_page 404 /b; proxy_pass a; }", Some(Flaw::LocationPages)),
             ("", "LINE location / { error_page 502 = @picored; error_page 404 /b; proxy_pass a; }", None),
             ("error_page 404 /b;", "LINE", Some(Flaw::HiddenPages)),

@@ -19,6 +19,14 @@ fn nginx_hands_over() {
     a_hanging_site_is_handed_over_alone(&sites);
     without_picored(&sites);
 
+    sites.edit("fra1", "s|include /etc/picored-web|error_page 502 /first.html; &|");
+    let said = sites.at("fra1").code("picored doctor").1;
+    assert!(
+        said.contains("an error_page for 502 comes before") && !said.contains("is not reached"),
+        "{said}"
+    );
+    sites.edit("fra1", "s|error_page 502 /first.html; ||");
+
     sites.edit("fra1", "s|fastcgi_pass|error_page 404 /; client_max_body_size 9m; &|");
     let said = sites.at("fra1").code("picored doctor").1;
     assert!(
