@@ -78,6 +78,7 @@ fn app(
     let always_up = section.field(&app::CHECKS).word(report) == Some(ChecksWord::AlwaysUp);
     let publish = addresses(report, section.field(&app::PUBLISH));
     let server = Server { addr: publish.first().copied().or(addr), secrets_allowed: reader.secrets_allowed };
+    let problems_before = report.problem_count();
     let mut checks = if always_up { Vec::new() } else { checks(report, &section, server) };
     let shared = |check: &CheckConfig| (Some(check.timeout), check.interval) == (timeout, interval);
     if let (Some(check), Some(spot)) =
@@ -85,8 +86,11 @@ fn app(
     {
         longer_than_interval(report, spot, check.timeout, check.interval);
     }
-    let has_verify = !always_up || section.is_set(&app::VERIFY);
+    // A wrong check gives no endpoint, which is no further mistake.
+    let has_default_verify = !always_up && report.problem_count() == problems_before;
+    let has_verify = has_default_verify || section.is_set(&app::VERIFY);
     let verify = has_verify.then(|| verify::read(report, &section, &checks)).flatten();
+    let may_verify = verify.is_some() || report.problem_count() > problems_before;
     report.show(&app::VERIFY, verify::show(verify.as_ref()));
     checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
     if publish.is_empty() {
@@ -112,7 +116,7 @@ fn app(
         policy: AppPolicy {
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
-            outside: safety::outside(report, &section, verify.is_some()),
+            outside: safety::outside(report, &section, may_verify),
             backup: if reader.is_first { safety::backup(report, &section) } else { None },
             verify: verify.map(Into::into),
             hold_up,

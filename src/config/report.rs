@@ -40,6 +40,10 @@ impl Report {
         self.problems.push(Found { at, path: path.into(), text: text.into() });
     }
 
+    pub fn problem_count(&self) -> usize {
+        self.problems.len()
+    }
+
     /// The file is too large. Only the first such problem is told, because the others may follow from it.
     pub fn refuse(&mut self, at: usize, path: &str, text: String) {
         self.refusal.get_or_insert(Found { at, path: path.into(), text });

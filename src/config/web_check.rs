@@ -157,6 +157,17 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_check_or_verify_is_not_blamed_on_outside() {
+        for (wrong, path) in [
+            (r#""checks": [{ "https": "https://a.test/", "address": "a b" }]"#, "checks[0].address"),
+            (r#""checks": [{ "tcp": "127.0.0.1:80" }], "verify": "udp://x""#, "verify"),
+        ] {
+            let said = parse("", &format!(r#""outside": "auto", {wrong}"#)).err().unwrap();
+            assert!(said.lines().count() == 1 && said.contains(path), "{said}");
+        }
+    }
+
+    #[test]
     fn wrong_headers_are_refused_and_not_repeated() {
         let long = format!(r#"{{ "A": "{}" }}"#, "hush".repeat(3_000));
         for headers in [
