@@ -8,6 +8,7 @@ use super::file::{Kind, Spot};
 use super::key::{Key, Range, Type, Unset, Variant};
 use super::report::{Report, join, quoted};
 use super::setting::{List, Map, Setting, Size, Text, WordOr, Words};
+use super::spot::word_position;
 use super::units;
 use crate::encoding::names::{Named, position};
 
@@ -332,7 +333,7 @@ impl<'s, 'v> AnyField<'s, 'v> {
     /// The position of the value among the key's words, if it is one of them.
     fn optional_word(self, report: &mut Report) -> Option<usize> {
         let word =
-            if self.is_set() { position(self.key.words, self.written())? } else { self.default_word()? };
+            if self.is_set() { word_position(self.key.words, self.written())? } else { self.default_word()? };
         report.show(self.key, self.key.words[word]);
         Some(word)
     }

@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use super::file::{Kind, Spot};
 use super::report::{Report, join, quoted};
-use crate::encoding::names::position;
+
+/// Finds a word such as `auto`, whatever its letter case and the spaces around it.
+pub fn word_position(words: &[&str], text: &str) -> Option<usize> {
+    words.iter().position(|word| word.eq_ignore_ascii_case(text.trim_matches(' ')))
+}
 
 impl<'v> Spot<'v> {
     /// Returns the elements, or reports that the value is not a list.
@@ -73,7 +77,7 @@ impl<'v> Spot<'v> {
             report.wrong_type(self, &format!("one of \"{}\"", words.join("\", \"")));
             return None;
         };
-        let known = position(words, text);
+        let known = word_position(words, text);
         if known.is_none() {
             let what = format!("{} is not one of \"{}\"", quoted(text), words.join("\", \""));
             report.unknown(self.value.at, &self.path, &what, text, words);

@@ -227,9 +227,9 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     );
     one(r#""members": ["a", "a"]"#, "\"a\"", "members[1]: appears twice; remove one");
     one(
-        r#""profile": "LAN""#,
-        "\"LAN",
-        "profile: \"LAN\" is not one of \"picored\", \"lan\", \"wan\", \"local\"; did you mean \"lan\"?",
+        r#""profile": "lann""#,
+        "\"lann",
+        "profile: \"lann\" is not one of \"picored\", \"lan\", \"wan\", \"local\"; did you mean \"lan\"?",
     );
     one(
         r#""probe_timeout": "3s""#,

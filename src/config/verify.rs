@@ -3,6 +3,7 @@
 use super::report::Report;
 use super::schema::app::{self, App};
 use super::section::Section;
+use super::spot::word_position;
 use super::{address, url};
 use crate::check::CheckConfig;
 use crate::check::attempt::{Extras, HttpTarget, Target, Tls};
@@ -14,7 +15,7 @@ const NO_SITE: &str = "https takes the site's name from an \"https\" check, and 
 /// `off`, an endpoint, or by default the port of the first check that has one.
 pub fn read(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConfig]) -> Option<Verify> {
     match section.get(&app::VERIFY, report) {
-        Some("off") => None,
+        Some(text) if word_position(&["off"], text).is_some() => None,
         Some(text) => {
             let verify = url::verify(text).and_then(|verify| match as_checked(verify, checks) {
                 Verify::Http { host: None, tls: Some(_), .. } => Err(NO_SITE.into()),

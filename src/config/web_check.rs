@@ -168,6 +168,20 @@ mod tests {
     }
 
     #[test]
+    fn a_word_may_have_capitals_and_spaces_around_it() {
+        let policy = |setting: String| {
+            let app = format!(r#""checks": [{{ "tcp": "127.0.0.1:80" }}], {setting}"#);
+            parse("", &app).unwrap().agent.apps.remove(0).policy
+        };
+        for (key, word) in [("outside", "auto"), ("verify", "off"), ("all_down", "keep")] {
+            let expected = policy(format!(r#""{key}": "{word}""#));
+            for written in [word.to_uppercase(), format!(" {word} ")] {
+                assert_eq!(policy(format!(r#""{key}": "{written}""#)), expected, "{key}: {written:?}");
+            }
+        }
+    }
+
+    #[test]
     fn wrong_headers_are_refused_and_not_repeated() {
         let long = format!(r#"{{ "A": "{}" }}"#, "hush".repeat(3_000));
         for headers in [

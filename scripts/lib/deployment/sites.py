@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import Failure
-from .wanted import Files, expanded, settings
+from .wanted import Files, expanded, settings, word
 from .zone import is_proxied, listed, split_names
 
 
@@ -71,7 +71,7 @@ def names_in(files: Files) -> dict[str, Name]:
     """By their text, which stays the same if a site is renamed."""
     names = []
     for name, handler in expanded(files, "handlers").items():
-        if (handler.get("mode", "sync"), handler.get("where", "one")) != ("sync", "one"):
+        if (word(handler, "mode", "sync"), word(handler, "where", "one")) != ("sync", "one"):
             continue
         for app in as_list(handler.get("apps")) or expanded(files, "apps"):
             names += [Name(app, name, dns) for dns in dns_names(handler, files) or [""]]

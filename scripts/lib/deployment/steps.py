@@ -29,7 +29,7 @@ from .release import Release
 from .server import Server
 from .shell import MARK
 from .sites import apps_of
-from .wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys
+from .wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys, word
 
 # For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
 PATIENCE_SECS = 150
@@ -143,7 +143,7 @@ class Deployment:
     def must_answer(self) -> set[str]:
         """The servers that would be published for the first time. A running one is the business of `outside`."""
         apps = expanded(self.wanted.files[self.servers[0].name], "apps")
-        if any(app.get("outside") == "off" for app in apps.values()):
+        if any(word(app, "outside") == "off" for app in apps.values()):
             return set()
         return {server.name for server in self.servers if not self.facts[server.name].members}
 

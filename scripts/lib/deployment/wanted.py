@@ -91,6 +91,11 @@ def expanded(files: Files, section: str) -> dict[str, Any]:
     return entries
 
 
+def word(entry: Any, key: str, default: str = "") -> str:
+    """As in src/config/spot.rs."""
+    return str(entry.get(key, default)).strip(" ").lower()
+
+
 def for_site(text: str, site: str, names: str) -> str:
     """As in src/config/sites.rs."""
     return text.replace("{site}", site).replace("{host}", names.split()[0].rstrip(".")).replace("{names}", names)

@@ -27,6 +27,17 @@ fn string(pattern: &str) -> Value {
     json!({ "type": "string", "pattern": pattern })
 }
 
+/// Editors offer the examples.
+fn word(words: &[&str]) -> Value {
+    let mut schema = is_word(words);
+    schema["examples"] = json!(words);
+    schema
+}
+
+fn is_word(words: &[&str]) -> Value {
+    string(&format!("^{}$", patterns::word(words)))
+}
+
 /// The ranges of the durations, with their ends as text. Their patterns are long, so each is defined once.
 type Durations = BTreeMap<Range, [String; 2]>;
 
@@ -45,7 +56,7 @@ fn of_type(key: &Entry, of: &Type, durations: &mut Durations) -> Value {
         Type::NumberOrPercentage { .. } => json!({ "anyOf": [integer, string(&patterns::percent())] }),
         Type::Size { .. } => json!({ "anyOf": [integer, string(&patterns::size(range.min, range.max))] }),
         Type::Text { format, .. } => limited(string(&patterns::of(format)), "Length", &range),
-        Type::Word => json!({ "enum": key.words }),
+        Type::Word => word(key.words),
         Type::Event => json!({ "enum": ([EventKind::NAMES, MemberEvent::NAMES].concat()) }),
         Type::List { is_set, of, .. } => {
             let list =
@@ -129,11 +140,11 @@ fn together(object: &Object) -> Members {
             members([(
                 "allOf",
                 json!([
-                    { "if": mode(json!({ "const": "event" })), "then": events(EventKind::NAMES) },
-                    { "if": mode(json!({ "const": "serf" })), "then": events(MemberEvent::NAMES) },
-                    { "if": or_none(json!({ "enum": ["sync", "picored1"] })), "then": { "properties": { "events": false, "quorum": false, "apps": { "minItems": 1 } } } },
-                    { "if": mode(json!({ "const": "fence" })), "then": { "properties": { "events": false, "quorum": false, "where": { "const": "self" }, "apps": { "minItems": 1, "maxItems": 1 } } } },
-                    { "if": or_none(json!({ "const": "sync" })), "then": { "properties": { "where": { "enum": ["one", "all"] } } } },
+                    { "if": mode(is_word(&["event"])), "then": events(EventKind::NAMES) },
+                    { "if": mode(is_word(&["serf"])), "then": events(MemberEvent::NAMES) },
+                    { "if": or_none(is_word(&["sync", "picored1"])), "then": { "properties": { "events": false, "quorum": false, "apps": { "minItems": 1 } } } },
+                    { "if": mode(is_word(&["fence"])), "then": { "properties": { "events": false, "quorum": false, "where": is_word(&["self"]), "apps": { "minItems": 1, "maxItems": 1 } } } },
+                    { "if": or_none(is_word(&["sync"])), "then": { "properties": { "where": is_word(&["one", "all"]) } } },
                 ]),
             )])
         }

@@ -142,7 +142,8 @@ fn witness() -> String {
 
 fn verify() -> String {
     let port = port();
-    format!(r"^(?:off|tcp://\{{addr\}}{port}|https?://\{{addr\}}(?:{port})?{PATH})$")
+    let off = word(&["off"]);
+    format!(r"^(?:{off}|tcp://\{{addr\}}{port}|https?://\{{addr\}}(?:{port})?{PATH})$")
 }
 
 /// Base64 of 16, 24 or 32 bytes.
@@ -189,4 +190,14 @@ fn a_range_becomes_a_compact_pattern() {
         range(100, 86_400_000),
         "0*(?:[1-9][0-9]{2}|[1-9][0-9]{3}|[1-9][0-9]{4}|[1-9][0-9]{5}|[1-9][0-9]{6}|[1-7][0-9]{7}|8[0-5][0-9]{6}|86[0-3][0-9]{5}|86400000)"
     );
+}
+
+/// One of the words in any letter case, with any spaces around it. It has no anchors.
+pub fn word(words: &[&str]) -> String {
+    let letter = |c: char| match c.is_ascii_lowercase() {
+        true => format!("[{c}{}]", c.to_ascii_uppercase()),
+        false => c.to_string(),
+    };
+    let choices = Vec::from_iter(words.iter().map(|word| String::from_iter(word.chars().map(letter))));
+    format!(" *(?:{}) *", choices.join("|"))
 }
