@@ -264,7 +264,13 @@ impl World {
             let Some(action) = agent.poll_action() else { break };
             actions += 1;
             invariants::check_drain(self, index, actions);
+            if let Some(trace) = &mut self.trace {
+                trace.handle_action(now, index, &action);
+            }
             self.perform(index, action);
+        }
+        if let Some(trace) = &mut self.trace {
+            trace.handle_tags(now, index, &self.nodes[index].name, &agent);
         }
         self.buffer = buffer;
         let deadline = agent.next_deadline();

@@ -72,6 +72,7 @@ mod streams;
 mod swarm;
 mod table;
 mod told;
+mod trace;
 mod verdicts;
 mod verify;
 mod versions;

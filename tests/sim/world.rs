@@ -18,6 +18,7 @@ use crate::node::{Behaviour, Health, Node};
 use crate::outside::Outside;
 use crate::settings::{Joins, Settings, first_address, picored_timing, place};
 use crate::told::Told;
+use crate::trace::Trace;
 use crate::visitors::Visitors;
 use crate::{millis, mins, secs};
 
@@ -73,6 +74,7 @@ pub struct World {
     always: Vec<Always>,
     /// The datagrams that an eavesdropper recorded: (from, to, bytes).
     pub overheard: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
+    pub trace: Option<Trace>,
 }
 
 impl World {
@@ -106,6 +108,7 @@ impl World {
             failed_thrice: BTreeSet::new(),
             always: Vec::new(),
             overheard: None,
+            trace: Trace::open(seed),
         }
     }
 
