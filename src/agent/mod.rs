@@ -1,7 +1,7 @@
 //! Connects membership, checks, safety rules and delivery. The driver reports inputs and polls for actions. The agent
 //! does no I/O, reads no clock and draws no entropy.
 //!
-//! Start with `turn`, which runs after every input. The folders hold the six kinds of work in it.
+//! Start with `pass`, which runs after every input. The folders hold the six kinds of work in it.
 
 mod decisions;
 mod history;
@@ -9,9 +9,9 @@ mod inputs;
 mod logging;
 mod operator;
 pub(crate) mod outputs;
+mod pass;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;

@@ -10,7 +10,7 @@ use core::time::Duration;
 use super::inputs::config::Config;
 use super::inputs::tag::{Availability, Hash, Tag};
 use super::inputs::world::World;
-use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::context::{HandlerContext, Outbox, Pass};
 use super::runs::output::{Action, Door, HandlerStatus, ReportKind};
 use super::runs::retry::RunResult;
 use super::runs::run::{Run, RunInput, join};
@@ -66,22 +66,22 @@ impl Fence {
     /// Returns the run to start. A node that `is_ending` opens its door.
     pub fn update(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         is_ending: bool,
     ) -> Option<Run> {
         let config = handler.config;
         let is_off = is_ending || self.state.retry.gave_up;
-        let substitutes = if is_off { &[] } else { substitutes(config, turn.world) };
-        self.closed_until.take_if(|until| turn.has_reached(*until));
+        let substitutes = if is_off { &[] } else { substitutes(config, pass.world) };
+        self.closed_until.take_if(|until| pass.has_reached(*until));
         if substitutes.is_empty() {
             self.round = None;
-            self.state.retry.nothing_due(turn.now, config.place);
+            self.state.retry.nothing_due(pass.now, config.place);
         }
         if handler.busy.is_some() {
             return None;
         }
-        let confirmed = self.confirm(turn, config, substitutes);
+        let confirmed = self.confirm(pass, config, substitutes);
         self.step = match (confirmed, self.closed_until) {
             (Some(_), Some(_)) if self.step != Step::Open => Step::Renew,
             (Some(_), _) => Step::Close,
@@ -92,41 +92,41 @@ impl Fence {
             (None, _) if self.step == Step::Open => return None,
             (None, _) => Step::Open,
         };
-        let lapse_secs = confirmed.map_or(0, |began| (began + LAPSE).since(turn.now).as_secs());
-        self.lapses_at = turn.now + Duration::from_secs(lapse_secs);
+        let lapse_secs = confirmed.map_or(0, |began| (began + LAPSE).since(pass.now).as_secs());
+        self.lapses_at = pass.now + Duration::from_secs(lapse_secs);
         let attempt = self.state.retry.failures + 1;
         self.state.app = app(config).map(Into::into);
-        self.state.start(turn);
+        self.state.start(pass);
         if self.step != Step::Renew {
             let reason = self.step.as_str();
-            turn.out.report(
+            pass.out.report(
                 config,
                 app(config),
                 ReportKind::Started { reason, attempt, publish: Vec::new() },
             );
         }
-        Some(Call { step: self.step, attempt, lapse_secs, substitutes }.run(config, turn.now, turn.world))
+        Some(Call { step: self.step, attempt, lapse_secs, substitutes }.run(config, pass.now, pass.world))
     }
 
     /// Begins a round when one is due. Returns when the current one began, if a substitute has answered in it.
-    fn confirm(&mut self, turn: &mut Turn<'_>, config: &Config, substitutes: &[Address]) -> Option<Instant> {
+    fn confirm(&mut self, pass: &mut Pass<'_>, config: &Config, substitutes: &[Address]) -> Option<Instant> {
         let mut peers: Vec<SocketAddr> = Vec::new();
-        for member in substitutes.iter().filter_map(|it| turn.world.member(&it.node)) {
+        for member in substitutes.iter().filter_map(|it| pass.world.member(&it.node)) {
             peers.extend(Some(member.addr).filter(|addr| !peers.contains(addr)));
         }
-        if peers.is_empty() || self.state.retry.retry_at.is_some_and(|at| !turn.has_reached(at)) {
+        if peers.is_empty() || self.state.retry.retry_at.is_some_and(|at| !pass.has_reached(at)) {
             return None;
         }
-        if let Some(round) = self.round.as_mut().filter(|round| !turn.has_reached(round.began + ROUND)) {
+        if let Some(round) = self.round.as_mut().filter(|round| !pass.has_reached(round.began + ROUND)) {
             let answer = round.answer.take()?;
             self.next_substitute = peers.iter().position(|peer| *peer == answer)?;
             return Some(round.began);
         }
         let position = self.next_substitute % peers.len();
-        turn.out.actions.push_back(Action::Confirm { app: app(config)?.into(), peer: peers[position] });
-        self.round = Some(Round { began: turn.now, answer: None });
+        pass.out.actions.push_back(Action::Confirm { app: app(config)?.into(), peer: peers[position] });
+        self.round = Some(Round { began: pass.now, answer: None });
         self.next_substitute = position + 1;
-        turn.wake_at(Some(turn.now + ROUND));
+        pass.wake_at(Some(pass.now + ROUND));
         None
     }
 

@@ -13,7 +13,7 @@ use super::peers::fetch::SharedRecord;
 use super::peers::peer_runs::PeerRuns;
 use super::records::replica::Replica;
 use super::runs::child::Child;
-use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::context::{HandlerContext, Outbox, Pass};
 use super::runs::output::{HandlerStatus, Phase, RunId};
 use super::runs::pace::Load;
 use super::runs::retest::Retest;
@@ -92,13 +92,13 @@ impl Handler {
     }
 
     /// Takes in what the other nodes' tags say about this `where: one` handler.
-    pub fn read_tags(&mut self, turn: &mut Turn<'_>) {
-        self.peer_runs.read_tags(turn, &self.config);
+    pub fn read_tags(&mut self, pass: &mut Pass<'_>) {
+        self.peer_runs.read_tags(pass, &self.config);
         match &mut self.work {
             Work::Jobs(jobs) => {
-                jobs.iter_mut().for_each(|job| job.read_tags(turn, &self.config, &self.peer_runs))
+                jobs.iter_mut().for_each(|job| job.read_tags(pass, &self.config, &self.peer_runs))
             }
-            Work::Events(queue) => queue.read_tags(turn),
+            Work::Events(queue) => queue.read_tags(pass),
             Work::Serf(_) | Work::Fence(_) => {}
         }
     }
@@ -158,17 +158,17 @@ impl Handler {
     /// Starts a run if one is ready. `replaced` is the child of a handler that had this name before a reload.
     pub fn update(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         lifecycle: Lifecycle,
         replaced: Option<&Child>,
         unasked_peer: Option<&Rc<str>>,
         members: &Flushed,
         findings: Option<Findings<'_>>,
     ) {
-        let blocked = self.update_blocked(turn);
+        let blocked = self.update_blocked(pass);
         let child = self.child.as_deref().or(replaced);
         let stuck = child.is_some_and(Child::is_stuck);
-        let removes_itself = lifecycle == Lifecycle::Leaving && self.has_dropped_site(turn.world);
+        let removes_itself = lifecycle == Lifecycle::Leaving && self.has_dropped_site(pass.world);
         let ends = !self.starts_runs(lifecycle) && !removes_itself;
         // A node that only stops will be back soon, so it stays the runner.
         let leaves = ends && lifecycle == Lifecycle::Leaving;
@@ -179,26 +179,26 @@ impl Handler {
         let is_alert = self.config.place == Place::OnePerSide;
         let mut context = HandlerContext {
             config: &self.config,
-            hands_over: blocked.is_some_and(|it| turn.has_reached(it.hand_over_at)) || stuck || leaves,
+            hands_over: blocked.is_some_and(|it| pass.has_reached(it.hand_over_at)) || stuck || leaves,
             run_is_stuck: stuck,
             busy: if ends { Some(Waiting::Shutdown) } else { child.map(|_| Waiting::OwnRun) },
-            other_run: Waiting::longest(turn.now, &other_runs),
+            other_run: Waiting::longest(pass.now, &other_runs),
             unasked_peer: if self.config.place.is_one() { unasked_peer } else { None },
             alert_waited_too_long: is_alert
-                && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),
+                && blocked.is_some_and(|it| pass.has_reached(it.since + ALERT_DELAY_MAX)),
         };
         let is_ending = lifecycle != Lifecycle::Running;
         let started = match &mut self.work {
-            Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, turn, &mut context),
-            Work::Events(queue) => queue.update(turn, &context, findings).map(|run| (&queue.state, run)),
-            Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (&queue.state, run)),
-            Work::Fence(fence) => fence.update(turn, &context, is_ending).map(|run| (&fence.state, run)),
+            Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, pass, &mut context),
+            Work::Events(queue) => queue.update(pass, &context, findings).map(|run| (&queue.state, run)),
+            Work::Serf(queue) => queue.update(pass, &context, members).map(|run| (&queue.state, run)),
+            Work::Fence(fence) => fence.update(pass, &context, is_ending).map(|run| (&fence.state, run)),
         };
         let Some((state, run)) = started else { return };
         let app = state.app.clone();
-        self.cancel_retest(turn.out);
-        self.last_start = Some(turn.now);
-        self.child = Some(Box::new(Child::start(turn.now, turn.out, &self.config, app, run)));
+        self.cancel_retest(pass.out);
+        self.last_start = Some(pass.now);
+        self.child = Some(Box::new(Child::start(pass.now, pass.out, &self.config, app, run)));
     }
 
     /// Whether this node is published for a site that others have dropped from their files, so they cannot remove it.
@@ -211,9 +211,9 @@ impl Handler {
         })
     }
 
-    fn update_blocked(&mut self, turn: &Turn<'_>) -> Option<Blocked> {
-        let new = Blocked { since: turn.now, hand_over_at: turn.now + HAND_OVER_AFTER };
-        self.blocked = turn.world.allows(self.config.place).is_err().then(|| self.blocked.unwrap_or(new));
+    fn update_blocked(&mut self, pass: &Pass<'_>) -> Option<Blocked> {
+        let new = Blocked { since: pass.now, hand_over_at: pass.now + HAND_OVER_AFTER };
+        self.blocked = pass.world.allows(self.config.place).is_err().then(|| self.blocked.unwrap_or(new));
         self.blocked
     }
 
@@ -374,13 +374,13 @@ impl Work {
 fn update_jobs<'a>(
     jobs: &'a mut [Job],
     next: &mut usize,
-    turn: &mut Turn<'_>,
+    pass: &mut Pass<'_>,
     context: &mut HandlerContext<'_>,
 ) -> Option<(&'a RunState, Run)> {
     let mut started = None;
     let count = jobs.len();
     for index in (*next..*next + count).map(|index| index % count) {
-        if let Some(run) = jobs[index].update(turn, context) {
+        if let Some(run) = jobs[index].update(pass, context) {
             started = Some((index, run));
             *next = index + 1;
             context.busy = Some(Waiting::OwnRun);

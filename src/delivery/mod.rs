@@ -42,7 +42,7 @@ pub use inputs::world::{AppDecision, Verified, World};
 pub use job::{Job, ROLLOUT_TIME, audit};
 use peers::fetch::{Fetcher, SharedRecord};
 pub use records::record::{Change, Record};
-use runs::context::{Outbox, Turn};
+use runs::context::{Outbox, Pass};
 pub use runs::output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
 use runs::pace::Pace;
 pub use runs::retry::{RETRY_AFTER, retry_after};
@@ -105,11 +105,11 @@ impl Delivery {
     /// Takes in the other nodes' tags. This may change records, so it comes before the decisions.
     pub fn read_tags(&mut self, now: Instant, world: &World<'_>) {
         self.out.deadline = None;
-        let mut turn = Turn { now, world, out: &mut self.out };
-        shared(&mut self.handlers).for_each(|handler| handler.read_tags(&mut turn));
+        let mut pass = Pass { now, world, out: &mut self.out };
+        shared(&mut self.handlers).for_each(|handler| handler.read_tags(&mut pass));
         let replicas: Vec<_> = shared(&mut self.handlers).flat_map(|it| it.work.replicas()).collect();
         let keys: Vec<&str> = replicas.iter().map(|(key, _)| *key).collect();
-        self.fetcher.update(&mut turn, &keys, replicas.into_iter().flat_map(|(_, it)| it.missing.iter_mut()));
+        self.fetcher.update(&mut pass, &keys, replicas.into_iter().flat_map(|(_, it)| it.missing.iter_mut()));
         self.share_published_sets();
     }
 
@@ -151,17 +151,17 @@ impl Delivery {
 
     fn update_handlers(&mut self, now: Instant, world: &World<'_>) {
         let members = self.members.as_mut().map(|members| members.flush(now)).unwrap_or_default();
-        let mut turn = Turn { now, world, out: &mut self.out };
+        let mut pass = Pass { now, world, out: &mut self.out };
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
             let dry_run = handler.retest.as_mut().and_then(|retest| retest.child.as_mut());
             for child in handler.child.iter_mut().chain(dry_run) {
-                child.enforce_timeout(&mut turn, &handler.config);
+                child.enforce_timeout(&mut pass, &handler.config);
             }
         }
-        let update = |handler: &mut Handler, turn: &mut Turn<'_>, findings: Option<Findings<'_>>| {
+        let update = |handler: &mut Handler, pass: &mut Pass<'_>, findings: Option<Findings<'_>>| {
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
             let replaced = replaced.and_then(|old| old.child.as_deref());
-            handler.update(turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members, findings);
+            handler.update(pass, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members, findings);
         };
         // The `event` handlers come last, because they report on the others.
         let (mut of_events, mut others): (Vec<&mut Handler>, Vec<&mut Handler>) =
@@ -169,7 +169,7 @@ impl Delivery {
         // The handler that has not run for longest is asked first, so that the Pace rule starves none.
         let mut order: Vec<usize> = (0..others.len()).collect();
         order.sort_by_key(|&index| others[index].last_start);
-        order.into_iter().for_each(|index| update(others[index], &mut turn, None));
+        order.into_iter().for_each(|index| update(others[index], &mut pass, None));
         let news = core::mem::take(&mut self.news);
         if of_events.is_empty() {
             return;
@@ -181,11 +181,11 @@ impl Delivery {
         }
 
         for outages in self.outages.iter_mut() {
-            let events = world.is_past_settle.then(|| outages.review(&mut turn, publication, &news));
+            let events = world.is_past_settle.then(|| outages.review(&mut pass, publication, &news));
             let findings = events.as_deref().map(|events| Findings { outages, events, publication });
             for handler in &mut of_events {
                 if Audience::of(&handler.config) == outages.audience {
-                    update(handler, &mut turn, findings);
+                    update(handler, &mut pass, findings);
                 }
             }
         }

@@ -12,7 +12,7 @@ use super::inputs::occurrence::{Occurrence, Outage};
 use super::inputs::world::{AppDecision, World};
 use super::records::record::Record;
 use super::runs::child::Child;
-use super::runs::context::Turn;
+use super::runs::context::Pass;
 use super::runs::output::RunId;
 use super::runs::pace::Purpose;
 use super::runs::retry::RunResult;
@@ -77,7 +77,7 @@ impl Delivery {
                 continue;
             }
             let due =
-                retest.get_or_insert_default().poll(&mut Turn { now, world, out: &mut self.out }, config);
+                retest.get_or_insert_default().poll(&mut Pass { now, world, out: &mut self.out }, config);
             let Some(app) = due else { continue };
             if child.is_some() || !world.is_past_settle {
                 continue;
@@ -90,13 +90,13 @@ impl Delivery {
                 continue;
             }
             if let Err(until) = self.out.pace.admit(now, config, Purpose::Retest) {
-                Turn { now, world, out: &mut self.out }.wake_at(until);
+                Pass { now, world, out: &mut self.out }.wake_at(until);
             } else if let Ok(mut run) = self.test_run(now, world, test)
                 && let Handler { retest: Some(retest), config, .. } = &mut self.handlers[index]
             {
                 run.set("PICORED_PURPOSE", Purpose::Retest.as_str().into());
                 run.set("PICORED_SHARE", self.out.pace.share(config));
-                retest.start(&mut Turn { now, world, out: &mut self.out }, config, run);
+                retest.start(&mut Pass { now, world, out: &mut self.out }, config, run);
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, SavedEvent};
 use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::AlertLog;
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::membership::State;
 use crate::safety::site::SiteState;
@@ -64,8 +64,8 @@ pub enum Due {
 
 impl Backlog {
     /// Adds an event, unless it ends an outage that nobody needs to hear of.
-    pub fn push(&mut self, turn: &Turn<'_>, config: &Config, log: &AlertLog, event: Occurrence, due: Due) {
-        let world = turn.world;
+    pub fn push(&mut self, pass: &Pass<'_>, config: &Config, log: &AlertLog, event: Occurrence, due: Due) {
+        let world = pass.world;
 
         let only_closes = due == Due::UnlessSent && ONLY_CLOSING.contains(&event.kind);
         let is_news = !only_closes && filter::follows(config, world.node, &event);
@@ -77,7 +77,7 @@ impl Backlog {
             self.cancel_recovery(&event);
         }
         if !event.is_alarm() {
-            let cancelled = self.cancel_alarms(turn, config, &event);
+            let cancelled = self.cancel_alarms(pass, config, &event);
             if cancelled > 0 && event.kind != EventKind::NodeLeft && !self.has_open_alarm(log, &event) {
                 return;
             }
@@ -87,7 +87,7 @@ impl Backlog {
             self.drop_oldest();
         }
         let after = shortest_outage(world, config, event.kind);
-        self.queue.push(Queued { due, ..Queued::new(turn.now, world.unix_now, after, event) });
+        self.queue.push(Queued { due, ..Queued::new(pass.now, world.unix_now, after, event) });
     }
 
     /// Whether `event` replaces an alarm, be it queued or sent.
@@ -99,9 +99,9 @@ impl Backlog {
     }
 
     /// Drops the waiting alarms that `recovery` shows to be needless. Returns their number.
-    fn cancel_alarms(&mut self, turn: &Turn<'_>, config: &Config, recovery: &Occurrence) -> usize {
+    fn cancel_alarms(&mut self, pass: &Pass<'_>, config: &Config, recovery: &Occurrence) -> usize {
         let before = self.queue.len();
-        self.queue.retain(|queued| !queued.is_cancelled_by(turn, config, recovery));
+        self.queue.retain(|queued| !queued.is_cancelled_by(pass, config, recovery));
         before - self.queue.len()
     }
 
@@ -121,14 +121,14 @@ impl Backlog {
     }
 
     /// Drops the events that are obsolete or too old. Returns how many were lost since the last call.
-    pub fn prune(&mut self, turn: &mut Turn<'_>, config: &Config, log: &AlertLog) -> usize {
+    pub fn prune(&mut self, pass: &mut Pass<'_>, config: &Config, log: &AlertLog) -> usize {
         // People still want to hear of last night's outage. A handler that moves an address must not replay it.
         let age_max = if config.place == Place::OnePerSide { ALERT_AGE_MAX } else { HANDLER_QUEUE_AGE_MAX };
 
         let mut position = 0;
         while let Some(queued) = self.queue.get(position) {
-            let is_obsolete = self.is_obsolete(turn.world, config, log, position);
-            let has_expired = turn.has_reached(queued.pending_until + age_max);
+            let is_obsolete = self.is_obsolete(pass.world, config, log, position);
+            let has_expired = pass.has_reached(queued.pending_until + age_max);
             if queued.is_in_flight || !(is_obsolete || has_expired) {
                 position += 1;
                 continue;
@@ -170,11 +170,11 @@ impl Backlog {
     }
 
     /// Drops what has been over for more than `time`, except local events. The runner has sent it, or never saw it.
-    pub fn drop_ended(&mut self, turn: &mut Turn<'_>, time: Duration) {
+    pub fn drop_ended(&mut self, pass: &mut Pass<'_>, time: Duration) {
         let mut position = 0;
         while let Some(queued) = self.queue.get(position) {
-            let is_old_recovery = turn.has_reached(queued.seen + time) && !queued.event.is_alarm();
-            let has_ended = self.successors(position).any(|later| turn.has_reached(later.seen + time));
+            let is_old_recovery = pass.has_reached(queued.seen + time) && !queued.event.is_alarm();
+            let has_ended = self.successors(position).any(|later| pass.has_reached(later.seen + time));
 
             if queued.is_left_to_runner() && (is_old_recovery || has_ended) {
                 self.queue.remove(position);
@@ -209,11 +209,11 @@ impl Backlog {
     // Runs.
 
     /// The positions of the events that may be sent now. Each takes the earlier events of its subject along.
-    pub fn ready(&self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
+    pub fn ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
         let mut ready = Vec::new();
         for (position, queued) in self.queue.iter().enumerate() {
-            if queued.is_ready(turn, config, outages)
-                || self.successors(position).any(|later| later.is_ready(turn, config, outages))
+            if queued.is_ready(pass, config, outages)
+                || self.successors(position).any(|later| later.is_ready(pass, config, outages))
             {
                 ready.push(position);
             }
@@ -334,8 +334,8 @@ impl Queued {
         if is_inhibited { self.pending_until.max(self.seen + INHIBITED_FOR) } else { self.pending_until }
     }
 
-    fn is_ready(&self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) -> bool {
-        if !turn.has_reached(self.fires_at(turn.world, config)) {
+    fn is_ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> bool {
+        if !pass.has_reached(self.fires_at(pass.world, config)) {
             return false;
         }
 
@@ -343,11 +343,11 @@ impl Queued {
             && self.due == Due::UnlessSent
             && self.event.is_planned()
             && outages.is_in_maintenance(&self.event.node);
-        !awaits_end_of_maintenance || turn.has_reached(self.seen + MAINT_REPORTED_AFTER)
+        !awaits_end_of_maintenance || pass.has_reached(self.seen + MAINT_REPORTED_AFTER)
     }
 
     /// An alarm is needless if its outage was too short, or if only this node was cut off.
-    fn is_cancelled_by(&self, turn: &Turn<'_>, config: &Config, recovery: &Occurrence) -> bool {
+    fn is_cancelled_by(&self, pass: &Pass<'_>, config: &Config, recovery: &Occurrence) -> bool {
         if self.is_in_flight || !recovery.replaces(&self.event) {
             return false;
         }
@@ -358,7 +358,7 @@ impl Queued {
             }
             _ => false,
         };
-        turn.now < self.fires_at(turn.world, config) || was_false_alarm
+        pass.now < self.fires_at(pass.world, config) || was_false_alarm
     }
 
     fn is_left_to_runner(&self) -> bool {

@@ -36,7 +36,7 @@ use super::inputs::world::World;
 use super::records::alert_log::AlertLog;
 use super::records::record::{Record, RunEntry};
 use super::records::replica::Replica;
-use super::runs::context::{HandlerContext, Turn};
+use super::runs::context::{HandlerContext, Pass};
 use super::runs::output::{HandlerStatus, Phase, ReportKind};
 use super::runs::run::Run;
 use super::runs::run_state::RunState;
@@ -105,14 +105,14 @@ impl EventQueue {
     /// Returns the run to start, if events are ready. `findings` is `None` until this node has heard from its peers.
     pub fn update(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         findings: Option<Findings<'_>>,
     ) -> Option<Run> {
         let config = handler.config;
         let was_responsible = self.delivers_all(config);
 
-        self.update_availability(turn, handler);
+        self.update_availability(pass, handler);
         // A server knows nothing of its own reboot, so it leaves the alerts to the others until that is told.
         let is_untold = |member: &Member| {
             let has_restarted = member.absences.returned > member.absences.paused;
@@ -122,46 +122,46 @@ impl EventQueue {
                 event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
             })
         };
-        let runner = self.state.runner_without(config, turn.world, self.tag(), &is_untold);
-        self.update_role(turn, handler, runner);
+        let runner = self.state.runner_without(config, pass.world, self.tag(), &is_untold);
+        self.update_role(pass, handler, runner);
 
         let findings = findings?;
         for event in findings.events {
             // An app's first result is news only to a runner that saw the app start.
             if was_responsible || !event.is_first_result() {
-                self.enqueue(turn, config, event.clone(), Due::UnlessSent);
+                self.enqueue(pass, config, event.clone(), Due::UnlessSent);
             }
         }
 
         if config.place.is_one() {
-            self.read_old_versions(turn.world);
+            self.read_old_versions(pass.world);
         }
         if !self.delivers_all(config) {
-            self.stand_by(turn, handler, findings.outages, runner);
+            self.stand_by(pass, handler, findings.outages, runner);
         }
-        self.next_run(turn, handler, findings, runner)
+        self.next_run(pass, handler, findings, runner)
     }
 
-    fn update_role(&mut self, turn: &Turn<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
-        let world = turn.world;
+    fn update_role(&mut self, pass: &Pass<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
+        let world = pass.world;
         let is_runner = match world.allows(handler.config.place) {
             Ok(()) => runner == Some(world.node),
             Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
         };
-        self.runner_since = if is_runner { self.runner_since.or(Some(turn.now)) } else { None };
+        self.runner_since = if is_runner { self.runner_since.or(Some(pass.now)) } else { None };
     }
 
-    fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
+    fn update_availability(&mut self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) {
         let is_awaited = self.in_flight.as_ref().is_some_and(InFlight::concerns_peers);
-        self.state.update_availability(turn, is_awaited && !handler.run_is_stuck, handler.hands_over);
+        self.state.update_availability(pass, is_awaited && !handler.run_is_stuck, handler.hands_over);
         self.has_packet_loss =
-            turn.world.member(turn.world.node).is_some_and(|me| me.tags().has(Name::PacketLoss));
+            pass.world.member(pass.world.node).is_some_and(|me| me.tags().has(Name::PacketLoss));
     }
 
     /// Works through the backlog until a batch needs a run or has to wait.
     fn next_run(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         findings: Findings<'_>,
         runner: Option<&str>,
@@ -169,26 +169,26 @@ impl EventQueue {
         let config = handler.config;
 
         for _ in 0..HANDLER_QUEUE_MAX + SENT_ALERTS_MAX {
-            let lost = self.backlog.prune(turn, config, &self.log);
+            let lost = self.backlog.prune(pass, config, &self.log);
             if lost > 0 && (self.delivers_all(config) || runner.is_none()) {
-                turn.out.report(config, None, ReportKind::Dropped { count: lost });
+                pass.out.report(config, None, ReportKind::Dropped { count: lost });
             }
             if self.in_flight.is_some() {
                 break;
             }
 
-            self.reconcile(turn, config, findings);
-            self.remind(turn, config, findings.outages);
+            self.reconcile(pass, config, findings);
+            self.remind(pass, config, findings.outages);
 
-            match self.next_step(turn, handler, findings, runner) {
-                Next::Send(batch) => return Some(self.start_run(turn, handler, findings, &batch)),
+            match self.next_step(pass, handler, findings, runner) {
+                Next::Send(batch) => return Some(self.start_run(pass, handler, findings, &batch)),
                 Next::LogOnly(batch) => self.log_without_run(config, findings.publication, &batch),
                 Next::Wait(waiting) => {
-                    self.state.wait(turn, config, Some(waiting));
+                    self.state.wait(pass, config, Some(waiting));
                     break;
                 }
                 Next::Idle => {
-                    self.become_idle(turn, config);
+                    self.become_idle(pass, config);
                     break;
                 }
             }
@@ -196,18 +196,18 @@ impl EventQueue {
         None
     }
 
-    fn become_idle(&mut self, turn: &mut Turn<'_>, config: &Config) {
+    fn become_idle(&mut self, pass: &mut Pass<'_>, config: &Config) {
         let newest = self.replica.record.newest_run();
         let is_taken_over = newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some());
         if is_taken_over {
-            self.state.retry.nothing_due(turn.now, config.place);
+            self.state.retry.nothing_due(pass.now, config.place);
         }
-        self.state.wait(turn, config, None);
+        self.state.wait(pass, config, None);
     }
 
-    fn enqueue(&mut self, turn: &Turn<'_>, config: &Config, event: Occurrence, due: Due) {
+    fn enqueue(&mut self, pass: &Pass<'_>, config: &Config, event: Occurrence, due: Due) {
         if config.place.is_one() || !self.state.retry.gave_up {
-            self.backlog.push(turn, config, &self.log, event, due);
+            self.backlog.push(pass, config, &self.log, event, due);
         }
     }
 

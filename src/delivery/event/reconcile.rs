@@ -9,7 +9,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage};
 use crate::delivery::inputs::world::World;
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 
 /// Gossip has settled a disagreement by then. If the log still seems ahead, a node has lost its incarnation.
 const OVERRULE_AFTER: Duration = Duration::from_secs(120);
@@ -27,21 +27,21 @@ enum Difference {
 
 impl EventQueue {
     /// Queues an event for each subject whose last alert is missing, false or uncertain.
-    pub(super) fn reconcile(&mut self, turn: &mut Turn<'_>, config: &Config, findings: Findings<'_>) {
+    pub(super) fn reconcile(&mut self, pass: &mut Pass<'_>, config: &Config, findings: Findings<'_>) {
         let mut is_behind = false;
 
-        for event in self.current_states(turn.world, config, findings.outages) {
+        for event in self.current_states(pass.world, config, findings.outages) {
             if !self.delivers(config, &event) || self.backlog.has_subject_of(&event) || self.backlog.is_full()
             {
                 continue;
             }
             match self.difference(config, findings, &event) {
                 Difference::None => {}
-                Difference::Unsent => self.enqueue(turn, config, event, Due::UnlessSent),
-                Difference::DnsHasFollowed => self.enqueue(turn, config, event, Due::Always),
+                Difference::Unsent => self.enqueue(pass, config, event, Due::UnlessSent),
+                Difference::DnsHasFollowed => self.enqueue(pass, config, event, Due::Always),
                 Difference::LogIsAhead => {
                     is_behind = true;
-                    self.overrule_later(turn, config, event);
+                    self.overrule_later(pass, config, event);
                 }
             }
         }
@@ -88,23 +88,23 @@ impl EventQueue {
         if is_forgotten { Difference::None } else { Difference::LogIsAhead }
     }
 
-    fn overrule_later(&mut self, turn: &mut Turn<'_>, config: &Config, event: Occurrence) {
-        let since = *self.behind_since.get_or_insert(turn.now);
-        let may_overrule = turn.world.may_act.is_ok() || event.kind.is_about_site();
-        if may_overrule && turn.has_reached(since + OVERRULE_AFTER) {
-            self.enqueue(turn, config, event, Due::Always);
+    fn overrule_later(&mut self, pass: &mut Pass<'_>, config: &Config, event: Occurrence) {
+        let since = *self.behind_since.get_or_insert(pass.now);
+        let may_overrule = pass.world.may_act.is_ok() || event.kind.is_about_site();
+        if may_overrule && pass.has_reached(since + OVERRULE_AFTER) {
+            self.enqueue(pass, config, event, Due::Always);
         }
     }
 
     /// Queues a reminder whenever an outage has lasted another `remind`. All nodes keep the same schedule, so a new
     /// runner needs no record of earlier reminders.
-    pub(super) fn remind(&mut self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) {
+    pub(super) fn remind(&mut self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) {
         let Some(interval) = config.remind else {
             self.reminded_until = None;
             return;
         };
         let interval_secs = interval.as_secs().max(1);
-        let unix_now = turn.world.unix_now;
+        let unix_now = pass.world.unix_now;
         let last_pass = self.reminded_until.unwrap_or(unix_now);
         self.reminded_until = Some(unix_now);
 
@@ -112,12 +112,12 @@ impl EventQueue {
             let Some(outage) = &alarm.outage else { continue };
             let age = unix_now.saturating_sub(outage.since);
             let age_before = last_pass.saturating_sub(outage.since);
-            turn.wake_at(Some(turn.now + Duration::from_secs(interval_secs - age % interval_secs)));
+            pass.wake_at(Some(pass.now + Duration::from_secs(interval_secs - age % interval_secs)));
 
             let is_due = age / interval_secs > age_before / interval_secs;
-            if is_due && self.may_repeat(config, alarm) && outages.current(turn.world, alarm).is_some() {
+            if is_due && self.may_repeat(config, alarm) && outages.current(pass.world, alarm).is_some() {
                 let outage = Some(Outage { is_reminder: true, ..outage.clone() });
-                self.enqueue(turn, config, Occurrence { outage, ..alarm.clone() }, Due::Always);
+                self.enqueue(pass, config, Occurrence { outage, ..alarm.clone() }, Due::Always);
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::delivery::inputs::tag::{Availability, Hash, Tag};
 use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::{AlertLog, SavedAlert, SentAlert};
 use crate::delivery::records::record::{Record, RunEntry};
-use crate::delivery::runs::context::{HandlerContext, Turn};
+use crate::delivery::runs::context::{HandlerContext, Pass};
 use crate::encoding::hash::Fnv;
 use crate::membership::{Member, State};
 use crate::tags::Name;
@@ -35,14 +35,14 @@ pub(super) struct IdleRunner {
 }
 
 impl EventQueue {
-    pub fn read_tags(&mut self, turn: &mut Turn<'_>) {
-        self.replica.missing.retain(|_, missing| !turn.has_reached(missing.lost_at + FETCH_AGAIN_AFTER));
+    pub fn read_tags(&mut self, pass: &mut Pass<'_>) {
+        self.replica.missing.retain(|_, missing| !pass.has_reached(missing.lost_at + FETCH_AGAIN_AFTER));
 
-        for member in turn.world.others() {
+        for member in pass.world.others() {
             let Some(tag) = Tag::of(member, &self.state.key) else { continue };
             self.note_run_number(tag.number);
             if member.state.is_running() && keeps_a_log(member) {
-                self.replica.handle_tag(turn.now, &member.name, tag);
+                self.replica.handle_tag(pass.now, &member.name, tag);
             }
         }
     }
@@ -77,37 +77,37 @@ impl EventQueue {
     /// Drops the outages that are over, once the runner has had the time to report them.
     pub(super) fn stand_by(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         outages: &Outages,
         runner: Option<&str>,
     ) {
         let config = handler.config;
-        for recovery in self.backlog.lost_recoveries(turn.world, outages) {
-            self.enqueue(turn, config, recovery, Due::UnlessSent);
+        for recovery in self.backlog.lost_recoveries(pass.world, outages) {
+            self.enqueue(pass, config, recovery, Due::UnlessSent);
         }
         self.backlog.drop_runners_own();
 
-        self.idle_runner = runner.and_then(|runner| self.watch_runner(turn, handler, runner));
+        self.idle_runner = runner.and_then(|runner| self.watch_runner(pass, handler, runner));
         let Some(idle) = self.idle_runner else { return };
 
         if self.has_old_queue {
             self.has_old_queue = false;
-            self.backlog.drop_ended(turn, Duration::ZERO);
+            self.backlog.drop_ended(pass, Duration::ZERO);
         }
-        if !self.backlog.is_empty() && turn.has_reached(idle.since + RUNNER_IDLE_AFTER) {
+        if !self.backlog.is_empty() && pass.has_reached(idle.since + RUNNER_IDLE_AFTER) {
             let grouping = config.group.map_or(Duration::ZERO, |group| group + RECOVERY_WAIT_MAX);
-            self.backlog.drop_ended(turn, STANDBY_KEEPS + config.min_interval + grouping);
+            self.backlog.drop_ended(pass, STANDBY_KEEPS + config.min_interval + grouping);
         }
     }
 
     fn watch_runner(
         &self,
-        turn: &Turn<'_>,
+        pass: &Pass<'_>,
         handler: &HandlerContext<'_>,
         runner: &str,
     ) -> Option<IdleRunner> {
-        let member = turn.world.member(runner)?;
+        let member = pass.world.member(runner)?;
         let tag = Tag::of(member, &self.state.key)?;
 
         let is_idle = tag.state == Availability::Idle && tag.hash != Hash::Unknown;
@@ -116,7 +116,7 @@ impl EventQueue {
         }
         match self.idle_runner {
             Some(idle) if idle.tag == tag => Some(idle),
-            _ => Some(IdleRunner { tag, since: turn.now }),
+            _ => Some(IdleRunner { tag, since: pass.now }),
         }
     }
 

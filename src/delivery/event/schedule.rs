@@ -11,7 +11,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::World;
-use crate::delivery::runs::context::{HandlerContext, Turn};
+use crate::delivery::runs::context::{HandlerContext, Pass};
 use crate::delivery::runs::waiting::Waiting;
 use crate::limits::GROUP_MAX;
 use crate::safety::site::SiteState;
@@ -37,15 +37,15 @@ pub(super) enum Next {
 impl EventQueue {
     pub(super) fn next_step(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         findings: Findings<'_>,
         runner: Option<&str>,
     ) -> Next {
         let config = handler.config;
-        let ready = self.backlog.ready(turn, config, findings.outages);
+        let ready = self.backlog.ready(pass, config, findings.outages);
         let chosen = self.choose(config, findings.outages, &ready);
-        self.ready_since = if chosen.is_empty() { None } else { self.ready_since.or(Some(turn.now)) };
+        self.ready_since = if chosen.is_empty() { None } else { self.ready_since.or(Some(pass.now)) };
 
         if ready.is_empty() {
             return Next::Idle;
@@ -54,14 +54,14 @@ impl EventQueue {
             return Next::Wait(Waiting::GaveUp);
         }
         if chosen.is_empty() {
-            return match turn.world.allows(config.place) {
-                Ok(()) => Next::Wait(self.state.left_to(turn.now, runner)),
+            return match pass.world.allows(config.place) {
+                Ok(()) => Next::Wait(self.state.left_to(pass.now, runner)),
                 Err(reason) => Next::Wait(Waiting::Safety(reason.clone())),
             };
         }
 
         let batch = Batch::new(config, &self.backlog, &self.log, findings.outages, &chosen);
-        match self.obstacle(turn, handler, findings.publication, &batch) {
+        match self.obstacle(pass, handler, findings.publication, &batch) {
             Some(waiting) => Next::Wait(waiting),
             None if batch.is_wanted() => Next::Send(batch),
             None => Next::LogOnly(batch),
@@ -84,7 +84,7 @@ impl EventQueue {
     /// What `batch` has to wait for. Local events wait for no other node.
     fn obstacle(
         &self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         publication: Publication<'_>,
         batch: &Batch,
@@ -98,13 +98,13 @@ impl EventQueue {
         }
         timers.push(if batch.is_local() { self.state.orphan() } else { handler.other_run.clone() });
 
-        let fetch = self.pending_fetch(turn, handler).filter(|_| !batch.is_local());
-        Waiting::longest(turn.now, &timers).or(fetch).or(handler.busy.clone())
+        let fetch = self.pending_fetch(pass, handler).filter(|_| !batch.is_local());
+        Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone())
     }
 
     /// A peer's log may show that it has sent these events already.
-    fn pending_fetch(&self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Waiting> {
-        let missing = self.replica.missing.iter().find(|(_, missing)| !turn.has_reached(missing.lost_at));
+    fn pending_fetch(&self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) -> Option<Waiting> {
+        let missing = self.replica.missing.iter().find(|(_, missing)| !pass.has_reached(missing.lost_at));
         let peer = missing.map(|(node, _)| node).or(handler.unasked_peer)?;
         Some(Waiting::Fetch { node: peer.clone() })
     }

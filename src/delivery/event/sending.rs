@@ -12,7 +12,7 @@ use crate::delivery::inputs::tag::NUMBER_MAX;
 use crate::delivery::inputs::world::AppDecision;
 use crate::delivery::records::alert_log::SentAlert;
 use crate::delivery::records::record::{Record, RunEntry};
-use crate::delivery::runs::context::{HandlerContext, Outbox, Turn};
+use crate::delivery::runs::context::{HandlerContext, Outbox, Pass};
 use crate::delivery::runs::output::ReportKind;
 use crate::delivery::runs::retry::RunResult;
 use crate::delivery::runs::run::{Run, RunInput};
@@ -46,7 +46,7 @@ impl InFlight {
 impl EventQueue {
     pub(super) fn start_run(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         findings: Findings<'_>,
         batch: &Batch,
@@ -58,15 +58,15 @@ impl EventQueue {
 
         let attempt = batch.attempt;
         let reason = self.reason(config, batch, &event);
-        let app = event.app.as_deref().and_then(|name| turn.world.app(name));
+        let app = event.app.as_deref().and_then(|name| pass.world.app(name));
         let (set, guard) = app.map(|app| addresses(findings.publication, app)).unwrap_or_default();
 
         self.log_attempt(config, findings.publication, batch);
-        self.state.start(turn);
+        self.state.start(pass);
         let publish = set.iter().map(|address| address.addr).collect();
-        turn.out.report(config, event.app.as_deref(), ReportKind::Started { reason, attempt, publish });
+        pass.out.report(config, event.app.as_deref(), ReportKind::Started { reason, attempt, publish });
         self.state.app = event.app.clone();
-        self.update_availability(turn, handler);
+        self.update_availability(pass, handler);
 
         let input = RunInput {
             generation: self.highest_run_number,
@@ -74,7 +74,7 @@ impl EventQueue {
             publish: &set,
             guard,
             about: Some(event),
-            ..RunInput::new(config, turn.now, turn.world, app, reason)
+            ..RunInput::new(config, pass.now, pass.world, app, reason)
         };
         let mut run = input.run();
         run.env.extend(variables);

@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::tag;
 use crate::delivery::inputs::world::{AppDecision, World};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::waiting::FirstRunWait;
 use crate::membership::Member;
 use crate::time::Instant;
@@ -14,9 +14,9 @@ use crate::time::Instant;
 pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What the first run of a job is waiting for. `since` is when the job was configured.
-pub fn wait(turn: &mut Turn<'_>, config: &Config, app: &AppDecision, since: Instant) -> Option<FirstRunWait> {
-    let is_new = !turn.has_reached(since + ROLLOUT_TIME);
-    let world = turn.world;
+pub fn wait(pass: &mut Pass<'_>, config: &Config, app: &AppDecision, since: Instant) -> Option<FirstRunWait> {
+    let is_new = !pass.has_reached(since + ROLLOUT_TIME);
+    let world = pass.world;
     match config.place {
         Place::One | Place::OnePerSide => {
             for_voters_and_checks(world, app).or_else(|| without_app(world, config, &app.name, is_new))

@@ -19,7 +19,7 @@ use super::peers::overdue::Overdue;
 use super::peers::peer_runs::PeerRuns;
 use super::records::record::{Change, Record, Said, hash};
 use super::records::replica::Replica;
-use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::context::{HandlerContext, Outbox, Pass};
 use super::runs::output::{HandlerStatus, LastRun, ReportKind};
 use super::runs::pace::Purpose;
 use super::runs::retry::{FAILURES_MAX, RunResult};
@@ -114,25 +114,25 @@ impl Job {
     // Keeping the record up to date.
 
     /// Notes the runs that the members' tags announce, and gives up on those whose record does not arrive.
-    pub(super) fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config, peer_runs: &PeerRuns) {
-        for member in turn.world.others() {
+    pub(super) fn read_tags(&mut self, pass: &mut Pass<'_>, config: &Config, peer_runs: &PeerRuns) {
+        for member in pass.world.others() {
             if let Some(tag) = Tag::of(member, &self.state.key) {
-                self.replica.handle_tag(turn.now, &member.name, tag);
+                self.replica.handle_tag(pass.now, &member.name, tag);
                 // Just after a start, even the tags of a member that was heard may be out of date.
-                self.is_confirmed |= turn.world.is_past_settle && member.heard && member.state.is_running();
+                self.is_confirmed |= pass.world.is_past_settle && member.heard && member.state.is_running();
             }
         }
         let Some((node, missing)) = self.replica.newest_missing() else { return };
         let is_lost =
-            turn.has_reached(missing.lost_at) && !peer_runs.is_running(turn.now, node, &self.state.key);
-        let Some(app) = turn.world.app(&self.app) else { return };
+            pass.has_reached(missing.lost_at) && !peer_runs.is_running(pass.now, node, &self.state.key);
+        let Some(app) = pass.world.app(&self.app) else { return };
         let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
-        let is_old_version = turn.world.member(node).is_some_and(|member| !fetch::serves_records(member));
+        let is_old_version = pass.world.member(node).is_some_and(|member| !fetch::serves_records(member));
         if is_lost || (is_old_version && recognized.is_some()) {
             // A `sync` run drops servers that are out of service anyway. `picored1` needs a call for each.
             let known = app.addresses(&|it| it.is_in_service() || config.mode == Mode::Picored1);
             let record = self.replica.reconstruct(recognized, &known);
-            self.merge(turn.now, config, &record, turn.out);
+            self.merge(pass.now, config, &record, pass.out);
         }
     }
 
@@ -168,63 +168,63 @@ impl Job {
     // Starting a run.
 
     /// Returns the run to start, if one is due here and has nothing left to wait for.
-    pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
+    pub(super) fn update(&mut self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
         let config = handler.config;
-        let app = turn.world.app(&self.app)?;
-        if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
+        let app = pass.world.app(&self.app)?;
+        if self.manual.take_if(|manual| pass.has_reached(manual.until)).is_some() {
             self.calls.iter_mut().for_each(|calls| calls.requested_by_sync.clear());
         }
-        let first_run = self.update_availability(turn, handler, app);
+        let first_run = self.update_availability(pass, handler, app);
         let overdue = self.overdue.take();
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
-        let runner = self.state.runner_without(config, turn.world, self.tag(), &is_silent);
-        self.is_runner = runner == Some(turn.world.node);
-        let plan = self.plan(turn.world, config, app, runner);
+        let runner = self.state.runner_without(config, pass.world, self.tag(), &is_silent);
+        self.is_runner = runner == Some(pass.world.node);
+        let plan = self.plan(pass.world, config, app, runner);
         let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
-        self.mismatch.update(turn, config, &self.app, if differs { runner } else { None });
+        self.mismatch.update(pass, config, &self.app, if differs { runner } else { None });
 
         if let Some(current) = &self.current {
             if plan.is_some_and(|plan| plan.desired != current.desired) {
-                self.due_since.get_or_insert(turn.now);
+                self.due_since.get_or_insert(pass.now);
             }
             return None;
         }
         let Some(plan) = plan else {
             let guard = app.decision_for(&config.name).guard.clone();
-            return self.stand_by(turn, config, Some(Waiting::Undecided(guard)));
+            return self.stand_by(pass, config, Some(Waiting::Undecided(guard)));
         };
-        let Some(reason) = self.due(turn, config, app, &plan) else {
+        let Some(reason) = self.due(pass, config, app, &plan) else {
             self.manual.take_if(|manual| manual.started);
-            self.state.retry.nothing_due(turn.now, config.place);
-            return self.stand_by(turn, config, None);
+            self.state.retry.nothing_due(pass.now, config.place);
+            return self.stand_by(pass, config, None);
         };
-        if let Some(waiting) = self.blocked(turn, config, app, &plan, first_run, runner) {
+        if let Some(waiting) = self.blocked(pass, config, app, &plan, first_run, runner) {
             if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
-                && self.is_next(config, turn.world, runner)
+                && self.is_next(config, pass.world, runner)
             {
-                self.overdue.insert(overdue.unwrap_or(Overdue::new(turn.now, config))).update(turn, runner);
+                self.overdue.insert(overdue.unwrap_or(Overdue::new(pass.now, config))).update(pass, runner);
             }
-            return self.stand_by(turn, config, Some(waiting));
+            return self.stand_by(pass, config, Some(waiting));
         }
         if !plan.change.remove.is_empty() {
             self.state.retry.handle_removal();
         }
-        if let Some(waiting) = self.delay(turn, handler, app, &plan) {
-            self.state.wait(turn, config, Some(waiting));
+        if let Some(waiting) = self.delay(pass, handler, app, &plan) {
+            self.state.wait(pass, config, Some(waiting));
             return None;
         }
         let purpose = self.purpose(&plan);
-        if let Err(until) = turn.out.pace.admit(turn.now, config, purpose) {
-            turn.wake_at(until);
+        if let Err(until) = pass.out.pace.admit(pass.now, config, purpose) {
+            pass.wake_at(until);
             // Nobody waits for a run that changes nothing.
-            self.state.wait(turn, config, (purpose == Purpose::Change).then_some(Waiting::Pace));
+            self.state.wait(pass, config, (purpose == Purpose::Change).then_some(Waiting::Pace));
             return None;
         }
 
-        let mut run = self.start(turn, config, app, plan, reason);
+        let mut run = self.start(pass, config, app, plan, reason);
         if config.mode == Mode::Sync && config.place.is_one() {
             run.set("PICORED_PURPOSE", purpose.as_str().into());
-            run.set("PICORED_SHARE", turn.out.pace.share(config));
+            run.set("PICORED_SHARE", pass.out.pace.share(config));
         }
         Some(run)
     }
@@ -246,28 +246,28 @@ impl Job {
     }
 
     /// No run is coming up on this node.
-    fn stand_by(&mut self, turn: &mut Turn<'_>, config: &Config, why: Option<Waiting>) -> Option<Run> {
+    fn stand_by(&mut self, pass: &mut Pass<'_>, config: &Config, why: Option<Waiting>) -> Option<Run> {
         self.due_since = None;
         self.verify.reset();
-        self.state.wait(turn, config, why);
+        self.state.wait(pass, config, why);
         None
     }
 
     /// Sets the state that the tag shows. Returns what the first run is waiting for.
     fn update_availability(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         app: &AppDecision,
     ) -> Option<FirstRunWait> {
         let is_first = self.record().published.is_none() && self.manual.is_none();
-        let first_run = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
+        let first_run = is_first.then(|| first_run::wait(pass, handler.config, app, self.created)).flatten();
         let first_run = first_run.or_else(|| self.wait_for_same_file(handler.config, app));
         // Another node may know more about the earlier runs, and so be able to decide.
         let is_undecided =
             app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
         let hands_over = handler.hands_over || is_undecided || first_run.is_some() || app.awaits_checks;
-        self.state.update_availability(turn, self.current.is_some() && !handler.run_is_stuck, hands_over);
+        self.state.update_availability(pass, self.current.is_some() && !handler.run_is_stuck, hands_over);
         first_run
     }
 
@@ -314,14 +314,14 @@ impl Job {
     /// The Due rule. Returns the value of `PICORED_REASON`.
     fn due(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         config: &Config,
         app: &AppDecision,
         plan: &Plan,
     ) -> Option<&'static str> {
         // Only a run that publishes the whole set is useful without a change.
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
-        let is_stale = publishes_all && self.is_stale(turn, config, app, plan);
+        let is_stale = publishes_all && self.is_stale(pass, config, app, plan);
         let record = self.record();
         let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
         if plan.change.is_empty() && !repeats {
@@ -338,21 +338,21 @@ impl Job {
         })
     }
 
-    fn is_stale(&mut self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
+    fn is_stale(&mut self, pass: &mut Pass<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
         let desired: Vec<&Instance> =
             app.instances.iter().filter(|it| has_instance(&plan.desired, it)).collect();
         if app.instances.iter().all(|it| !is_kept_out(it, &plan.desired)) {
             self.resync.handle_none_out();
         }
         let due_at =
-            self.resync.due_at(config, turn.world, &self.state.key, self.replica.changed_at, &desired);
-        !config.resync.is_zero() && due_at.is_some_and(|at| turn.has_reached(at))
+            self.resync.due_at(config, pass.world, &self.state.key, self.replica.changed_at, &desired);
+        !config.resync.is_zero() && due_at.is_some_and(|at| pass.has_reached(at))
     }
 
     /// Why this node must not make the run that is due.
     fn blocked(
         &self,
-        turn: &Turn<'_>,
+        pass: &Pass<'_>,
         config: &Config,
         app: &AppDecision,
         plan: &Plan,
@@ -362,27 +362,27 @@ impl Job {
         if self.state.retry.gave_up {
             return Some(Waiting::GaveUp);
         }
-        let node_rule = if plan.withdraws { None } else { turn.world.may_act.as_ref().err() };
+        let node_rule = if plan.withdraws { None } else { pass.world.may_act.as_ref().err() };
         let no_result = || app.awaits_checks.then(|| Reason::NoLocalResult { app: app.name.clone() });
         if let Some(reason) = node_rule.cloned().or_else(no_result) {
             return Some(Waiting::Safety(reason));
         }
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
-        let is_elsewhere = needs_runner && runner != Some(turn.world.node);
-        let left_to_runner = || is_elsewhere.then(|| self.state.left_to(turn.now, runner));
+        let is_elsewhere = needs_runner && runner != Some(pass.world.node);
+        let left_to_runner = || is_elsewhere.then(|| self.state.left_to(pass.now, runner));
         first_run.map(Waiting::FirstRun).or_else(left_to_runner)
     }
 
     /// What the run still has to wait for.
     fn delay(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         app: &AppDecision,
         plan: &Plan,
     ) -> Option<Waiting> {
         let config = handler.config;
-        let due_since = *self.due_since.get_or_insert(turn.now);
+        let due_since = *self.due_since.get_or_insert(pass.now);
         // A retry or the next `picored1` call continues the work of the last run.
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
         let is_untried_call = self.calls.as_ref().is_some_and(|calls| calls.has_untried(&plan.change));
@@ -397,18 +397,18 @@ impl Job {
         ];
         let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
-        let waiting = Waiting::longest(turn.now, &timers).or(fetch).or(handler.busy.clone());
+        let waiting = Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone());
         if waiting.is_some() || plan.withdraws {
             self.verify.reset();
             return waiting;
         }
         // Last, so that the results are fresh when the run starts.
-        self.verify.wait(turn, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
+        self.verify.wait(pass, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
     }
 
     fn start(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         config: &Config,
         app: &AppDecision,
         plan: Plan,
@@ -421,8 +421,8 @@ impl Job {
             Some(call) => vec![call.address.addr],
             None => plan.desired.iter().map(|address| address.addr).collect(),
         };
-        self.state.start(turn);
-        turn.out.report(config, Some(&self.app), ReportKind::Started { reason, attempt, publish });
+        self.state.start(pass);
+        pass.out.report(config, Some(&self.app), ReportKind::Started { reason, attempt, publish });
         let input = RunInput {
             generation,
             attempt,
@@ -430,7 +430,7 @@ impl Job {
             guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
             change: Some((self.record(), &plan.change)),
             about: call.map(|call| call.event(&self.app)),
-            ..RunInput::new(config, turn.now, turn.world, Some(app), reason)
+            ..RunInput::new(config, pass.now, pass.world, Some(app), reason)
         };
         input.run()
     }

@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use crate::delivery::inputs::world::{AppDecision, Verified};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::Action;
 use crate::delivery::runs::waiting::Waiting;
 use crate::safety::addresses::{Address, has_instance};
@@ -38,12 +38,12 @@ impl Verify {
     /// Requests probes where needed. Returns `None` when the run may start.
     pub fn wait(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         app: &AppDecision,
         published: Option<&[Address]>,
         desired: &[Address],
     ) -> Option<Waiting> {
-        let now = turn.now;
+        let now = pass.now;
         let is_affected =
             |it: &&Instance| published.is_none_or(|set| has_instance(set, it)) || has_instance(desired, it);
         // The deadtime rule has just probed a silent member.
@@ -59,10 +59,10 @@ impl Verify {
         }
         if current.is_none() || round.requested + REQUEST_AGAIN_AFTER <= now {
             round.requested = now;
-            turn.out.actions.push_back(Action::Verify { app: app.name.clone(), since: round.since });
+            pass.out.actions.push_back(Action::Verify { app: app.name.clone(), since: round.since });
         }
         self.0 = Some(round);
-        turn.wake_at(Some(round.requested + REQUEST_AGAIN_AFTER));
+        pass.wake_at(Some(round.requested + REQUEST_AGAIN_AFTER));
         let pending = probes.iter().filter(|probe| !round.includes(probe));
         Some(Waiting::Verify { nodes: pending.map(|probe| probe.node.clone()).collect() })
     }

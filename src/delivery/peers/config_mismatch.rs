@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::delivery::inputs::config::{Config, Place};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::ReportKind;
 use crate::time::Instant;
 
@@ -18,14 +18,14 @@ pub struct ConfigMismatch {
 
 impl ConfigMismatch {
     /// `with` is the runner if the sets differ now.
-    pub fn update(&mut self, turn: &mut Turn<'_>, config: &Config, app: &str, with: Option<&str>) {
-        let can_judge = config.place == Place::One && turn.world.may_act.is_ok();
-        let with = with.filter(|&runner| can_judge && runner != turn.world.node);
+    pub fn update(&mut self, pass: &mut Pass<'_>, config: &Config, app: &str, with: Option<&str>) {
+        let can_judge = config.place == Place::One && pass.world.may_act.is_ok();
+        let with = with.filter(|&runner| can_judge && runner != pass.world.node);
         let Some(with) = with else { return *self = Self::default() };
-        let since = *self.since.get_or_insert(turn.now);
-        if turn.has_reached(since + config.timeout + TOLERATED) && !self.reported {
+        let since = *self.since.get_or_insert(pass.now);
+        if pass.has_reached(since + config.timeout + TOLERATED) && !self.reported {
             self.reported = true;
-            turn.out.report(config, Some(app), ReportKind::Differs { with: with.into() });
+            pass.out.report(config, Some(app), ReportKind::Differs { with: with.into() });
         }
     }
 

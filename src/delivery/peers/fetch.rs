@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::delivery::records::alert_log::SavedAlert;
 use crate::delivery::records::record::{Record, Said};
 use crate::delivery::records::replica::MissingRun;
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::Action;
 use crate::encoding::json::objects;
 use crate::limits::FETCH_PEERS_MAX;
@@ -59,7 +59,7 @@ impl Fetcher {
     /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared records.
     pub fn update<'a>(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         keys: &[&str],
         missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
     ) {
@@ -70,29 +70,29 @@ impl Fetcher {
         let can_answer =
             |m: &&Member| m.state.is_running() && m.heard && shares_a_job(m) && serves_records(m);
         let peers: Vec<&Rc<str>> =
-            turn.world.others().filter(can_answer).map(|member| &member.name).collect();
-        self.track(turn, &peers);
+            pass.world.others().filter(can_answer).map(|member| &member.name).collect();
+        self.track(pass, &peers);
         if self.is_asking || peers.is_empty() {
             return;
         }
-        if let Some(node) = peer_for_missing_run(turn, &peers, missing).or_else(|| self.next_peer(turn)) {
+        if let Some(node) = peer_for_missing_run(pass, &peers, missing).or_else(|| self.next_peer(pass)) {
             self.is_asking = true;
-            turn.out.actions.push_back(Action::FetchRecords { node });
+            pass.out.actions.push_back(Action::FetchRecords { node });
         }
     }
 
-    fn track(&mut self, turn: &mut Turn<'_>, peers: &[&Rc<str>]) {
+    fn track(&mut self, pass: &mut Pass<'_>, peers: &[&Rc<str>]) {
         self.peers.retain(|(node, _)| peers.contains(&node));
         while self.peers.len() < peers.len().min(FETCH_PEERS_MAX) {
-            let node = peers[turn.out.rng.below(peers.len())];
+            let node = peers[pass.out.rng.below(peers.len())];
             if self.peers.iter().all(|(known, _)| known != node) {
                 self.peers.push((node.clone(), Peer::New));
             }
         }
     }
 
-    fn next_peer(&self, turn: &mut Turn<'_>) -> Option<Rc<str>> {
-        let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if turn.has_reached(retry_at));
+    fn next_peer(&self, pass: &mut Pass<'_>) -> Option<Rc<str>> {
+        let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if pass.has_reached(retry_at));
         let silent = self.peers.iter().find(|(_, peer)| is_due(*peer)).map(|(node, _)| node);
         self.unasked_peer().or(silent).cloned()
     }
@@ -117,15 +117,15 @@ impl Fetcher {
 
 /// The node that made the run is asked first, and after that any peer.
 fn peer_for_missing_run<'a>(
-    turn: &mut Turn<'_>,
+    pass: &mut Pass<'_>,
     peers: &[&Rc<str>],
     mut missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
 ) -> Option<Rc<str>> {
     let (node, run) = missing.find(|(_, run)| {
-        turn.now < run.lost_at && run.asked_at.is_none_or(|at| turn.has_reached(at + ASK_AGAIN_AFTER))
+        pass.now < run.lost_at && run.asked_at.is_none_or(|at| pass.has_reached(at + ASK_AGAIN_AFTER))
     })?;
-    let is_first = run.asked_at.replace(turn.now).is_none();
-    let peer = if is_first && peers.contains(&node) { node } else { peers[turn.out.rng.below(peers.len())] };
+    let is_first = run.asked_at.replace(pass.now).is_none();
+    let peer = if is_first && peers.contains(&node) { node } else { peers[pass.out.rng.below(peers.len())] };
     Some(peer.clone())
 }
 

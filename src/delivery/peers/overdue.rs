@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use crate::delivery::inputs::config::Config;
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::Action;
 use crate::time::Instant;
 
@@ -24,11 +24,11 @@ impl Overdue {
         Self { since: now, ask_at: now + config.debounce.max(config.min_interval) + SLACK }
     }
 
-    pub fn update(&mut self, turn: &mut Turn<'_>, runner: &str) {
-        if turn.has_reached(self.ask_at) {
-            turn.out.actions.push_back(Action::FetchTags { node: runner.into() });
-            self.ask_at = turn.now + turn.now.since(self.since);
-            turn.wake_at(Some(self.ask_at));
+    pub fn update(&mut self, pass: &mut Pass<'_>, runner: &str) {
+        if pass.has_reached(self.ask_at) {
+            pass.out.actions.push_back(Action::FetchTags { node: runner.into() });
+            self.ask_at = pass.now + pass.now.since(self.since);
+            pass.wake_at(Some(self.ask_at));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::tag::{self, Availability, Tag};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::waiting::Waiting;
 use crate::limits::PEER_RUNS_MAX;
 use crate::tags::Name;
@@ -25,19 +25,19 @@ struct PeerRun {
 }
 
 impl PeerRuns {
-    pub fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config) {
+    pub fn read_tags(&mut self, pass: &mut Pass<'_>, config: &Config) {
         self.0.retain(|run| {
-            let expired = turn.has_reached(run.until);
-            match turn.world.member(&run.node).and_then(|member| Tag::of(member, &run.key)) {
+            let expired = pass.has_reached(run.until);
+            match pass.world.member(&run.node).and_then(|member| Tag::of(member, &run.key)) {
                 // An expired run stays while its tag does, or it would be taken for a new one.
                 Some(tag) if tag.state == Availability::Running => tag.number == run.number,
                 Some(tag) if tag.number >= run.number => false,
                 _ => !expired,
             }
         });
-        let until = turn.now + config.patience();
+        let until = pass.now + config.patience();
         let is_ours = |key: &str| *tag::split_key(key).0 == *config.name;
-        for member in turn.world.others() {
+        for member in pass.world.others() {
             let tags = member.tags().starting(Name::Handler(&config.name));
             for (key, value) in tags.filter(|(key, _)| is_ours(key)) {
                 if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
@@ -45,7 +45,7 @@ impl PeerRuns {
                     && self.0.len() < PEER_RUNS_MAX
                 {
                     self.0.push(PeerRun { node: member.name.clone(), key: key.into(), number, until });
-                    turn.wake_at(Some(until));
+                    pass.wake_at(Some(until));
                 }
             }
         }

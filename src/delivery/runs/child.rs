@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::context::{Outbox, Turn};
+use super::context::{Outbox, Pass};
 use super::output::{Action, LastRun, ReportKind, RunId, Signal};
 use super::retry::RunResult;
 use super::run::Run;
@@ -48,30 +48,30 @@ impl Child {
         Self { id, app, started: now, stage: Stage::Running { term_at }, secrets: Secrets::of(config) }
     }
 
-    pub fn enforce_timeout(&mut self, turn: &mut Turn<'_>, config: &Config) {
-        let next = turn.now + GRACE;
+    pub fn enforce_timeout(&mut self, pass: &mut Pass<'_>, config: &Config) {
+        let next = pass.now + GRACE;
         let app = self.app.as_deref();
         match self.stage {
-            Stage::Running { term_at } if turn.has_reached(term_at) => {
-                self.signal(turn, Signal::Term);
-                turn.out.report(config, app, ReportKind::TimedOut { after: config.timeout });
+            Stage::Running { term_at } if pass.has_reached(term_at) => {
+                self.signal(pass, Signal::Term);
+                pass.out.report(config, app, ReportKind::TimedOut { after: config.timeout });
                 self.stage = Stage::Terminated { kill_at: next };
             }
-            Stage::Terminated { kill_at } if turn.has_reached(kill_at) => {
-                self.signal(turn, Signal::Kill);
+            Stage::Terminated { kill_at } if pass.has_reached(kill_at) => {
+                self.signal(pass, Signal::Kill);
                 self.stage = Stage::Killed { stuck_at: next };
             }
-            Stage::Killed { stuck_at } if turn.has_reached(stuck_at) => {
-                turn.out.report(config, app, ReportKind::TimedOut { after: turn.now.since(self.started) });
+            Stage::Killed { stuck_at } if pass.has_reached(stuck_at) => {
+                pass.out.report(config, app, ReportKind::TimedOut { after: pass.now.since(self.started) });
                 self.stage = Stage::Stuck;
             }
             _ => {}
         }
     }
 
-    fn signal(&self, turn: &mut Turn<'_>, signal: Signal) {
-        turn.out.actions.push_back(Action::Signal { id: self.id, signal });
-        turn.wake_at(Some(turn.now + GRACE));
+    fn signal(&self, pass: &mut Pass<'_>, signal: Signal) {
+        pass.out.actions.push_back(Action::Signal { id: self.id, signal });
+        pass.wake_at(Some(pass.now + GRACE));
     }
 
     pub fn is_stuck(&self) -> bool {

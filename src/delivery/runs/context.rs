@@ -12,7 +12,7 @@ use crate::rng::Rng;
 use crate::time::{Instant, earliest};
 
 /// One pass over all handlers.
-pub struct Turn<'a> {
+pub struct Pass<'a> {
     pub now: Instant,
     pub world: &'a World<'a>,
     pub out: &'a mut Outbox,
@@ -45,7 +45,7 @@ pub struct HandlerContext<'a> {
     pub alert_waited_too_long: bool,
 }
 
-impl Turn<'_> {
+impl Pass<'_> {
     /// Whether `deadline` has come. If not, another pass is scheduled for then.
     pub fn has_reached(&mut self, deadline: Instant) -> bool {
         self.wake_at(Some(deadline));

@@ -5,7 +5,7 @@ use core::time::Duration;
 use serde::Serialize;
 
 use super::child::Child;
-use super::context::{Outbox, Turn};
+use super::context::{Outbox, Pass};
 use super::output::{Action, ReportKind, RunId, Signal};
 use super::retry::{RunResult, retry_after};
 use super::run::Run;
@@ -65,25 +65,25 @@ objects! {
 
 impl Retest {
     /// Returns the position of the app to test now, if a dry run is due.
-    pub fn poll(&mut self, turn: &mut Turn<'_>, config: &Config) -> Option<usize> {
+    pub fn poll(&mut self, pass: &mut Pass<'_>, config: &Config) -> Option<usize> {
         let every = config.retest?;
         let settings = settings_hash(config);
         if settings != self.last.settings {
-            self.cancel(turn.out);
+            self.cancel(pass.out);
             let failure = self.last.failure.take();
             *self = Self { last: SavedRetest { settings, passed: None, failure }, ..Self::default() };
         }
         let age =
-            self.last.passed.and_then(|at| turn.world.unix_now.checked_sub(at)).map(Duration::from_secs);
+            self.last.passed.and_then(|at| pass.world.unix_now.checked_sub(at)).map(Duration::from_secs);
         let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
         let spread = SPREAD.min(every / 2);
-        let due = *self.due.get_or_insert_with(|| turn.now + left + turn.out.rng.duration_below(spread));
-        (self.child.is_none() && turn.has_reached(due)).then_some(self.next_app)
+        let due = *self.due.get_or_insert_with(|| pass.now + left + pass.out.rng.duration_below(spread));
+        (self.child.is_none() && pass.has_reached(due)).then_some(self.next_app)
     }
 
-    pub fn start(&mut self, turn: &mut Turn<'_>, config: &Config, run: Run) {
-        self.child = Some(Box::new(Child::start(turn.now, turn.out, config, None, run)));
-        self.started_unix = turn.world.unix_now;
+    pub fn start(&mut self, pass: &mut Pass<'_>, config: &Config, run: Run) {
+        self.child = Some(Box::new(Child::start(pass.now, pass.out, config, None, run)));
+        self.started_unix = pass.world.unix_now;
     }
 
     /// Set while the handler is not tested yet, because its dry run has to wait.

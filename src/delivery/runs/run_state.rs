@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::context::{Outbox, Turn};
+use super::context::{Outbox, Pass};
 use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
 use super::retry::{RetryState, RunResult, retry_after};
 use super::waiting::Waiting;
@@ -35,13 +35,13 @@ impl RunState {
         Self { key: tag::key(&config.name, app).into(), app: app.map(Into::into), ..Self::default() }
     }
 
-    pub fn update_availability(&mut self, turn: &mut Turn<'_>, running: bool, hands_over: bool) {
-        self.orphan_until.take_if(|until| turn.has_reached(*until));
+    pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, hands_over: bool) {
+        self.orphan_until.take_if(|until| pass.has_reached(*until));
         self.availability = if running || self.orphan_until.is_some() {
             Availability::Running
         } else if hands_over || self.retry.gave_up {
             Availability::Unable
-        } else if self.retry.paused_until.is_some_and(|until| !turn.has_reached(until)) {
+        } else if self.retry.paused_until.is_some_and(|until| !pass.has_reached(until)) {
             Availability::Paused
         } else {
             Availability::Idle
@@ -96,20 +96,20 @@ impl RunState {
     }
 
     /// Notes what the next run is waiting for, and logs an unexpected wait once.
-    pub fn wait(&mut self, turn: &mut Turn<'_>, config: &Config, waiting: Option<Waiting>) {
+    pub fn wait(&mut self, pass: &mut Pass<'_>, config: &Config, waiting: Option<Waiting>) {
         if let Some(new) = waiting.as_ref().filter(|new| new.is_logged() && self.waiting != waiting) {
-            turn.out.report(config, self.app.as_deref(), ReportKind::Waits(new.clone()));
+            pass.out.report(config, self.app.as_deref(), ReportKind::Waits(new.clone()));
         }
-        turn.wake_at(waiting.as_ref().and_then(Waiting::until));
+        pass.wake_at(waiting.as_ref().and_then(Waiting::until));
         self.waiting = waiting;
     }
 
     /// Notes that a run starts. The caller reports that.
-    pub fn start(&mut self, turn: &Turn<'_>) {
-        let run = LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() };
+    pub fn start(&mut self, pass: &Pass<'_>) {
+        let run = LastRun { started: pass.now, ended: None, exit: None, ok: false, output: Box::default() };
         self.last = Some(Box::new(run));
         self.waiting = None;
-        self.started_unix = turn.world.unix_now;
+        self.started_unix = pass.world.unix_now;
     }
 
     /// Returns whether the last run, which has failed, is repeated when it asked to be, without counting.

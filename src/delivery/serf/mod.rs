@@ -12,7 +12,7 @@ use super::inputs::config::{Config, Place};
 use super::inputs::env_file::Variables;
 use super::inputs::tag::{Hash, Tag};
 use super::inputs::world::World;
-use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::context::{HandlerContext, Outbox, Pass};
 use super::runs::output::{HandlerStatus, Phase, ReportKind};
 use super::runs::retry::RunResult;
 use super::runs::run::Run;
@@ -39,13 +39,13 @@ impl SerfQueue {
     /// Queues the new member events, and returns the run to start.
     pub fn update(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         new: &Flushed,
     ) -> Option<Run> {
         let config = handler.config;
-        let world = turn.world;
-        self.state.update_availability(turn, false, handler.hands_over);
+        let world = pass.world;
+        self.state.update_availability(pass, false, handler.hands_over);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         let is_runner = || {
             world.allows(config.place).is_ok()
@@ -54,7 +54,7 @@ impl SerfQueue {
         if !config.place.is_one() || is_runner() {
             let count = new.dropped + self.push(&new.calls, world.node, config);
             if count > 0 {
-                turn.out.report(config, None, ReportKind::Dropped { count });
+                pass.out.report(config, None, ReportKind::Dropped { count });
             }
         }
         if handler.busy.is_some() {
@@ -62,9 +62,9 @@ impl SerfQueue {
         }
         let call = self.calls.pop_front()?;
         self.runs = self.runs.saturating_add(1);
-        self.state.start(turn);
+        self.state.start(pass);
         let report = ReportKind::Started { reason: call.event.as_str(), attempt: 1, publish: Vec::new() };
-        turn.out.report(config, None, report);
+        pass.out.report(config, None, report);
         Some(run(config, world, &call, self.runs))
     }
 

@@ -7,7 +7,7 @@ use super::causes::announced_cause;
 use crate::check::AppState;
 use crate::check::cause::Cause;
 use crate::delivery::inputs::world::World;
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::membership::Member;
 use crate::tags::{Name, to_text};
 use crate::view;
@@ -34,14 +34,14 @@ impl<'a> Maintenance<'a> {
     }
 
     /// A failed member is off by plan if it has the turn to reboot, or if all its apps are in maintenance.
-    pub(super) fn of_failed_node(&self, turn: &mut Turn<'_>, member: &Member) -> Option<String> {
-        if member.tags().has(Name::Until) && !has_expired(turn, member) {
+    pub(super) fn of_failed_node(&self, pass: &mut Pass<'_>, member: &Member) -> Option<String> {
+        if member.tags().has(Name::Until) && !has_expired(pass, member) {
             return Some(self.of_reboot(member));
         }
 
         let mut plan = self.set_by_peer(member, "*");
         for (app, state) in member.tags().each(Name::App) {
-            let is_set_locally = is_maint(state) && !has_expired(turn, member);
+            let is_set_locally = is_maint(state) && !has_expired(pass, member);
             plan = match self.set_by_peer(member, app) {
                 Some(plan) => Some(plan),
                 None if is_set_locally => Some(self.set_locally(member, app)),
@@ -84,16 +84,16 @@ fn withdrawals<'a>(world: &World<'a>) -> Vec<Withdrawal<'a>> {
 }
 
 /// Whether the maintenance in a failed member's last tags is over.
-fn has_expired(turn: &mut Turn<'_>, member: &Member) -> bool {
+fn has_expired(pass: &mut Pass<'_>, member: &Member) -> bool {
     let tags = member.tags();
     let end_unix =
         [Name::MaintEnd, Name::Until].into_iter().find_map(|name| tags.get(name)?.parse::<u64>().ok());
 
     let end = match end_unix {
-        Some(end_unix) => turn.now + Duration::from_secs(end_unix.saturating_sub(turn.world.unix_now)),
+        Some(end_unix) => pass.now + Duration::from_secs(end_unix.saturating_sub(pass.world.unix_now)),
         None => member.since + MAINT_ASSUMED,
     };
-    turn.has_reached(end)
+    pass.has_reached(end)
 }
 
 fn is_maint(state: &str) -> bool {

@@ -12,7 +12,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, SavedEvent, one_line};
 use crate::delivery::inputs::world::{NOT_REACHABLE, ONLY_PICORED_FAILED, World};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::limits::{APPS_MAX, OUTAGES_MAX};
 use crate::membership::Member;
 use crate::tags::Name;
@@ -59,8 +59,8 @@ struct LocalState {
 }
 
 /// What one review works with.
-struct Review<'a, 'turn> {
-    turn: &'a mut Turn<'turn>,
+struct Review<'a, 'pass> {
+    pass: &'a mut Pass<'pass>,
     publication: Publication<'a>,
     maintenance: Maintenance<'a>,
     events: Vec<Occurrence>,
@@ -79,22 +79,22 @@ impl Outages {
     /// Brings the outages up to date. Returns an event for each change, after the `news` that end no outage.
     pub fn review(
         &mut self,
-        turn: &mut Turn<'_>,
+        pass: &mut Pass<'_>,
         publication: Publication<'_>,
         news: &[Occurrence],
     ) -> Vec<Occurrence> {
-        let world = turn.world;
+        let world = pass.world;
         self.local.retain(|state| state.app.as_deref().is_none_or(|app| world.app(app).is_some()));
 
         if self.audience == Audience::People {
-            self.review_turns(turn);
+            self.review_turns(pass);
         }
 
         let mut events = news.to_vec();
         events.retain(|event| !self.iter().any(|alarm| event.replaces(alarm)));
         events.extend(self.close_ended(world));
 
-        let mut review = Review { turn, publication, maintenance: Maintenance::new(world), events };
+        let mut review = Review { pass, publication, maintenance: Maintenance::new(world), events };
         for member in world.members {
             self.review_member(&mut review, member);
         }
@@ -107,13 +107,13 @@ impl Outages {
         review.events
     }
 
-    fn review_turns(&mut self, turn: &mut Turn<'_>) {
-        self.turns.update(turn);
+    fn review_turns(&mut self, pass: &mut Pass<'_>) {
+        self.turns.update(pass);
 
         // The quorum returns a moment after the server, whose turn may be over by then.
         let lacks_quorum = self.local.iter().any(|state| state.kind == EventKind::NoQuorum);
         let due = self.quorum_due.or(self.turns.end_of_reboot());
-        self.quorum_due = due.filter(|&due| lacks_quorum && !turn.has_reached(due));
+        self.quorum_due = due.filter(|&due| lacks_quorum && !pass.has_reached(due));
     }
 
     fn review_member(&mut self, review: &mut Review<'_, '_>, member: &Member) {
@@ -143,7 +143,7 @@ impl Outages {
         topic: EventKind,
         app: Option<&str>,
     ) {
-        let world = review.turn.world;
+        let world = review.pass.world;
         let Some(kind) = self.state_of(world, member, topic, app) else { return };
 
         if kind.is_alarm() {
@@ -161,13 +161,13 @@ impl Outages {
         kind: EventKind,
         app: Option<&str>,
     ) -> Outage {
-        let Review { turn, publication, maintenance, .. } = review;
-        let world = turn.world;
+        let Review { pass, publication, maintenance, .. } = review;
+        let world = pass.world;
         let progress = self.turns.progress(member, app);
 
         let plan = match (kind, app) {
             (EventKind::NodeFailed, _) if progress.is_some() => maintenance.set_by_peer(member, "*"),
-            (EventKind::NodeFailed, _) => maintenance.of_failed_node(turn, member),
+            (EventKind::NodeFailed, _) => maintenance.of_failed_node(pass, member),
             (EventKind::AppMaint, Some(app)) => Some(maintenance.set_locally(member, app)),
             (EventKind::AppDown, Some(app)) => maintenance.set_by_peer(member, app),
             (EventKind::NoQuorum, _) => self.planned_loss_of_quorum(),
@@ -191,7 +191,7 @@ impl Outages {
                 None => Causes::default(),
             },
         };
-        let age_secs = if kind == EventKind::NodeFailed { turn.now.since(member.since).as_secs() } else { 0 };
+        let age_secs = if kind == EventKind::NodeFailed { pass.now.since(member.since).as_secs() } else { 0 };
 
         Outage {
             is_planned: plan.is_some(),

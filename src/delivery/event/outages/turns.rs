@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
-use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::context::Pass;
 use crate::membership::{Member, State};
 use crate::time::Instant;
 
@@ -34,7 +34,7 @@ pub(super) enum Progress {
 }
 
 impl Turns {
-    pub(super) fn update(&mut self, pass: &mut Turn<'_>) {
+    pub(super) fn update(&mut self, pass: &mut Pass<'_>) {
         let mut servers = Vec::new();
         for member in pass.world.members.iter().filter(|member| member.state != State::Left) {
             if let Some(tag) = TurnTag::of(member) {
@@ -44,7 +44,7 @@ impl Turns {
         self.0 = servers;
     }
 
-    fn review(&self, pass: &mut Turn<'_>, member: &Member, stage: Stage) -> ServerInTurn {
+    fn review(&self, pass: &mut Pass<'_>, member: &Member, stage: Stage) -> ServerInTurn {
         let is_off = member.state != State::Alive;
         let due_back = if is_off || stage == Stage::Checking {
             self.earlier_deadline(member).or(Some(pass.now + RETURN_MAX))
