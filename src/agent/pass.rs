@@ -105,7 +105,7 @@ impl Agent {
         self.end_turns(now);
         self.review_copies(now);
         for own in &mut self.apps {
-            own.review(now);
+            own.review(now, own.standing.situation);
         }
 
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).

@@ -405,7 +405,7 @@ impl App {
     }
 
     /// Whether the state is unknown because a check cannot be started. Other nodes then test the app
-    /// (`safety::decide`).
+    /// (`safety::ranking::choice`).
     pub fn is_untried(&self) -> bool {
         self.state == AppState::Unknown && self.has_untried_check()
     }

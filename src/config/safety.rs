@@ -11,8 +11,8 @@ use super::section::Section;
 use super::{lists, units, url};
 use crate::check::attempt::Target;
 use crate::safety::Config;
-use crate::safety::backup::Backup;
 use crate::safety::outside::Outside;
+use crate::safety::ranking::backup::Backup;
 
 pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     let section = file.child(&top::SAFETY, report);

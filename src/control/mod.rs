@@ -23,8 +23,8 @@ use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::copies::CopyState;
 use crate::safety::hand_over::Protection;
-use crate::safety::site::SiteState;
-use crate::view::Verdict;
+use crate::safety::ranking::Verdict;
+use crate::safety::ranking::site::SiteState;
 
 pub use request::{
     FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level, target_text, targets,

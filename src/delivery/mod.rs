@@ -39,7 +39,7 @@ pub use inputs::event_kind::{EventKind, MemberEvent, Role};
 pub use inputs::occurrence::Occurrence;
 use inputs::tag::{self, Availability, Hash, NUMBER_MAX, Tag};
 pub use inputs::world::{AppDecision, Verified, World};
-pub use job::{Job, ROLLOUT_TIME, audit};
+pub use job::{Job, audit};
 use peers::fetch::{Fetcher, SharedRecord};
 pub use records::record::{Change, Record};
 use runs::context::{Outbox, Pass};

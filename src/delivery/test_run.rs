@@ -22,10 +22,11 @@ use super::{Delivery, fence, serf};
 use crate::check::attempt::Exit;
 use crate::encoding::json;
 use crate::membership::Member;
+use crate::safety::ranking::Instance;
 use crate::safety::{Address, Decision};
 use crate::tags::{self, Name};
 use crate::time::Instant;
-use crate::view::{self, Instance};
+use crate::view;
 
 /// The value of `PICORED_EVENT` without `--event`.
 const TEST: &str = "test";
@@ -224,7 +225,7 @@ fn in_world_of(
     };
     let members: Vec<Member> = nodes(set).iter().map(member).collect();
     let overall = Decision { desired: Some(set.into()), ..Decision::default() };
-    let instances = view::instances(app, members.iter());
+    let instances = Instance::all(app, members.iter());
     let apps = [AppDecision { name: app.into(), instances, overall, ..AppDecision::default() }];
     let world = World {
         node,

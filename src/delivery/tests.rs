@@ -18,8 +18,8 @@ use core::time::Duration;
 use super::*;
 use crate::check::AppState;
 use crate::membership::State as MemberState;
+use crate::safety::ranking::Instance;
 use crate::safety::{Address, Addresses, Decision, Reason};
-use crate::view::Instance;
 
 fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -152,34 +152,14 @@ impl Scene {
             false if self.has_backups => AppState::Up,
             false => AppState::Down,
         };
-        let instance = |n: u8| Instance {
-            node: format!("n{n}").into(),
-            member: if self.failed.contains(&n) {
-                MemberState::Dead
+        let instance = |n: u8| {
+            let mut member = Member::new(&format!("n{n}"), (ip(n), 7946).into(), Instant::ZERO);
+            if self.failed.contains(&n) {
+                member.state = MemberState::Dead;
             } else if self.left.contains(&n) {
-                MemberState::Left
-            } else {
-                MemberState::Alive
-            },
-            app: state(n),
-            forced: false,
-            untried: false,
-            has_dropped: false,
-            withdrawn_by: None,
-            has_turn: false,
-            fault: None,
-            since: Instant::ZERO,
-            absences: Default::default(),
-            last_failure: None,
-            old_address: None,
-            finding: None,
-            latest: None,
-            hold: None,
-            probe: crate::view::Probe::Failed,
-            may_return: false,
-            is_behind: false,
-            strain: None,
-            addrs: vec![ip(n)],
+                member.state = MemberState::Left;
+            }
+            Instance::plain(&member, state(n), vec![ip(n)])
         };
         let address = |&n: &u8| Address { addr: ip(n), node: format!("n{n}").into() };
         let set = |set: &Option<Vec<u8>>| Some(set.as_ref()?.iter().map(address).collect());

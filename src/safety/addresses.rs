@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::view::Instance;
+use crate::safety::ranking::Instance;
 
 /// An address and the node that it belongs to. A fallback address has an empty node name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -7,10 +7,9 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::encoding::names::names;
-use crate::membership::{Member, Membership, State};
+use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// The time that a returning server gets to learn of a newer version. The runner does not add it before.
 pub const LEARNING_TIME: Duration = Duration::from_secs(15);
@@ -119,19 +118,6 @@ pub fn is_kept_out(member: &Member, app: &str) -> bool {
 /// Whether `member` says that any of its copies is not like the others.
 pub fn differs(member: &Member) -> bool {
     member.state.is_running() && member.tags().each(Name::Copy).next().is_some()
-}
-
-pub fn mark_behind(membership: &Membership, app: &str, instances: &mut [Instance]) {
-    let version_of = |instance: &Instance| {
-        membership.member(&instance.node).map(|member| Version::of(member, app)).unwrap_or_default()
-    };
-
-    let newest = instances.iter().map(version_of).fold(Version::default(), Version::newest);
-    if newest != Version::default() {
-        for instance in instances {
-            instance.is_behind = version_of(instance).is_behind(newest);
-        }
-    }
 }
 
 /// Another server of the app.

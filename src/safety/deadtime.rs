@@ -7,11 +7,10 @@
 use core::time::Duration;
 
 use super::Config;
-use super::decide::Probe;
+use super::ranking::{Instance, Probe};
 use super::voters::{Voters, Votes};
 use crate::membership::{State, Watch};
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// Probes of a suspect's endpoint overlap, so that lost packets cannot hide a server that answers. This many begin one
 /// second apart, and each repeats after as many seconds.

@@ -3,10 +3,10 @@
 //! `delivery/fence.rs` runs the handler.
 
 use super::addresses::Address;
-use super::site::takes_more_visitors;
+use super::ranking::site::takes_more_visitors;
 use super::{AppPolicy, Verify};
 use crate::check::{self, AppState};
-use crate::view::Instance;
+use crate::safety::ranking::Instance;
 
 pub struct App<'a> {
     pub me: &'a str,

@@ -4,7 +4,7 @@
 
 use super::{AppPolicy, Decision};
 use crate::encoding::names::names;
-use crate::view::{Instance, Rank, Verdict};
+use crate::safety::ranking::{Instance, Rank, Verdict};
 
 names! {
     /// What the last test has found about a site on this server.
@@ -42,7 +42,7 @@ impl Protection {
 /// server waits for its verdict, because its visitors would overload the next. So does a primary, because two servers
 /// must not take turns with its visitors.
 pub fn mark(server: &Instance, has_failed_suddenly: bool, all: &[Instance], policy: &AppPolicy) -> Mark {
-    let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain.is_none();
+    let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain().is_none();
     let has_well_peer = all.iter().any(|other| other.node != server.node && is_well(other));
     let has_primary = policy.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
     let must_serve = has_primary || server.forced || server.is_overloaded();
@@ -81,5 +81,5 @@ pub fn is_out(server: &Instance) -> bool {
 
 /// Whether `other` may get the visitors of `server`. Between two strained servers, that would only add load.
 pub fn takes_over(other: &Instance, server: &Instance) -> bool {
-    other.node != server.node && !is_out(other) && (other.strain.is_none() || server.strain.is_none())
+    other.node != server.node && !is_out(other) && (other.strain().is_none() || server.strain().is_none())
 }

@@ -1,30 +1,24 @@
 //! The safety rules. A rule that prevents a change returns a [`Reason`]. `src/README.md` explains each rule.
 //!
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
-//! - Which addresses are desired: [`publish`] calls [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`]
-//!   and [`max_remove`].
+//! - Which addresses are desired: [`ranking`], which also calls [`stranger`] and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
-//! - How the site is as a whole, and whether it can spare a server: [`site`]. Whether this one is in: [`standing`].
 //! - Whether this server refuses its visitors: [`fence`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, [`steadiness`] orders backups,
 //!   and [`addresses`] has the set operations.
 
 pub mod addresses;
-pub mod backup;
 pub mod copies;
 pub mod deadtime;
-pub mod decide;
 pub mod fence;
 pub mod hand_over;
 pub mod max_remove;
 pub mod outside;
-pub mod publish;
 pub mod quorum;
+pub mod ranking;
 mod reason;
 pub mod self_check;
 pub mod settle;
-pub mod site;
-pub mod standing;
 pub mod steadiness;
 pub mod stranger;
 pub mod verify;
@@ -89,7 +83,7 @@ pub struct AppPolicy {
     /// `None` turns the rule off. It needs `verify`.
     pub outside: Option<outside::Outside>,
     /// `None` publishes every good server.
-    pub backup: Option<backup::Backup>,
+    pub backup: Option<ranking::backup::Backup>,
 }
 
 /// An app's public endpoint, without the address.

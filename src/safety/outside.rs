@@ -19,9 +19,9 @@ use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
+use crate::safety::ranking::Instance;
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// The observers of one server.
 const OBSERVERS: usize = 2;

@@ -1,6 +1,6 @@
 //! The witness and quorum rules: they decide whether this node's side of the cluster may act.
 
-use super::decide::Probe;
+use super::ranking::Probe;
 use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;

@@ -3,17 +3,18 @@
 mod backup;
 mod decide;
 mod fence;
+mod instance;
 mod node_rules;
 mod site;
 mod standing;
 mod stranger;
 mod verify;
 
-use super::decide::{Facts, Probe};
+use super::ranking::choice::{self, Facts};
+use super::ranking::{Instance, Probe};
 use super::*;
 use crate::check::AppState;
-use crate::membership::State;
-use crate::view::Instance;
+use crate::membership::{Member, State};
 
 impl Default for Config {
     /// The defaults of the configuration file.
@@ -38,15 +39,10 @@ impl Default for Config {
 
 /// Decides without holds: failed nodes failed long ago and do not serve.
 fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPolicy) -> Decision {
-    crate::safety::decide::decide(&case(instances, published, policy, &|_| Probe::Failed))
+    choice::decide(&case(instances, published, policy))
 }
 
-fn case<'a>(
-    instances: &'a [Instance],
-    published: Option<&'a [Address]>,
-    policy: &'a AppPolicy,
-    tried: &'a dyn Fn(&Instance) -> Probe,
-) -> Facts<'a> {
+fn case<'a>(instances: &'a [Instance], published: Option<&'a [Address]>, policy: &'a AppPolicy) -> Facts<'a> {
     let node_down_after = Duration::from_secs(5);
     let incumbents = published.unwrap_or_default();
     Facts {
@@ -57,8 +53,12 @@ fn case<'a>(
         policy,
         node_down_after,
         has_majority: true,
-        probe: tried,
+        recalled: &[],
     }
+}
+
+fn probed(instances: &[Instance], probe: Probe) -> Vec<Instance> {
+    instances.iter().map(|instance| Instance { probe, ..instance.clone() }).collect()
 }
 
 /// The instant `secs` seconds after time zero.
@@ -71,29 +71,8 @@ fn ip(last: u8) -> IpAddr {
 }
 
 fn instance(node: u8, member: State, app: AppState) -> Instance {
-    Instance {
-        node: format!("n{node}").into(),
-        member,
-        app,
-        forced: false,
-        untried: false,
-        has_dropped: false,
-        withdrawn_by: None,
-        has_turn: false,
-        fault: None,
-        since: crate::time::Instant::ZERO,
-        absences: Default::default(),
-        last_failure: None,
-        old_address: None,
-        finding: None,
-        latest: None,
-        hold: None,
-        probe: crate::view::Probe::Failed,
-        may_return: false,
-        is_behind: false,
-        strain: None,
-        addrs: vec![ip(node)],
-    }
+    let alive = Member::new(&format!("n{node}"), (ip(node), 7946).into(), Instant::ZERO);
+    Instance { member, ..Instance::plain(&alive, app, vec![ip(node)]) }
 }
 
 fn set(nodes: &[u8]) -> Addresses {
@@ -246,10 +225,7 @@ fn all_down_waits_for_an_instance_without_a_check_result() {
 fn a_failed_node_counts_as_published_if_the_published_set_is_unknown() {
     let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, AppState::Up)];
     let policy = policy(MinUp::Count(1), AllDown::Empty);
-    let decided = |tried: Probe| {
-        let tried = |_: &Instance| tried;
-        crate::safety::decide::decide(&case(&instances, None, &policy, &tried)).desired
-    };
+    let decided = |tried| decide(&probed(&instances, tried), None, &policy).desired;
     assert_eq!(decided(Probe::Pending), Some(set(&[1, 2])));
     assert_eq!(decided(Probe::Answered), Some(set(&[1, 2])));
     assert_eq!(decided(Probe::Failed), Some(set(&[1])));
@@ -295,9 +271,8 @@ fn a_reason_prints_as_a_sentence() {
 fn the_first_run_publishes_no_failed_node_that_was_never_up() {
     for (app, expected) in [(AppState::Up, set(&[1, 2])), (AppState::Unknown, set(&[1]))] {
         let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, app)];
-        let policy = keep_one();
-        let case = case(&instances, None, &policy, &|_| Probe::Answered);
-        assert_eq!(crate::safety::decide::decide(&case).desired, Some(expected), "{app:?}");
+        let found = decide(&probed(&instances, Probe::Answered), None, &keep_one());
+        assert_eq!(found.desired, Some(expected), "{app:?}");
     }
 }
 
@@ -332,8 +307,8 @@ fn the_last_ipv4_addresses_stay_beside_a_server_with_only_ipv6() {
     }
 }
 
-fn backup_of_one() -> crate::safety::backup::Backup {
-    crate::safety::backup::Backup { publish_max: 1, prefer: Vec::new() }
+fn backup_of_one() -> crate::safety::ranking::backup::Backup {
+    crate::safety::ranking::backup::Backup { publish_max: 1, prefer: Vec::new() }
 }
 
 #[test]

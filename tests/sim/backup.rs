@@ -1,7 +1,7 @@
 //! Primary and backup (`publish_max`). Each story lists every change of DNS, so a needless change fails it.
 
 use picored::delivery::{Config, Mode, Place};
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::failover::{at_rest, runner, time_until};
 use crate::node::Health;

@@ -1,6 +1,6 @@
 //! When a server closes its door, and when it opens it again. `doors.rs` judges these stories too.
 
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::doors::{self, LAPSE};
 use crate::node::{Behaviour, Health};

@@ -1,7 +1,7 @@
 //! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
 
 use picored::agent::HandOverJob;
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::engine::What;
 use crate::failover::at_rest;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use picored::membership::State;
 use picored::safety::AllDown;
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 use picored::wire::serf;
 use serde_json::Value;
 

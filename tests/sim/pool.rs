@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored::rng::Rng;
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::settings::Joins;
 use crate::world::{Down, World};

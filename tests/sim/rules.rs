@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use picored::delivery::Place;
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 use picored::safety::{AllDown, OnNoQuorum};
 
 use crate::electorate::Share;

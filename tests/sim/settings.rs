@@ -9,8 +9,8 @@ use picored::check::attempt::{Body, ExecTarget, HttpTarget, Target, Tls};
 use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
-use picored::safety::backup::Backup;
 use picored::safety::outside::Outside;
+use picored::safety::ranking::backup::Backup;
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
 

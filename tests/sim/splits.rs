@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::failover::at_rest;
 use crate::node::Health;

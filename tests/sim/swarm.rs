@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use picored::delivery::{Config, Place};
 use picored::rng::Rng;
-use picored::safety::backup::Backup;
 use picored::safety::outside::Outside;
+use picored::safety::ranking::backup::Backup;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
 use crate::disk::Memory;

@@ -1,6 +1,6 @@
 //! Stories in which turns and mails follow the verdicts on the servers.
 
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::failover::at_rest;
 use crate::node::Health;

@@ -5,7 +5,7 @@ use crate::agent::inputs::evidence::Evidence;
 use crate::agent::inputs::failures;
 use crate::delivery::AppDecision;
 use crate::safety::addresses::has_instance;
-use crate::safety::standing::Situation;
+use crate::safety::ranking::standing::Situation;
 
 /// Returns whether that changes the facts, so that the decision is out of date.
 pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> bool {
@@ -23,8 +23,7 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
         app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !has_instance(set, local));
     own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
 
-    let latest = own.latest();
-    own.situation =
+    let situation =
         Situation { need: app.need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
-    own.review(now) || has_changed || own.latest() != latest
+    own.review(now, situation) || has_changed
 }

@@ -11,10 +11,10 @@ use crate::history::span::{Authority, Observation, State};
 use crate::membership::State as Member;
 use crate::safety::addresses::Address;
 use crate::safety::hand_over::takes_over;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
+use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::{Instance, Verdict};
 
 /// What is known of one instance in this pass.
 struct Server<'a> {
@@ -158,7 +158,7 @@ impl Agent {
 impl Server<'_> {
     /// While the verdict on a member is open, its state stays as it was.
     fn state(&self) -> Option<State> {
-        let ServerStatus { verdict, contact, placement, is_strained, .. } = self.status;
+        let ServerStatus { verdict, contact, placement, strain, .. } = self.status;
         let previous = self.previous.map(|span| span.observation);
         let was_just_removed = previous.is_some_and(Observation::is_published) && self.published == Some(0);
 
@@ -180,7 +180,7 @@ impl Server<'_> {
             Verdict::Recovered | Verdict::Flapping => State::Recovered,
             Verdict::OldCopy if placement != Placement::Out => State::Up,
             Verdict::Strained | Verdict::Slow | Verdict::Flaky => State::Flaky,
-            Verdict::Failing if is_strained => State::Flaky,
+            Verdict::Failing if strain.is_some() => State::Flaky,
             Verdict::OldCopy | Verdict::Failing | Verdict::Down | Verdict::ForcedDown => State::Down,
         })
     }

@@ -4,6 +4,7 @@ use super::open_span::{OpenSpan, find};
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
 use crate::agent::{Agent, OwnApp};
 use crate::check::http::is_bad_gateway;
+use crate::delivery::AppDecision;
 use crate::history::span::{Authority, Observation, State};
 use crate::time::Instant;
 
@@ -71,8 +72,8 @@ impl Agent {
 
     /// A server under strain makes samples, which the others must fetch although they see no change.
     fn note_strain(&mut self, now: Instant) {
-        let mut instances = self.decisions.iter().flat_map(|app| &app.instances);
-        let has_strain = instances.any(|instance| instance.strain.is_some());
+        let has_strain =
+            self.decisions.iter().flat_map(AppDecision::statuses).any(|server| server.strain.is_some());
 
         if has_strain != self.history.schedule.expects_samples {
             self.history.schedule.expects_samples = has_strain;

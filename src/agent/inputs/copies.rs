@@ -3,7 +3,6 @@
 use super::evidence::Evidence;
 use crate::agent::logging::event_text;
 use crate::agent::logging::events::Event;
-use crate::agent::outputs::hints::announced_holds;
 use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::check::version::Reading;
@@ -11,6 +10,7 @@ use crate::delivery::{Delivery, EventKind};
 use crate::membership::{Knowledge, Member, Membership};
 use crate::safety::Reason;
 use crate::safety::copies::{self, CopyState, Facts, Peer, Version};
+use crate::safety::ranking::tags::HeldOut;
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -77,7 +77,7 @@ impl Agent {
             has_all_tags: self.membership.members().all(has_current_tags),
             is_unreadable: own.app.version() == Reading::Unreadable,
             has_failed,
-            is_held_out: announced_holds(&self.membership).iter().any(|(node, _)| **node == **me),
+            is_held_out: HeldOut::announced(&self.membership).iter().any(|(node, _)| **node == **me),
             is_turn_taken: self
                 .membership
                 .members()

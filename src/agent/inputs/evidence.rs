@@ -6,11 +6,10 @@ use crate::agent::OwnApp;
 use crate::agent::decisions::rule_state::NodeRules;
 use crate::membership::{Membership, Watch};
 use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
-use crate::safety::decide::Probe;
 use crate::safety::quorum::Partner;
+use crate::safety::ranking::{Instance, Probe, Probed};
 use crate::safety::verify::{Key, LastProbe, Purpose};
 use crate::time::Instant;
-use crate::view::{self, Fault, Instance};
 
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
@@ -22,23 +21,16 @@ pub struct Evidence<'a> {
 }
 
 impl<'a> Evidence<'a> {
-    /// Marks the silent instances, from the evidence that earlier passes have asked for.
-    pub fn mark_silent(&self, own: &OwnApp, instances: &mut [Instance]) {
-        for instance in instances {
-            if instance.may_be_up() && self.is_silent(own, instance) {
-                instance.fault = Some(Fault::Silent);
-            }
-        }
-    }
-
-    /// An answer at a server's other addresses must not keep one published that it has left.
-    pub fn drop_old_addresses(&self, own: &OwnApp, instances: &mut [Instance]) {
-        for instance in instances {
-            if let Some(old) = instance.old_address
-                && self.rules.probes.has_moved(own.name(), &instance.node)
-            {
-                instance.addrs.retain(|addr| *addr != old);
-            }
+    /// What the pings and probes have found that earlier passes have asked for.
+    pub fn probed(&self, own: &OwnApp, instance: &Instance) -> Probed {
+        let probes = &self.rules.probes;
+        let is_probed = instance.may_still_serve();
+        Probed {
+            result: if is_probed { self.probe_result(own, instance) } else { Probe::Failed },
+            is_only_open: is_probed
+                && probes.was_only_open(&Key::node(own.name(), &instance.node, Purpose::Failed)),
+            is_silent: self.is_silent(own, instance),
+            has_moved: instance.old_address.is_some() && probes.has_moved(own.name(), &instance.node),
         }
     }
 
@@ -46,7 +38,7 @@ impl<'a> Evidence<'a> {
     pub fn partner(&self, apps: &[OwnApp]) -> Option<Partner> {
         let (watch, mut is_silent) = (self.partner_watch()?, None);
         for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
-            let instances = view::instances(own.name(), self.membership.members());
+            let instances = Instance::all(own.name(), self.membership.members());
             let found = instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none());
             let Some(instance) = found else { continue };
             if self.rules.probes.has_moved(own.name(), &watch.node) {
@@ -61,19 +53,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// The verify rule's result for an instance.
-    pub fn probe_result(&self, own: &OwnApp, instance: &Instance) -> Probe {
-        if own.policy.verify.is_none() {
-            // Nothing says that a server has stopped serving an app just because its file has dropped it.
-            let is_assumed_up = instance.has_dropped && instance.member.is_running();
-            return if is_assumed_up { Probe::Answered } else { Probe::Failed };
-        }
-        // An open port may keep a server in DNS, but does not bring it back.
-        if instance.may_return
-            && self.rules.probes.was_only_open(&Key::node(own.name(), &instance.node, Purpose::Failed))
-        {
-            return Probe::Failed;
-        }
-
+    fn probe_result(&self, own: &OwnApp, instance: &Instance) -> Probe {
         let result = Probe::of(self.last_probe(own.name(), instance));
         // The deadtime rule's probes are more frequent.
         let watch = self.watch_of(instance);

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use crate::membership::{Member, Membership};
 use crate::safety::outside::{self, Observation};
 use crate::tags::Name;
-use crate::view::{Fault, Instance};
 
 /// Empty until the rule is turned on for the app.
 #[derive(Default)]
@@ -31,15 +30,12 @@ impl Observer {
         Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
-    /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
-    pub fn mark_unreachable(&self, membership: &Membership, me: &str, app: &str, instances: &mut [Instance]) {
-        let Some(Observations { removed, .. }) = self.0.as_deref() else { return };
-        for instance in instances.iter_mut().filter(|it| removed.contains(&it.node)) {
-            let observers = observers(membership, me, app);
-            if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
-                instance.fault = Some(Fault::Unreachable);
-            }
-        }
+    /// The removed servers, except for one that has no observer left.
+    pub fn unreachable(&self, membership: &Membership, me: &str, app: &str) -> Vec<Rc<str>> {
+        let Some(Observations { removed, .. }) = self.0.as_deref() else { return Vec::new() };
+        let is_observed =
+            |node: &&Rc<str>| observers(membership, me, app).iter().any(|other| **other != ***node);
+        removed.iter().filter(is_observed).cloned().collect()
     }
 }
 

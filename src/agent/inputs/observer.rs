@@ -11,10 +11,10 @@ use crate::agent::{Agent, OwnApp};
 use crate::check::attempt::Target;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
 use crate::safety::outside::{self, Observation, Outside, Reports, Verdict};
+use crate::safety::ranking::{Fault, Instance};
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::safety::{Reason, Verify};
 use crate::time::Instant;
-use crate::view::{Fault, Instance};
 
 impl Agent {
     /// Counts the probes that have ended. This comes first in a pass, so that the decision sees this node's new marks.

@@ -14,15 +14,13 @@ use crate::check::{self, App, AppState, Findings, Strain, Trend, names};
 use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
-use crate::safety::publish::Histories;
-use crate::safety::site::SiteState;
-use crate::safety::standing::{Facts, Situation, Standing};
+use crate::safety::ranking::Memory;
+use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
+use crate::safety::ranking::tags::SelfReport;
 use crate::safety::steadiness::LastFailure;
 use crate::safety::{self};
 use crate::time::Instant;
-use crate::view::Verdict;
 use core::net::IpAddr;
-use std::rc::Rc;
 
 pub struct OwnApp {
     pub app: App,
@@ -32,11 +30,8 @@ pub struct OwnApp {
     pub publish: Vec<IpAddr>,
     /// The previous state, to detect changes.
     announced: Announced,
-    pub removals: Histories,
-    /// When the rollout rule stops keeping the servers that have dropped the app.
-    pub drop_is_intended_at: Option<Instant>,
+    pub memory: Memory,
     pub standing: Standing,
-    pub situation: Situation,
     /// Why it is out although its checks pass, or what is wrong although it is in.
     standing_cause: Option<Box<str>>,
     /// The trend that this cause describes.
@@ -47,8 +42,6 @@ pub struct OwnApp {
     pub last_desired: Option<safety::Addresses>,
     /// Since when this server is known to be unpublished.
     pub left_dns_at: Option<Instant>,
-    /// The failed members that have been seen serving since their failure.
-    pub unchecked: Vec<Rc<str>>,
     pub logged: Logged,
     /// The tests of its names, as the log last reported them.
     logged_names: names::Verdict,
@@ -68,21 +61,18 @@ impl OwnApp {
         let announced = Announced::of(&app);
         Self {
             standing: Standing::default(),
-            situation: Situation::default(),
             standing_cause: None,
             trend: Trend::default(),
             reviewed: (app.state(), now),
             last_desired: None,
             left_dns_at: None,
-            unchecked: Vec::new(),
             copy_advice: None,
             app,
             number,
             policy: config.policy,
             publish: config.publish,
             announced,
-            removals: Default::default(),
-            drop_is_intended_at: None,
+            memory: Memory::default(),
             logged: Default::default(),
             logged_names: Default::default(),
             observer: Observer::default(),
@@ -98,88 +88,45 @@ impl OwnApp {
         &self.app.config().name
     }
 
-    /// Applies the ranking to the latest findings and the latest `situation`. Returns whether the tags change.
-    pub fn review(&mut self, now: Instant) -> bool {
-        let before = (self.state(), self.finding(), self.strain());
-        self.standing.update(now, facts(&self.app, &self.copy), self.situation);
-
-        let is_kept = self.standing.despite_failures.is_in();
-        if self.standing.ends_hold(now, self.app.findings(), self.situation) {
-            self.app.end_hold(now);
-        }
-        if is_kept {
-            self.app.forget_flaps();
-        }
-        self.app.set_in_demand(now, is_kept || self.situation.need.is_high());
+    /// Applies the ranking to the latest findings. Returns whether the tags change.
+    pub fn review(&mut self, now: Instant, situation: Situation) -> bool {
+        let before = (self.state(), self.report());
+        self.standing.situation = situation;
+        self.standing.review(now, &mut self.app, self.copy.state.has_missed_release());
 
         // The share of failures keeps changing, and a tag should not.
         let trend = self.app.findings().trend;
-        let is_news = core::mem::replace(&mut self.trend, trend) != trend || self.strain() != before.2;
-        if is_news || before.2 != Some(Strain::Kept) || self.standing_cause.is_none() {
+        let stays_kept = before.1.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
+        if !stays_kept || trend != self.trend || self.standing_cause.is_none() {
             self.standing_cause = self.standing_text(now).map(Into::into);
         }
+        self.trend = trend;
+
         if self.reviewed.0 != self.state() {
             self.reviewed = (self.state(), now);
         }
-        before != (self.state(), self.finding(), self.strain())
+        before != (self.state(), self.report())
     }
 
     /// The value of `a.APP`.
     pub fn state(&self) -> AppState {
-        if self.follows_checks() {
-            self.standing.state(self.facts(), self.app.state())
-        } else {
-            self.app.state()
-        }
+        self.standing.state(self.facts())
     }
 
     pub fn since(&self) -> Instant {
         self.reviewed.1
     }
 
-    pub fn finding(&self) -> Option<Verdict> {
-        self.standing.finding(self.facts()).filter(|_| self.follows_checks())
-    }
-
-    /// The value of `w.l.APP`.
-    pub fn latest(&self) -> Option<Verdict> {
-        if let Some(verdict) = self.hidden_failure() {
-            return (self.situation.need.site == SiteState::Down).then_some(verdict);
-        }
-        if self.finding().is_none() && self.follows_checks() && self.state() == AppState::Up {
-            // The others need to hear of a single failure only if a server has failed already.
-            let is_news = self.situation.need.site == SiteState::Degraded && self.app.has_just_failed();
-            return is_news.then_some(Verdict::Pending);
-        }
-
-        self.finding().filter(|finding| finding.fails_some_requests())?;
-        match self.app.findings().trend {
-            Trend::Mixed => None,
-            Trend::Passes if self.copy.state.has_missed_release() => Some(Verdict::OldCopy),
-            Trend::Passes if self.state() == AppState::Up => Some(Verdict::Well),
-            Trend::Passes => Some(Verdict::Recovered),
-            Trend::Fails => Some(Verdict::Failing),
-        }
-    }
-
-    /// What the other tags do not say about its failure. The others need that only to rank servers of which none is up.
-    fn hidden_failure(&self) -> Option<Verdict> {
-        let checks = self.app.findings();
-        let fails = checks.state == AppState::Down && self.app.has_just_failed();
-        match self.state() {
-            AppState::Maint if fails => Some(Verdict::Failing),
-            AppState::Down if checks.is_closed => Some(Verdict::Down),
-            _ => None,
-        }
+    pub fn report(&self) -> SelfReport {
+        self.standing.report(self.facts())
     }
 
     pub fn strain(&self) -> Option<Strain> {
-        self.standing.strain(self.facts()).filter(|_| self.follows_checks())
+        self.report().strain
     }
 
-    /// What the next process resumes. It would report an overload for a published server that has recovered.
     pub fn strain_to_save(&self) -> Option<Strain> {
-        self.strain().filter(|_| !(self.latest() == Some(Verdict::Well) && self.situation.is_desired))
+        self.standing.strain_to_save(self.facts())
     }
 
     pub fn copy_state(&self) -> CopyState {
@@ -200,19 +147,15 @@ impl OwnApp {
         let facts = self.facts();
         if self.standing.is_out_for_copy(facts)
             && facts.checks.state != AppState::Down
-            && self.follows_checks()
+            && facts.follows_checks
         {
             return Some(format!("its copy is behind; {}", self.copy_advice?));
         }
         self.standing.despite_failures.is_in().then(|| self.app.trouble_text(now)).flatten()
     }
 
-    fn facts(&self) -> Facts<'_> {
-        facts(&self.app, &self.copy)
-    }
-
-    fn follows_checks(&self) -> bool {
-        self.app.has_instance() && !self.app.is_forced() && self.app.state() != AppState::Maint
+    fn facts(&self) -> OwnFacts<'_> {
+        OwnFacts::of(&self.app, self.copy.state.has_missed_release())
     }
 
     /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
@@ -249,10 +192,6 @@ impl OwnApp {
     pub fn awaits_checks(&self) -> bool {
         self.app.has_instance() && self.state() == AppState::Unknown
     }
-}
-
-fn facts<'a>(app: &'a App, copy: &OwnCopy) -> Facts<'a> {
-    Facts { config: app.config(), checks: app.findings(), has_old_copy: copy.state.has_missed_release() }
 }
 
 /// The parts of an app's state whose change requires a new pass.

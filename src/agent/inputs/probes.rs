@@ -14,11 +14,11 @@ use crate::delivery::{AppDecision, Verified};
 use crate::limits::WATCHES_MAX;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
+use crate::safety::ranking::Instance;
 use crate::safety::verify::{
     HEALTHY_PEERS_MAX, Key, PROBE_TIMEOUT, Purpose, Step, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
 };
 use crate::time::Instant;
-use crate::view::Instance;
 
 impl Agent {
     /// Updates the list of endpoints to probe, and copies the results into the decisions.
@@ -64,7 +64,7 @@ impl Agent {
         let may_be_published =
             |it: &Instance| is_unknown || sets.iter().flatten().any(|set| has_instance(set, it));
         let probed = app.instances.iter().filter(|it| {
-            (it.may_still_serve() && (it.may_return || may_be_published(it)))
+            (it.may_still_serve() && (app.recalled.contains(&it.node) || may_be_published(it)))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
         let mut wanted: Vec<Wanted> = probed.filter_map(|it| prober.endpoint(it, Purpose::Failed)).collect();

@@ -11,9 +11,9 @@ use crate::limits::WATCHES_MAX;
 use crate::membership::Member;
 use crate::safety::addresses::has_instance;
 use crate::safety::deadtime::PROBES;
+use crate::safety::ranking::Instance;
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// Of all sites of one suspect, while they answer.
 const PROBES_PER_SECOND: usize = 16;

@@ -6,7 +6,7 @@ use super::events::Event;
 use super::{event_text, site_text};
 use crate::delivery::AppDecision;
 use crate::membership::Membership;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 use crate::safety::{Addresses, Reason};
 use crate::time::Instant;
 

@@ -14,10 +14,10 @@ use crate::control::{Block, Level, Reloaded};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::{MEMBERS_MAX, REASON_MAX};
 use crate::membership::{self, KeyChange, PacketLoss};
+use crate::safety::ranking::Instance;
 use crate::safety::{Address, Reason};
 use crate::text::duration;
 use crate::time::Instant;
-use crate::view::Instance;
 use crate::wire::crypt::KeyRing;
 
 /// What the deadtime rule has found.

@@ -3,7 +3,7 @@
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::LogEvent;
 use crate::control::Level;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
 
 /// Follows "the site is".

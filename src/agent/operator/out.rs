@@ -6,9 +6,10 @@ use crate::agent::Agent;
 use crate::check::AppState;
 use crate::delivery::inputs::tag;
 use crate::membership::{Member, State};
+use crate::safety::ranking::Fault;
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::{self, Fault};
+use crate::view;
 
 /// Since when each server has been out without a break, sorted by name.
 pub type OutSince = Vec<(Rc<str>, Instant)>;

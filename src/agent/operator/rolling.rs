@@ -19,12 +19,13 @@ use crate::control::{LEASE_SECS, Lapse, NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
 use crate::membership::{Member, State, Target};
-use crate::safety::site::{can_do_without, relieves};
+use crate::safety::ranking::Instance;
+use crate::safety::ranking::site::{can_do_without, relieves};
+use crate::safety::ranking::tags::has_reported_strain;
 use crate::safety::{MinUp, Reason, copies};
 use crate::tags::Name;
 use crate::text::duration;
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// A claim ends if the command line has not repeated its request for this long, for example after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
@@ -266,7 +267,7 @@ pub(super) fn turn_ends(member: &Member) -> Option<u64> {
 }
 
 fn may_await_repair(member: &Member, app: &str) -> bool {
-    copies::is_kept_out(member, app) || member.tags().has(Name::Strain(app))
+    copies::is_kept_out(member, app) || has_reported_strain(member, app)
 }
 
 /// Whether it is worth waiting for `other` to take the visitors of this server, `local`.

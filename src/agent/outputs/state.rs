@@ -19,7 +19,7 @@ use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
 use crate::membership::{Listed, PacketLoss};
 use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
-use crate::safety::standing::Damping;
+use crate::safety::ranking::standing::Damping;
 use crate::time::Instant;
 use crate::wire::crypt::Key;
 use crate::{delivery, membership, safety};

@@ -74,7 +74,7 @@ pub fn own(
     tags.retain(|(name, _)| node_in_maint(name).is_none_or(|node| !retired.contains(&node)));
     tags.extend(retired.iter().map(|node| Name::Maint(node).with("*")));
     tags.extend(node.of_operator());
-    // Peers never add an unintended private address (`view::unset`). This tag also lets them remove one that is already
+    // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that is already
     // published. If the tag does not fit, the address stays.
     let is_public = |address: &Address| !view::is_private(address.addr);
     let sees_public = |own: &OwnApp| own.published(delivery).is_some_and(|set| set.iter().any(is_public));
@@ -89,8 +89,7 @@ pub fn own(
         hints.push(Name::LastFailure(own.name()).with(&number));
     }
     for own in apps.iter().filter(|_| !withdrawn) {
-        hints.extend(own.finding().map(|finding| Name::Finding(own.name()).with(finding.as_str())));
-        hints.extend(own.strain().map(|strain| Name::Strain(own.name()).with(strain.as_str())));
+        own.report().write(own.name(), &mut hints);
     }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));

@@ -15,7 +15,7 @@ use crate::delivery::records::alert_log::AlertLog;
 use crate::delivery::runs::context::Pass;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::membership::State;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.

@@ -10,7 +10,7 @@ use crate::delivery::job::Job;
 use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::addresses::{Address, has_node};
-use crate::view::{Instance, Verdict};
+use crate::safety::ranking::{Instance, Verdict};
 
 /// All jobs of this node.
 #[derive(Clone, Copy)]
@@ -131,7 +131,7 @@ impl<'a> Server<'a> {
         for instance in self.app.instances.iter().filter(|instance| instance.member != State::Left) {
             let server = Self { instance, ..*self };
             pool.size += 1;
-            if server.is_published() && (instance.is_good() || server.still_serves()) {
+            if server.is_published() && (self.app.status(instance).is_fit || server.still_serves()) {
                 pool.serving += 1;
             }
         }

@@ -14,7 +14,7 @@ use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::{HandlerContext, Pass};
 use crate::delivery::runs::waiting::Waiting;
 use crate::limits::GROUP_MAX;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
 
 /// How much longer than `group` a message with an alarm waits for DNS to follow.
@@ -161,9 +161,10 @@ fn wait_for_outcome(config: &Config, publication: Publication<'_>, batch: &Batch
 /// Whether a server has gone down or returned while another one of its site is starting to fail too.
 fn may_begin_overload(world: &World<'_>, event: &Occurrence) -> bool {
     let Some(app) = world.app(event.app_name()) else { return false };
-    let mut others = app.instances.iter().filter(|server| server.node != event.node && server.is_good());
+    let mut others =
+        app.instances.iter().filter(|server| server.node != event.node && app.status(server).is_fit);
 
     event.kind.topic() == EventKind::AppDown
         && app.site != SiteState::Overloaded
-        && others.any(|server| server.strain == Some(Strain::Suspected))
+        && others.any(|server| app.status(server).strain == Some(Strain::Suspected))
 }

@@ -10,6 +10,7 @@ use crate::check::AppState;
 use crate::encoding::json::objects;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, NAME_MAX, REASON_MAX};
 use crate::membership::Member;
+use crate::safety::ranking::Instance;
 use crate::text::{shortened, visible};
 use crate::view;
 
@@ -72,7 +73,7 @@ objects! {
 impl Occurrence {
     /// An event without its outage.
     pub fn new(kind: EventKind, member: &Member, app: Option<&str>) -> Self {
-        let instance = app.and_then(|app| view::instance(app, member));
+        let instance = app.and_then(|app| Instance::announced(app, member));
         let addrs = instance.map_or_else(|| view::published_by(member), |instance| instance.addrs);
         Self { incarnation: member.incarnation, ..Self::about(kind, member.name.clone(), app, addrs) }
     }

@@ -4,9 +4,11 @@
 //! not damped.
 
 use super::world::AppDecision;
+use crate::check::Strain;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
-use crate::view::{Instance, Verdict};
+use crate::safety::ranking::tags::HeldOut;
+use crate::safety::ranking::{Instance, Rank, Verdict};
 
 #[derive(Clone, Copy, Debug)]
 pub struct ServerStatus<'a> {
@@ -15,7 +17,11 @@ pub struct ServerStatus<'a> {
     pub contact: Contact,
     pub placement: Placement,
     /// It has failed several checks lately, and has passed others.
-    pub is_strained: bool,
+    pub strain: Option<Strain>,
+    /// It announces itself as up, and no other node has found a fault. It may still be held out, or be a backup.
+    pub is_fit: bool,
+    /// That, or DNS counts on it without a result of its checks.
+    pub may_serve: bool,
     /// Its node does not check it, and its public address has not answered.
     pub has_failed_probe: bool,
 }
@@ -63,7 +69,8 @@ pub enum Placement {
 
 impl AppDecision {
     pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
-        let placement = if instance.hold.is_some() {
+        let hold = self.holds.iter().find(|(node, _)| *node == instance.node).map(|(_, hold)| *hold);
+        let placement = if hold.is_some() {
             Placement::Held
         } else if self.overall.is_backup(&instance.node) {
             Placement::Backup
@@ -76,13 +83,23 @@ impl AppDecision {
         };
 
         ServerStatus {
-            verdict: self.verdict_of(instance),
-            cause: cause_of(instance),
+            verdict: match hold {
+                Some(HeldOut::JustBack) => Verdict::Recovered,
+                Some(HeldOut::Flaps) => Verdict::Flapping,
+                None => self.verdict_of(instance),
+            },
+            cause: if hold.is_some() { VerdictCause::Absence } else { cause_of(instance) },
             contact: contact_with(instance),
             placement,
-            is_strained: instance.strain.is_some(),
+            strain: instance.strain(),
+            is_fit: instance.is_good(),
+            may_serve: instance.is_good() || instance.verdict().rank() <= Rank::Unknown,
             has_failed_probe: self.has_answered(instance) == Some(false),
         }
+    }
+
+    pub fn statuses(&self) -> impl Iterator<Item = ServerStatus<'_>> {
+        self.instances.iter().map(|instance| self.status(instance))
     }
 
     fn has_answered(&self, instance: &Instance) -> Option<bool> {
@@ -90,9 +107,9 @@ impl AppDecision {
     }
 
     fn verdict_of(&self, instance: &Instance) -> Verdict {
-        let verdict = instance.undamped_verdict();
+        let verdict = instance.reported_verdict();
         if !instance.may_still_serve() || instance.is_silent() {
-            return instance.hold.unwrap_or(verdict);
+            return verdict;
         }
 
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
@@ -111,7 +128,6 @@ fn cause_of(instance: &Instance) -> VerdictCause<'_> {
         Some(node) => VerdictCause::WithdrawnBy(node),
         None if instance.in_maintenance() && instance.has_turn => VerdictCause::Turn,
         None if instance.in_maintenance() => VerdictCause::Maintenance,
-        None if instance.hold.is_some() => VerdictCause::Absence,
         None if instance.forced => VerdictCause::Forced,
         None if instance.has_dropped => VerdictCause::Dropped,
         None if instance.untried => VerdictCause::Untried,
@@ -134,7 +150,7 @@ impl ServerStatus<'_> {
     pub fn is_unsteady(&self) -> bool {
         match self.placement {
             Placement::Kept => self.verdict != Verdict::Well,
-            Placement::Published | Placement::Backup | Placement::Held => self.is_strained,
+            Placement::Published | Placement::Backup | Placement::Held => self.strain.is_some(),
             Placement::Out => false,
         }
     }

@@ -5,11 +5,12 @@ use std::rc::Rc;
 use super::config::Place;
 use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
-use crate::safety::site::{Need, SiteState};
+use crate::safety::ranking::Instance;
+use crate::safety::ranking::site::{Need, SiteState};
+use crate::safety::ranking::tags::HeldOut;
 use crate::safety::{Decision, Reason};
 use crate::text::alike;
 use crate::time::Instant;
-use crate::view::Instance;
 
 pub struct World<'a> {
     pub node: &'a str,
@@ -44,6 +45,10 @@ pub struct AppDecision {
     pub site: SiteState,
     /// How much the site needs this server.
     pub need: Need,
+    /// The servers without a picored that an answer would publish again.
+    pub recalled: Vec<Rc<str>>,
+    /// The servers that wait after an absence of their node. Only reports read this.
+    pub holds: Vec<(Rc<str>, HeldOut)>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
     /// A running member whose file should have this app, and has not.

@@ -1,17 +1,13 @@
 //! The First run rule: while the published set is unknown, a run waits until it cannot drop a server by ignorance.
 
-use core::time::Duration;
-
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::tag;
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::waiting::FirstRunWait;
 use crate::membership::Member;
+use crate::safety::ranking::ROLLOUT_TIME;
 use crate::time::Instant;
-
-/// The time that an operator gets to load a new job on all nodes.
-pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What the first run of a job is waiting for. `since` is when the job was configured.
 pub fn wait(pass: &mut Pass<'_>, config: &Config, app: &AppDecision, since: Instant) -> Option<FirstRunWait> {

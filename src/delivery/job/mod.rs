@@ -31,11 +31,10 @@ use crate::check::AppState;
 use crate::membership::{Member, State};
 use crate::safety::Reason;
 use crate::safety::addresses::{Addresses, contains, has_instance};
+use crate::safety::ranking::{Instance, ROLLOUT_TIME};
 use crate::time::Instant;
-use crate::view::Instance;
 use audit::{Audit, Question};
 use calls::{Call, Calls};
-pub use first_run::ROLLOUT_TIME;
 use resync::Resync;
 use verify::Verify;
 
@@ -592,7 +591,7 @@ impl Job {
     }
 
     pub(super) fn is_new(&self, now: Instant) -> bool {
-        self.record().published.is_none() && now < self.created + first_run::ROLLOUT_TIME
+        self.record().published.is_none() && now < self.created + ROLLOUT_TIME
     }
 
     /// Whether the set was published with other settings, for example under another DNS name.

@@ -12,8 +12,8 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::tag::Tag;
 use crate::delivery::inputs::world::World;
 use crate::membership::{Member, State};
+use crate::safety::ranking::Instance;
 use crate::time::{Instant, earliest};
-use crate::view::Instance;
 
 /// The pause between the frequent runs. After [`FREQUENT_FOR`] it doubles with each run, up to `resync`.
 const PAUSE: Duration = Duration::from_secs(60);

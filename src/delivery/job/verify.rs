@@ -1,6 +1,6 @@
 //! The last step before a run: fresh probes of the failed members that it might remove.
 //!
-//! This file only waits. `safety::verify` makes the probes, and `safety::decide` acts on their results.
+//! This file only waits. `safety::verify` makes the probes, and `safety::ranking::choice` acts on their results.
 
 use core::time::Duration;
 
@@ -9,8 +9,8 @@ use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::Action;
 use crate::delivery::runs::waiting::Waiting;
 use crate::safety::addresses::{Address, has_instance};
+use crate::safety::ranking::Instance;
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// A round's failed probes count for this long after its last probe ended.
 const FRESH: Duration = Duration::from_secs(10);

@@ -14,10 +14,10 @@ use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::records::record::{Change, Record};
 use crate::limits::REASON_MAX;
 use crate::membership::State;
+use crate::safety::ranking::Instance;
 use crate::safety::{Address, Reason};
 use crate::text::shortened;
 use crate::time::Instant;
-use crate::view::Instance;
 
 /// It has the path of `picored-dns`.
 pub const DNS_PROGRAM_VARIABLE: &str = "PICORED_DNS_PROGRAM";

@@ -1,7 +1,7 @@
 //! The backup rule.
 
 use super::*;
-use crate::safety::backup::Backup;
+use crate::safety::ranking::backup::Backup;
 use AppState::{Down, Unknown, Up};
 
 fn at_most(publish_max: usize, prefer: &[&str]) -> AppPolicy {

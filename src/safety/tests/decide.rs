@@ -4,8 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::safety::addresses::contains;
-use crate::safety::decide::withdrawal;
 use crate::safety::max_remove::{History, WINDOW};
+use crate::safety::ranking::choice::withdrawal;
 
 fn failed(node: u8, since: u64, app: AppState) -> Instance {
     Instance { since: at(since), ..instance(node, State::Dead, app) }
@@ -16,7 +16,7 @@ fn up(node: u8) -> Instance {
 }
 
 fn decision(instances: &[Instance], published: &[u8], policy: &AppPolicy, tried: Probe) -> Decision {
-    crate::safety::decide::decide(&case(instances, Some(&set(published)), policy, &|_| tried))
+    decide(&probed(instances, tried), Some(&set(published)), policy)
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn an_instance_that_cannot_start_its_check_stays_until_its_probe_fails() {
 fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
     let instances = [up(1), back_at(95, up(2))];
-    let found = crate::safety::decide::decide(&case(&instances, None, &policy, &|_| Probe::Failed));
+    let found = choice::decide(&case(&instances, None, &policy));
     assert_eq!(found.desired, Some(set(&[1, 2])));
 }
 
@@ -181,8 +181,8 @@ fn pending_probes_and_holds_delay_an_empty_set() {
 fn a_set_can_be_decided_while_an_instance_has_no_check_result() {
     let policy = keep_one();
     let decided = |instances: &[Instance]| {
-        let case = case(instances, None, &policy, &|_| Probe::Failed);
-        crate::safety::decide::decide(&case).desired
+        let case = case(instances, None, &policy);
+        choice::decide(&case).desired
     };
     let silent = instance(2, State::Alive, AppState::Unknown);
     assert_eq!(decided(&[up(1), silent.clone()]), Some(set(&[1])));
@@ -201,7 +201,7 @@ fn the_old_address_of_a_moved_member_is_removed() {
 fn a_node_withdraws_only_itself_and_only_if_enough_good_ones_are_left() {
     let rest = |instances: &[Instance], published: &[u8], min_up, probe| {
         let policy = policy(MinUp::Count(min_up), AllDown::Keep);
-        withdrawal(&case(instances, Some(&set(published)), &policy, &|_| probe), "n1")
+        withdrawal(&case(&probed(instances, probe), Some(&set(published)), &policy), "n1")
     };
     let cut_off = [up(1), failed(2, 0, AppState::Up)];
     assert_eq!(rest(&cut_off, &[1, 2], 1, Probe::Answered), Some(set(&[2])));
@@ -322,10 +322,9 @@ proptest! {
         policy in any_policy(),
     ) {
         let all = [all.0, all.1, all.2, all.3];
-        let instances: Vec<Instance> = all.iter().map(|(i, _)| i.clone()).collect();
-        let tried = |i: &Instance| all.iter().find(|it| it.0.node == i.node).map_or(Probe::Pending, |it| it.1);
+        let instances: Vec<Instance> = all.iter().map(|(i, probe)| Instance { probe: *probe, ..i.clone() }).collect();
         let before = set(&published.into_iter().collect::<Vec<u8>>());
-        let found = crate::safety::decide::decide(&case(&instances, Some(&before), &policy, &tried));
+        let found = choice::decide(&case(&instances, Some(&before), &policy));
         let told_so = matches!(policy.all_down, AllDown::Empty | AllDown::Fallback(_))
             && matches!(found.guard, Some(Reason::MinUp { .. } | Reason::Fallback { .. }));
         let good = |set: &[Address]| {
@@ -340,7 +339,7 @@ proptest! {
             prop_assert!(gone.iter().all(|old| may_go(old.addr, &all)), "{gone:?} without reason: {found:?}");
             prop_assert!(gone.is_empty() || good(after) >= needed, "below min_up: {found:?}");
         }
-        if let Some(rest) = &withdrawal(&case(&instances, Some(&before), &policy, &tried), "n1") {
+        if let Some(rest) = &withdrawal(&case(&instances, Some(&before), &policy), "n1") {
             let own = |old: &Address| &*old.node == "n1" || instances[0].addrs.contains(&old.addr);
             prop_assert!(!rest.is_empty() && good(rest) >= needed && gone(rest).iter().all(own));
             prop_assert!(rest.iter().all(|left| contains(&before, left.addr)));

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::check::Strain;
-use crate::safety::site::{Need, Site, SiteState, Strained, can_do_without, relieves};
-use crate::view::Verdict;
+use crate::safety::ranking::Verdict;
+use crate::safety::ranking::site::{Need, Site, SiteState, Strained, can_do_without, relieves};
+use crate::safety::ranking::tags::{Latest, SelfReport};
 
 /// Each server is described by one word.
 fn servers(words: &str) -> Vec<Instance> {
@@ -17,13 +18,9 @@ fn servers(words: &str) -> Vec<Instance> {
             "flaky" | "failing" | "recovered" => (State::Alive, AppState::Down, Verdict::parse(word)),
             state => (State::Alive, AppState::parse(state).unwrap(), None),
         };
-        let latest = (word == "closed").then_some(Verdict::Down);
-        instances.push(Instance {
-            strain: Strain::parse(word),
-            finding,
-            latest,
-            ..instance(node, member, app)
-        });
+        let latest = (word == "closed").then_some(Latest::Closed);
+        let report = SelfReport { finding, strain: Strain::parse(word), latest };
+        instances.push(Instance { report, ..instance(node, member, app) });
     }
     instances
 }
@@ -104,9 +101,9 @@ fn all_of_the_best_rank_are_published_unless_all_down_is_set() {
 
 #[test]
 fn a_published_server_in_maintenance_stops_the_ranking_only_while_it_may_serve() {
-    for (latest, desired) in [(None, [1, 2]), (Some(Verdict::Failing), [1, 3])] {
+    for (latest, desired) in [(None, [1, 2]), (Some(Latest::Failing), [1, 3])] {
         let mut all = servers("maint closed failing");
-        all[0].latest = latest;
+        all[0].report.latest = latest;
         let decision = decide(&all, Some(&set(&[1, 2])), &policy(MinUp::Count(1), AllDown::Best));
         assert_eq!(decision.desired, Some(set(&desired)), "{latest:?}");
     }

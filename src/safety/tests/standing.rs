@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::check::{self, Findings};
-use crate::safety::site::{Need, SiteState, Strained};
-use crate::safety::standing::{Facts, Situation, Standing};
+use crate::safety::ranking::site::{Need, SiteState, Strained};
+use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 
 const NONE: Need = Need { site: SiteState::Degraded, is_short: false, strained: Strained::None };
 const LAST: Need = Need { is_short: true, ..NONE };
@@ -34,13 +34,18 @@ impl Server {
     }
 
     fn is_in(&mut self, minute: u64, need: Need) -> bool {
-        let facts = Facts { config: &self.config, checks: self.checks, has_old_copy: self.has_old_copy };
-        self.standing.update(
-            at(minute * 60),
-            facts,
-            Situation { need, may_act: true, is_unpublished: self.is_unpublished, ..Situation::default() },
-        );
-        self.standing.state(facts, self.checks.state) == AppState::Up
+        let facts = OwnFacts {
+            config: &self.config,
+            checks: self.checks,
+            has_just_failed: false,
+            state: self.checks.state,
+            follows_checks: true,
+            has_old_copy: self.has_old_copy,
+        };
+        self.standing.situation =
+            Situation { need, may_act: true, is_unpublished: self.is_unpublished, ..Situation::default() };
+        self.standing.update(at(minute * 60), facts);
+        self.standing.state(facts) == AppState::Up
     }
 }
 

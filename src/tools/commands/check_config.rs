@@ -20,7 +20,7 @@ use crate::driver::disk::statefile::StateFile;
 use crate::driver::os::exit::{CONFIGURATION, DONE};
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
-use crate::safety::backup::Backup;
+use crate::safety::ranking::backup::Backup;
 use crate::text::{passwords, typed};
 
 /// The summary lists this many apps, and as many handlers.

@@ -10,7 +10,7 @@ use crate::control::{App, Handler, NOT_SERVED, Status};
 use crate::delivery::Where;
 use crate::encoding::json;
 use crate::history::archive::report::{Figures, Report};
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 
 /// The values of a metric's labels, and the number. `None` leaves the line out.
 type Sample<'a> = (Vec<&'a str>, Option<Value>);

@@ -5,7 +5,7 @@ use crate::control::{Level, Word};
 use crate::delivery::Phase;
 use crate::encoding::names::Named;
 use crate::membership::State;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
 use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.

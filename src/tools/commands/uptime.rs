@@ -14,9 +14,9 @@ use crate::history::Pending;
 use crate::history::archive::report::{App, Outage, Report};
 use crate::history::row::DAY;
 use crate::history::span::State;
+use crate::safety::ranking::Verdict;
 use crate::text::{duration, rfc3339};
 use crate::tools::history_files;
-use crate::view::Verdict;
 
 const COUNTED: &str = "A failure counts for its server's share of the visitors, from its start until
 DNS has changed and the TTL has run out. A partial failure counts by its share

@@ -9,7 +9,7 @@ mod plot;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use picored::safety::backup::Backup;
+use picored::safety::ranking::backup::Backup;
 
 use crate::failover::at_rest;
 use crate::load::Traffic;

@@ -12,9 +12,9 @@ use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::Verdict;
+use crate::safety::ranking::site::SiteState;
 use crate::text::{alike, duration, visible};
-use crate::view::Verdict;
 
 /// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;

@@ -18,10 +18,11 @@ use crate::membership::{Knowledge, Member, PacketLoss, State};
 use crate::safety::Reason;
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
-use crate::safety::site::SiteState;
+use crate::safety::ranking::Instance;
+use crate::safety::ranking::site::SiteState;
 use crate::tags::{Name, to_text};
 use crate::text::alike;
-use crate::view::{self, Instance};
+use crate::view;
 
 impl<'a> View<'a> {
     /// Fills in the problems, the summary and the exit code.

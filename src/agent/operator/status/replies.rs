@@ -119,7 +119,7 @@ impl View<'_> {
             verdict: decision.status(instance).verdict.into(),
             relieves: may_relieve(own, local, instance),
             takes_over: local.is_some_and(|local| takes_over(instance, local)),
-            strain: instance.strain.map(Into::into),
+            strain: decision.status(instance).strain.map(Into::into),
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),

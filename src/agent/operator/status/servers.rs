@@ -8,8 +8,8 @@ use crate::delivery::inputs::world::why_failed;
 use crate::delivery::{AppDecision, Config};
 use crate::membership::{Member, PacketLoss};
 use crate::safety::addresses::has_instance;
+use crate::safety::ranking::Verdict;
 use crate::tags::{Name, to_text};
-use crate::view::Verdict;
 
 impl<'a> View<'a> {
     pub fn server(&self, member: &Member) -> control::Server {

@@ -12,9 +12,9 @@ use crate::delivery::inputs::server_status::Placement;
 use crate::delivery::{AppDecision, HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Member, Membership, PacketLoss, State};
 use crate::safety::Reason;
+use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::{Name, to_text};
 use crate::time::Instant;
-use crate::view::{Instance, Verdict};
 use crate::wire;
 
 pub struct View<'a> {

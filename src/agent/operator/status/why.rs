@@ -3,7 +3,7 @@
 use super::problem::untried_text;
 use super::view::{View, hold};
 use crate::agent::OwnApp;
-use crate::agent::decisions::sets::app_input;
+use crate::agent::decisions::sets::ranking;
 use crate::agent::inputs::observer::{unreachable_text, unreached};
 use crate::agent::logging::event_text::SILENT;
 use crate::check::AppState;
@@ -15,10 +15,10 @@ use crate::membership::Member;
 use crate::safety::addresses::{self, Address, contains, difference, has_node, union};
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
+use crate::safety::ranking::{Instance, Rank, Verdict};
 use crate::tags::Name;
 use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
-use crate::view::{Instance, Rank, Verdict};
 
 /// The most addresses in a shortened reply. With the longest names and reasons they fill half of `REPLY_MAX`.
 const ADDRESSES_MAX: usize = 500;
@@ -71,8 +71,9 @@ impl View<'_> {
             }
             // Other records differ between the nodes, so they do not count.
             None => {
-                let rules = app_input(self.evidence(self.now), &self.delivery, own, &app.instances);
-                app.instance(me).is_some_and(Instance::is_good) && rules.overall(&[]).desires(me)
+                let ranking = ranking(self.evidence(self.now), &self.delivery, own);
+                app.instance(me).is_some_and(|local| app.status(local).is_fit)
+                    && ranking.overall(&app.instances, &app.recalled, &[]).desires(me)
             }
         };
         self.rules.may_act.is_ok() && is_published
@@ -145,7 +146,7 @@ impl View<'_> {
             publish,
             shown: same(by_handler.iter().map(|(_, shown)| *shown)),
             verdict: instance.map(|instance| app.status(instance).verdict.into()),
-            strain: instance.and_then(|instance| instance.strain).map(Into::into),
+            strain: instance.and_then(|instance| app.status(instance).strain).map(Into::into),
             flags: flags.into_iter().map(Into::into).collect(),
             why: state + &remarks,
         }
@@ -256,7 +257,7 @@ impl View<'_> {
     ) -> String {
         let copy = self.other_copy(own.name(), node).unwrap_or_default();
         if status.verdict == Verdict::Well {
-            return copy + if status.is_strained { ", but some checks have failed lately" } else { "" };
+            return copy + if status.strain.is_some() { ", but some checks have failed lately" } else { "" };
         }
 
         let cause =

@@ -138,7 +138,8 @@ impl Message<'_> {
             nodes.iter().map(|node| self.published_server(app, node)).collect::<Vec<_>>().join(" ")
         };
 
-        let healthy = app.instances.iter().filter(|server| server.is_good()).map(|server| &*server.node);
+        let healthy =
+            app.instances.iter().filter(|server| app.status(server).is_fit).map(|server| &*server.node);
         let coming: Vec<&str> =
             healthy.filter(|node| !nodes.contains(node) && app.overall.desires(node)).collect();
         if !coming.is_empty() {

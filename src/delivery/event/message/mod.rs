@@ -13,11 +13,10 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::env_file::Variables;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::delivery::inputs::world::World;
+use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::records::alert_log::{AlertLog, SentAlert};
 use crate::safety::copies;
 use crate::text::{alike, shortened, visible};
-use crate::view::Rank;
 use sites::Headline;
 
 /// With "picored: " before it, a summary has at most 72 characters.
@@ -195,11 +194,7 @@ impl<'a> Message<'a> {
         let failures = self.latest.iter().filter(|item| item.is_firing() && !item.event.is_planned());
         let mut servers = failures.flat_map(|item| self.publication.servers(self.config, &item.event));
         servers.any(|server| {
-            let serving = server
-                .app
-                .instances
-                .iter()
-                .filter(|other| other.is_good() || other.verdict().rank() <= Rank::Unknown);
+            let serving = server.app.statuses().filter(|other| other.may_serve);
             server.is_removed() && serving.count() == 1
         })
     }
@@ -237,8 +232,7 @@ impl<'a> Message<'a> {
     /// Whether nothing is wrong or suspected, DNS has followed, and this message closes the last alarms.
     fn is_all_well(&self) -> bool {
         let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
-        let apps = self.world.apps.iter();
-        let mut servers = apps.flat_map(|app| app.instances.iter().map(|server| app.status(server)));
+        let mut servers = self.world.apps.iter().flat_map(AppDecision::statuses);
 
         self.outages.is_all_well()
             && !self.world.members.iter().any(|member| copies::differs(member))

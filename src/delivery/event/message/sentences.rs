@@ -9,8 +9,9 @@ use crate::delivery::event::publication::Server;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::runs::run::join;
+use crate::safety::ranking::Verdict;
 use crate::text::{alike, shortened, visible};
-use crate::view::{self, Verdict};
+use crate::view;
 
 /// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
 const CAUSE_MAX: usize = 90;

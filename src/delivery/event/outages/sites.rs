@@ -1,13 +1,13 @@
-//! The outages of whole sites. `safety::site` judges a site; this file only turns its state into events.
+//! The outages of whole sites. `safety::ranking::site` judges a site; this file only turns its state into events.
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::{AppDecision, World};
-use crate::safety::site::SiteState;
+use crate::safety::ranking::site::SiteState;
+use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::Name;
-use crate::view::{Instance, Verdict};
 
 impl Outages {
     /// Returns the site's alarm, if that is new.

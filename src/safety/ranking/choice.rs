@@ -1,18 +1,16 @@
-//! Computes the desired set of one app: the verify and hold rules for each address, then min_up and backup for the whole set.
-//!
-//! Below `min_up` nothing is removed, not even the address of a node that left, unless `all_down` says otherwise.
+//! Step 4: chooses the addresses. First each server by itself, by the rules verify and hold. Then the whole set, by
+//! min_up and backup.
 
 use core::time::Duration;
+use std::rc::Rc;
 
-use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
+use super::instance::{Instance, Probe};
 use super::site::can_do_without;
-use super::verify::LastProbe;
-use super::{AllDown, AppPolicy, Decision, MinUp, Reason, copies};
 use crate::check::AppState;
 use crate::membership::State;
+use crate::safety::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
+use crate::safety::{AllDown, AppPolicy, Decision, MinUp, Reason, copies};
 use crate::time::{Instant, earliest, flap};
-pub use crate::view::Probe;
-use crate::view::{Instance, Rank, Verdict};
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy)]
@@ -27,14 +25,8 @@ pub struct Facts<'a> {
     pub node_down_after: Duration,
     /// Otherwise a server that seems dead may only be on the other side of a split.
     pub has_majority: bool,
-    /// The result of probing a failed member's public endpoint.
-    pub probe: &'a dyn Fn(&Instance) -> Probe,
-}
-
-impl Probe {
-    pub fn of(last: Option<LastProbe>) -> Self {
-        last.map_or(Self::Pending, |last| if last.answered { Self::Answered } else { Self::Failed })
-    }
+    /// The servers without a picored that an answer publishes again.
+    pub recalled: &'a [Rc<str>],
 }
 
 /// What should happen to one instance's addresses.
@@ -48,15 +40,19 @@ enum Choice {
 
 pub fn decide(facts: &Facts<'_>) -> Decision {
     let (set, mut decision) = facts.each_address();
-    let (good, needed) = (facts.count_good(&set), facts.policy.min_up.of(facts.instances));
-    (decision.desired, decision.guard) = if good >= needed {
+    let good = facts.count_good(&set);
+    let needed = facts.policy.min_up.of(facts.instances);
+
+    if good >= needed {
         let kept = facts.last_ipv4(&set);
         decision.held.extend(kept.iter().map(|it| (it.clone(), Reason::LastIpv4 { node: it.node.clone() })));
-        (Some(union(&union(&set, &kept), &facts.sharing_outage()).into()), None)
+        decision.desired = Some(union(&union(&set, &kept), &facts.sharing_outage()).into());
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
-        (desired.map(Into::into), Some(guard))
-    };
+        decision.desired = desired.map(Into::into);
+        decision.guard = Some(guard);
+    }
+
     if let Some(backup) = &facts.policy.backup {
         backup.limit(facts.instances, &set, facts.incumbents, &mut decision);
     }
@@ -84,7 +80,7 @@ impl Facts<'_> {
                 Choice::Publish => set.push(address),
                 Choice::Remove => {}
                 Choice::Hold(reason, until) => {
-                    // If the published set is unknown, assume that it has every server that was up.
+                    // Case `unknown-set`: if the published set is unknown, it is taken to have every server that was up.
                     let stays =
                         self.published.map_or(instance.app == AppState::Up, |it| contains(it, address.addr));
                     if stays {
@@ -115,30 +111,31 @@ impl Facts<'_> {
         }
     }
 
-    /// A member that has returned is added only after `hold_up`. A suspect is not added at all, because another node may
-    /// have found it silent.
     fn choose_up(&self, instance: &Instance) -> Choice {
-        // If the published set is unknown, holding the address back might remove it.
-        let is_published =
-            self.published.is_none_or(|set| instance.addrs.iter().all(|addr| contains(set, *addr)));
-        let flaps = self.flaps_of(instance);
-        let held_until = instance.absences.returned.map(|at| at + flap::hold(self.policy.hold_up, flaps));
-        // A server with an old copy may not know that yet.
-        let learns_until = instance.is_behind.then(|| instance.since + copies::LEARNING_TIME);
-        let held_until = held_until.max(learns_until).filter(|&at| at > self.now);
         let node = instance.node.clone();
-        match instance.member {
-            _ if is_published => Choice::Publish,
-            State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
-            _ if held_until.is_some() && !self.has_free_place() => Choice::Hold(
-                if flaps > 0 { Reason::Flaps { node } } else { Reason::JustBack { node } },
-                held_until,
-            ),
-            _ => Choice::Publish,
+        // If the published set is unknown, holding the address back might remove it.
+        if self.published.is_none_or(|set| instance.addrs.iter().all(|addr| contains(set, *addr))) {
+            return Choice::Publish;
         }
+        // Case `hold-suspect`: a suspect is not added, because another node may have found it silent.
+        if instance.member == State::Suspect {
+            return Choice::Hold(Reason::Suspected { node }, None);
+        }
+
+        // Case `hold-up`: a member that has returned waits for `hold_up`, doubled for each flap.
+        let flaps = self.flaps_of(instance);
+        let stable_at = instance.absences.returned.map(|at| at + flap::hold(self.policy.hold_up, flaps));
+        // Case `hold-behind`: one with an old copy waits until it can have learnt that.
+        let informed_at = instance.is_behind.then(|| instance.since + copies::LEARNING_TIME);
+
+        let until = stable_at.max(informed_at);
+        if until <= Some(self.now) || self.has_free_place() {
+            return Choice::Publish;
+        }
+        Choice::Hold(if flaps > 0 { Reason::Flaps { node } } else { Reason::JustBack { node } }, until)
     }
 
-    /// Flaps count only while enough other servers are published. Otherwise an unstable one is better than none.
+    /// Case `hold-flaps-last`: flaps count only while enough other servers are published.
     fn flaps_of(&self, instance: &Instance) -> u32 {
         let published = self.published.unwrap_or_default();
         let stays = |other: &Instance| self.is_good(other) && has_instance(published, other);
@@ -146,8 +143,7 @@ impl Facts<'_> {
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
-    /// Whether no published server stays, or fewer than `publish_max`. Waiting would then leave a place empty, or fill it
-    /// only for seconds.
+    /// Case `hold-up-last`: nobody waits while no published server stays, or fewer than `publish_max`.
     fn has_free_place(&self) -> bool {
         let stays = |it: &&Instance| {
             has_instance(self.published.unwrap_or_default(), it)
@@ -160,8 +156,8 @@ impl Facts<'_> {
     /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.
     fn choose_failed(&self, instance: &Instance) -> Choice {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
-        match (self.probe)(instance) {
-            Probe::Answered if instance.may_return => Choice::Publish,
+        match self.probe(instance) {
+            Probe::Answered if self.recalled.contains(&instance.node) => Choice::Publish,
             Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
             _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
             Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
@@ -169,28 +165,39 @@ impl Facts<'_> {
         }
     }
 
-    /// An instance whose check cannot be started stays while it answers. Only its checks can add it.
+    /// Case `untried-verify`: a server that cannot start its checks stays while it answers. Only its checks can add it.
     fn choose_untried(&self, instance: &Instance) -> Choice {
         let is_published = self.published.is_some_and(|set| has_instance(set, instance));
-        match is_published && (self.probe)(instance) != Probe::Failed {
-            true if instance.has_dropped => {
-                Choice::Hold(Reason::Dropped { node: instance.node.clone() }, None)
-            }
-            true => Choice::Hold(Reason::Untried { node: instance.node.clone() }, None),
-            false => Choice::Remove,
+        if !is_published || self.probe(instance) == Probe::Failed {
+            return Choice::Remove;
+        }
+
+        let node = instance.node.clone();
+        Choice::Hold(
+            if instance.has_dropped { Reason::Dropped { node } } else { Reason::Untried { node } },
+            None,
+        )
+    }
+
+    /// Case `open-port`: an open port may keep a server in DNS, but does not bring it back.
+    fn probe(&self, instance: &Instance) -> Probe {
+        if instance.is_only_open && self.recalled.contains(&instance.node) {
+            Probe::Failed
+        } else {
+            instance.probe
         }
     }
 
     /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
-    fn is_good(&self, instance: &Instance) -> bool {
-        instance.is_good() || (instance.may_still_serve() && (self.probe)(instance) == Probe::Answered)
+    pub(super) fn is_good(&self, instance: &Instance) -> bool {
+        instance.is_good() || (instance.may_still_serve() && self.probe(instance) == Probe::Answered)
     }
 
     fn count_good(&self, set: &[Address]) -> usize {
         self.instances.iter().filter(|instance| self.is_good(instance) && has_instance(set, instance)).count()
     }
 
-    /// The published IPv4 addresses that stay beside `set`, because its good servers have only IPv6. Resolvers keep an
+    /// Case `last-ipv4`: the published IPv4 addresses stay while the good servers have only IPv6. Resolvers keep an
     /// answer without A records for the zone's negative TTL, often an hour.
     fn last_ipv4(&self, set: &[Address]) -> Vec<Address> {
         let has_ipv4 = |it: &Instance| it.addrs.iter().any(|addr| addr.is_ipv4() && contains(set, *addr));
@@ -207,25 +214,6 @@ impl Facts<'_> {
         kept
     }
 
-    /// The published addresses that stay because the servers notice a shared outage seconds apart. At its beginning, all
-    /// that are still up have failed their last check. At its end, some pass again and are about to end their hold.
-    fn sharing_outage(&self) -> Vec<Address> {
-        let mut good = self.instances.iter().filter(|instance| self.is_good(instance)).peekable();
-        let is_beginning = good.peek().is_some() && good.all(Instance::is_beginning_to_fail);
-        let stays = |instance: &Instance| match instance.verdict() {
-            Verdict::Recovered | Verdict::Flapping => true,
-            Verdict::Failing => is_beginning,
-            _ => false,
-        };
-        if self.policy.all_down != AllDown::Best || !self.instances.iter().any(stays) {
-            return Vec::new();
-        }
-
-        let mut staying = self.addresses_of(&stays);
-        staying.retain(|address| contains(self.published.unwrap_or_default(), address.addr));
-        staying
-    }
-
     /// The min_up rule: `all_down` says what to publish when too few instances are good.
     fn below_min_up(
         &self,
@@ -239,7 +227,7 @@ impl Facts<'_> {
             Some(kept) if !kept.is_empty() => (Some(kept), Reason::KeepLast { good, needed }),
             _ => (None, Reason::NothingToKeep { good, needed }),
         };
-        // A held instance may turn out to be good within seconds, for example after a restart of its picored.
+        // Case `min-up-undecided`: `all_down` waits for a server that may be good in seconds, as after a restart of picored.
         let undecided = held.iter().any(|(_, reason)| {
             !matches!(reason, Reason::StillServes { .. } | Reason::Untried { .. } | Reason::Dropped { .. })
         });
@@ -262,54 +250,7 @@ impl Facts<'_> {
         }
     }
 
-    /// The last step of the ranking: while no server is up, all of the best rank are published. They usually share a
-    /// fault, and the one that has noticed it last could not carry all visitors afterwards. Returns `None` if that
-    /// changes nothing.
-    fn best_rank(&self) -> Option<Vec<Address>> {
-        let published = self.published?;
-        let rank = |instance: &Instance| instance.verdict().rank();
-        let inside = || self.instances.iter().filter(|instance| has_instance(published, instance));
-
-        let verdict = match self.instances.iter().map(rank).min()? {
-            // A server that min_up has kept in its maintenance may still serve.
-            _ if inside().any(Instance::may_serve_though_excluded) => return None,
-            Rank::Failing => Verdict::Failing,
-            // So may one that is not heard.
-            Rank::Dead
-                if inside().next().is_some()
-                    && inside().all(|instance| instance.verdict() == Verdict::Down) =>
-            {
-                Verdict::Down
-            }
-            _ => return None,
-        };
-
-        let is_best = |instance: &&Instance| instance.verdict() == verdict && instance.app == AppState::Down;
-        let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
-        let candidates = best.len();
-        if best.iter().any(|instance| !instance.is_behind) {
-            best.retain(|instance| !instance.is_behind || has_instance(published, instance));
-        }
-        let has_all_best = best.len() == candidates && self.policy.backup.is_none();
-
-        // A server in maintenance may be the first that is repaired. One that hangs may wait for the same database
-        // for which the others give errors, but is never preferred to one of them.
-        let stays =
-            |worse: &Instance| rank(worse) == Rank::Excluded || (worse.may_only_hang() && has_all_best);
-        let goes = |worse: &&Instance| {
-            rank(worse) > verdict.rank()
-                && !stays(worse)
-                && (self.has_majority || worse.member.is_running())
-                && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
-        };
-
-        let gone = sorted(self.instances.iter().filter(goes).flat_map(addresses::of).collect());
-        let added = sorted(best.iter().copied().flat_map(addresses::of).collect());
-        let set = union(&added, &addresses::difference(published, &gone));
-        (set != published).then_some(set)
-    }
-
-    fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
+    pub(super) fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
         let choose = |it: &Instance| if counts(it) { Choice::Publish } else { Choice::Remove };
         let all = choices(self.instances, &choose).into_iter();
         all.filter(|(_, instance, _)| counts(instance)).map(|(address, ..)| address).collect()
@@ -329,8 +270,10 @@ impl MinUp {
     }
 }
 
-/// One choice for each address, sorted. Several members may have the same address, for example after a rename. Then a
-/// running member wins over a failed one, and after that the choice that is most in favour of publishing.
+/// One choice for each address, sorted.
+///
+/// Case `shared-address`: of several members with one address, as after a rename, a running one decides. Among those, the
+/// choice wins that is most in favour of publishing.
 fn choices<'a>(
     instances: &'a [Instance],
     choose: &dyn Fn(&Instance) -> Choice,

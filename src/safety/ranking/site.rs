@@ -1,9 +1,14 @@
-//! Judges an app on all its servers together, from their verdicts: how the site is, and whether it can do without one.
+//! Step 3: judges an app on all its servers together: how the site is, and whether it can do without one of them.
 
-use super::AppPolicy;
+use std::rc::Rc;
+
+use super::instance::Instance;
+use super::verdict::{Rank, Verdict};
+use super::{Memory, Ranking};
 use crate::encoding::names::names;
 use crate::membership::State;
-use crate::view::{Instance, Rank, Verdict};
+use crate::safety::addresses::has_instance;
+use crate::safety::{AppPolicy, Reason, Verify};
 
 names! {
     /// How a site is, for its visitors.
@@ -48,6 +53,70 @@ pub enum Strained {
     Most,
 }
 
+impl Ranking<'_> {
+    pub(super) fn site<'s>(&self, servers: &'s [Instance]) -> Site<'s> {
+        let mut unvisited = self.private_servers(servers, self.published.as_deref().unwrap_or_default());
+
+        // Case `spare-backup`: a strained backup does not make the site overloaded while well servers have all places.
+        let well =
+            servers.iter().filter(|server| server.verdict() == Verdict::Well && self.has_in_dns(server));
+        if self.policy.backup.as_ref().is_some_and(|backup| well.count() >= backup.publish_max) {
+            unvisited
+                .extend(servers.iter().filter(|server| server.is_overloaded() && !self.has_in_dns(server)));
+        }
+        Site::new(servers, &unvisited)
+    }
+
+    pub(super) fn own_need(&self, site: &Site<'_>) -> Need {
+        let local = site.instances.iter().find(|server| *server.node == *self.me);
+        let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
+        Need { site: self.doubted(need.site), ..need }
+    }
+
+    /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
+    pub(super) fn reported_state(&self, site: &Site<'_>) -> SiteState {
+        let has_records = self.published.as_ref().is_some_and(|set| !set.is_empty());
+        self.doubted(site.state_by(&|server| {
+            let is_lost = server.member == State::Suspect && has_records && !self.has_in_dns(server);
+            if is_lost { Verdict::Dead } else { server.reported_verdict() }
+        }))
+    }
+
+    /// Case `cut-off`: a node that is cut off does not call the site down, because the others may well serve.
+    fn doubted(&self, state: SiteState) -> SiteState {
+        let is_cut_off =
+            matches!(self.may_act, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. }));
+        if is_cut_off && state == SiteState::Down { SiteState::Unknown } else { state }
+    }
+
+    /// Case `recall`: a server that has served without its picored, and has left DNS, may return while the site needs it.
+    pub(super) fn recalled(&self, site: &Site<'_>, memory: &mut Memory) -> Vec<Rc<str>> {
+        // An open port may be a stranger's by now.
+        let asks_for_page = matches!(self.policy.verify.as_deref(), Some(Verify::Http { .. }));
+        let seen_before = core::mem::take(&mut memory.seen_serving);
+        let mut recalled = Vec::new();
+
+        for server in site.instances.iter().filter(|server| server.member == State::Dead) {
+            if server.verdict() != Verdict::Unchecked && !seen_before.contains(&server.node) {
+                continue;
+            }
+            memory.seen_serving.push(server.node.clone());
+
+            if asks_for_page && !self.has_in_dns(server) {
+                let need = site.need_for(server, self.policy);
+                if need.is_short || need.site == SiteState::Overloaded {
+                    recalled.push(server.node.clone());
+                }
+            }
+        }
+        recalled
+    }
+
+    fn has_in_dns(&self, server: &Instance) -> bool {
+        has_instance(self.published.as_deref().unwrap_or_default(), server)
+    }
+}
+
 impl<'a> Site<'a> {
     /// The `unvisited` servers have only private addresses, or are backups that are not needed.
     pub fn new(instances: &'a [Instance], unvisited: &[&Instance]) -> Self {
@@ -61,19 +130,11 @@ impl<'a> Site<'a> {
         self.state_by(&Instance::verdict)
     }
 
-    /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
-    pub fn undamped_state(&self, is_published: &dyn Fn(&Instance) -> bool) -> SiteState {
-        self.state_by(&|server| {
-            let is_lost = server.member == State::Suspect && !is_published(server);
-            if is_lost { Verdict::Dead } else { server.undamped_verdict() }
-        })
-    }
-
     fn state_by(&self, verdict: &dyn Fn(&Instance) -> Verdict) -> SiteState {
         let any = |test: &dyn Fn(&Instance) -> bool| self.servers.iter().any(|server| test(server));
         let serves = |server: &Instance| serves(server) && verdict(server).rank() < Rank::Failing;
         let has_failure = any(&|server| !serves(server) && verdict(server) != Verdict::Pending);
-        // An impaired server comes in as soon as it hears that it is needed.
+        // Case `impaired-comes`: the site is not down while an impaired server has yet to hear that it is needed.
         let may_serve = any(&|server| {
             matches!(verdict(server), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)
         });
@@ -91,7 +152,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// A pending server is usually a restart of its picored, so it neither brings `server` in nor relieves it.
+    /// Case `pending-neutral`: a pending server neither brings `server` in nor relieves it. It is usually a restart of picored.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
@@ -105,12 +166,14 @@ impl<'a> Site<'a> {
         self.servers.binary_search_by(|server| server.node.cmp(&instance.node)).is_ok()
     }
 
+    /// Case `site-overload`: most are strained if these are at least two, and more than the others that serve.
+    ///
     /// Envoy's panic threshold is a half too. Envoy counts all unhealthy hosts, and then uses the dead ones again. Here
     /// only servers that still answer count.
     fn strained(&self) -> Strained {
         let (mut strained, mut others) = (0, 0);
         for server in &self.servers {
-            if server.strain.is_some() && server.fault.is_none() {
+            if server.strain().is_some() && server.fault.is_none() {
                 strained += 1;
             } else if serves(server) {
                 others += 1;
@@ -137,7 +200,9 @@ impl Need {
     }
 }
 
-/// Whether `min_up` other servers count, and one of them is open to the visitors of `server`.
+/// Whether `min_up` other servers count.
+///
+/// Case `needs-ipv4`: one of them must have IPv4 if `server` has.
 pub fn can_do_without(
     server: &Instance,
     all: &[Instance],
@@ -157,7 +222,7 @@ pub fn takes_more_visitors(server: &Instance) -> bool {
 /// worse, because its command may be the repair.
 pub fn relieves(other: &Instance, is_strained: bool) -> bool {
     takes_more_visitors(other)
-        || (is_strained && other.member == State::Alive && other.strain.is_some() && other.fault.is_none())
+        || (is_strained && other.member == State::Alive && other.strain().is_some() && other.fault.is_none())
 }
 
 fn serves(server: &Instance) -> bool {

@@ -1,37 +1,16 @@
-//! The publishing policy: which rules apply to a job, in which order, and from which set they start.
+//! Makes the choice for each job of an app, from the set that this job has published. The rules stranger and max_remove
+//! may then hold a removal back.
 
 use std::rc::Rc;
 
-use super::addresses::{self, Address, Addresses, has_instance, union};
-use super::decide::{Facts, Probe, decide, withdrawal};
-use super::max_remove::History;
-use super::stranger::{self, AddressOwner};
-use super::voters::Voters;
-use super::{AppPolicy, Config, Decision, Reason};
-use crate::membership::{Membership, State};
-use crate::time::{Instant, earliest};
-use crate::view::{self, Instance};
-
-/// Everything that the rules know about one app.
-pub struct App<'a> {
-    pub now: Instant,
-    /// This node.
-    pub me: &'a str,
-    pub name: &'a str,
-    pub policy: &'a AppPolicy,
-    pub config: &'a Config,
-    pub instances: &'a [Instance],
-    pub membership: &'a Membership,
-    pub voters: &'a Voters,
-    /// `withdraw_self` applies now.
-    pub may_withdraw: bool,
-    pub has_majority: bool,
-    /// What the app's first shared job may have published.
-    pub incumbents: Option<Addresses>,
-    /// The last desired set.
-    pub last: Option<Addresses>,
-    pub probe: Box<dyn Fn(&Instance) -> Probe + 'a>,
-}
+use super::choice::{Facts, decide, withdrawal};
+use super::instance::Instance;
+use super::{Memory, Ranking};
+use crate::membership::State;
+use crate::safety::addresses::{self, Address, Addresses, union};
+use crate::safety::stranger::{self, AddressOwner};
+use crate::safety::{Decision, Reason};
+use crate::time::earliest;
 
 /// One handler's job for the app.
 pub struct Job<'a> {
@@ -58,31 +37,36 @@ pub enum Scope {
     OwnAddresses,
 }
 
-/// The max_remove history of each of an app's jobs, by handler.
-pub type Histories = Vec<(Box<str>, History)>;
-
-impl App<'_> {
+impl Ranking<'_> {
     /// Returns each job's decision with the name of its handler.
-    pub fn decide_jobs(&self, jobs: &[Job<'_>], histories: &mut Histories) -> Vec<(Box<str>, Decision)> {
-        let (mut before, mut decisions) = (core::mem::take(histories), Vec::with_capacity(jobs.len()));
+    pub(super) fn decide_jobs(
+        &self,
+        servers: &[Instance],
+        recalled: &[Rc<str>],
+        jobs: &[Job<'_>],
+        memory: &mut Memory,
+    ) -> Vec<(Box<str>, Decision)> {
+        let mut before = core::mem::take(&mut memory.removals);
+        let mut decisions = Vec::with_capacity(jobs.len());
+
         for job in jobs {
-            let mut decision = self.decide(Some(job));
+            let mut decision = self.choose(servers, recalled, Some(job));
             if job.scope == Scope::Shared
                 && !job.is_manual
-                && let Some(published) = self.without_forgotten(job.possibly_published.clone())
+                && let Some(published) = self.without_forgotten(servers, job.possibly_published.clone())
             {
-                stranger::check(&published, |address| self.owner(address), &mut decision);
+                stranger::check(&published, |address| self.owner(servers, address), &mut decision);
             }
             // `sync --force` skips the rule, which also clears the history. A switch to a backup must not be held up.
             if let Some(percent) = self.config.max_remove.filter(|_| !job.is_forced)
                 && self.policy.backup.is_none()
-                && let Some(published) = self.without_forgotten(job.published.clone())
+                && let Some(published) = self.without_forgotten(servers, job.published.clone())
             {
                 let published = self.of_all_nodes(job.scope, published, &decision);
                 let kept = before.iter().position(|(handler, _)| **handler == *job.handler);
                 let mut history = kept.map(|index| before.swap_remove(index).1).unwrap_or_default();
                 history.limit(self.now, percent, &published, &mut decision);
-                histories.push((job.handler.into(), history));
+                memory.removals.push((job.handler.into(), history));
             }
             decisions.push((job.handler.into(), decision));
         }
@@ -90,27 +74,34 @@ impl App<'_> {
     }
 
     /// The decisions of all jobs together, for `status`, `holds` and the log. There need not be any.
-    pub fn overall(&self, decisions: &[(Box<str>, Decision)]) -> Decision {
+    pub fn overall(
+        &self,
+        servers: &[Instance],
+        recalled: &[Rc<str>],
+        decisions: &[(Box<str>, Decision)],
+    ) -> Decision {
         let combined = decisions.iter().map(|(_, decision)| decision.clone()).reduce(combine);
-        combined.unwrap_or_else(|| self.decide(None))
+        combined.unwrap_or_else(|| self.choose(servers, recalled, None))
     }
 
-    fn decide(&self, job: Option<&Job<'_>>) -> Decision {
-        let published = self.without_forgotten(self.assumed_published(job));
-        let is_published = |it: &Instance| has_instance(published.as_deref().unwrap_or_default(), it);
-        let private = view::unset(self.name, self.instances, self.membership, is_published);
+    fn choose(&self, servers: &[Instance], recalled: &[Rc<str>], job: Option<&Job<'_>>) -> Decision {
+        let published = self.without_forgotten(servers, self.assumed_published(servers, job));
+        let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
         let public: Vec<Instance>;
         let instances = if private.is_empty() {
-            self.instances
+            servers
         } else {
-            public = self.instances.iter().filter(|instance| !private.contains(instance)).cloned().collect();
+            public = servers.iter().filter(|instance| !private.contains(instance)).cloned().collect();
             &public
         };
+
+        // Case `first-results`: nothing is published for the first time until every running server has a result.
         let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual);
         if let Some(instance) = instances.iter().find(|instance| awaits_checks && instance.awaits_check()) {
             let guard = Some(Reason::NoFirstResult { node: instance.node.clone() });
             return Decision { guard, ..Decision::default() };
         }
+
         let facts = Facts {
             now: self.now,
             instances,
@@ -119,7 +110,7 @@ impl App<'_> {
             policy: self.policy,
             node_down_after: self.config.node_down_after,
             has_majority: self.has_majority,
-            probe: &self.probe,
+            recalled,
         };
         let mut decision = decide(&facts);
         if decision.desired == published {
@@ -136,10 +127,10 @@ impl App<'_> {
 
     /// The set that a decision starts from: the job's record, or else the last decision.
     ///
-    /// With `publish_max`, nodes that each decide about themselves must agree. They count every good instance as
-    /// published, because one that has returned does not know it, and would not wait for `hold_up` as the others do.
-    fn assumed_published(&self, job: Option<&Job<'_>>) -> Option<Addresses> {
-        let good = self.instances.iter().filter(|it| it.is_good());
+    /// Case `backup-agreement`: with `publish_max`, nodes that each decide about themselves count every good server as
+    /// published. One that has returned does not know that, and would not wait for `hold_up` as the others do.
+    fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
+        let good = servers.iter().filter(|it| it.is_good());
         let good = || addresses::sorted(good.flat_map(addresses::of).collect());
         match job {
             None if self.policy.backup.is_some() => Some(good().into()),
@@ -162,9 +153,9 @@ impl App<'_> {
         union(&published, &others).into()
     }
 
-    fn owner(&self, address: &Address) -> AddressOwner {
+    fn owner(&self, servers: &[Instance], address: &Address) -> AddressOwner {
         let is_taken_over =
-            self.instances.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
+            servers.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
         match self.membership.member(&address.node) {
             _ if is_taken_over || address.node.is_empty() || self.voters.was_seen_alive(&address.node) => {
                 AddressOwner::Known
@@ -175,21 +166,15 @@ impl App<'_> {
         }
     }
 
-    /// No rule keeps the address of a forgotten node, unless another member has it now.
-    fn without_forgotten(&self, set: Option<Addresses>) -> Option<Addresses> {
+    /// Case `min-up-forgotten`: no rule keeps the address of a forgotten node, unless another member has it now.
+    fn without_forgotten(&self, servers: &[Instance], set: Option<Addresses>) -> Option<Addresses> {
         let stays = |it: &Address| {
             !self.membership.is_forgotten(self.now, &it.node)
-                || self.instances.iter().any(|other| other.addrs.contains(&it.addr))
+                || servers.iter().any(|other| other.addrs.contains(&it.addr))
         };
         let set = set?;
         Some(if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() })
     }
-}
-
-/// A primary that is the runner after its own reboot must wait for `hold_up` as well. It has returned at `started`.
-pub fn mark_own_return(policy: &AppPolicy, me: &Rc<str>, started: Instant, instances: &mut [Instance]) {
-    let mine = instances.iter_mut().filter(|it| policy.backup.is_some() && it.node == *me);
-    mine.for_each(|instance| instance.absences.returned = Some(started));
 }
 
 /// Explains why healthy instances with a private address are left out.

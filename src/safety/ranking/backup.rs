@@ -1,10 +1,11 @@
-//! The backup rule: of the servers that could be published, only the first `publish_max` are.
+//! The last part of the choice: of the servers that could be published, only the first `publish_max` are.
 
 use std::rc::Rc;
 
-use super::addresses::{Address, contains};
-use super::{Decision, Reason, steadiness};
-use crate::view::{Instance, Rank};
+use super::instance::Instance;
+use super::verdict::Rank;
+use crate::safety::addresses::{Address, contains};
+use crate::safety::{Decision, Reason, steadiness};
 
 /// An app's `publish_max` and `prefer`.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,12 +14,24 @@ pub struct Backup {
     pub prefer: Vec<Box<str>>,
 }
 
+/// A server's claim to a place. The fields are compared in this order, and the smallest claim wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Precedence {
+    /// Only min_up keeps it.
+    is_broken: bool,
+    /// Case `backup-broken`: a broken server does not replace another broken one.
+    is_useless_switch: bool,
+    is_impaired: bool,
+    place_in_prefer: usize,
+    is_newcomer: bool,
+    last_failure: u32,
+    node: Rc<str>,
+}
+
 impl Backup {
     /// Moves the surplus servers from the desired set to `decision.backups`, the best first.
     ///
-    /// `usable` are the addresses that the rules before min_up would publish. Their servers come first, the well
-    /// before the impaired. Ties are broken by `prefer`, then in favour of the `incumbents`,
-    /// then by steadiness, then by name.
+    /// `usable` are the addresses that the rules before min_up would publish.
     pub(super) fn limit(
         &self,
         instances: &[Instance],
@@ -28,41 +41,44 @@ impl Backup {
     ) {
         let Some(desired) = &decision.desired else { return };
         let last_failure = steadiness::order(instances);
-        let rank = |it: &Address| {
-            let place = self.prefer.iter().position(|name| **name == *it.node).unwrap_or(usize::MAX);
-            let is_incumbent = incumbents.iter().any(|old| old.node == it.node || old.addr == it.addr);
-            let is_usable = contains(usable, it.addr);
-            // A switch between two broken servers helps nobody.
-            let is_useless_switch = !is_usable && !is_incumbent;
-            let rank = instances
-                .iter()
-                .find(|instance| instance.node == it.node)
-                .map(|instance| instance.verdict().rank());
-            let is_impaired = is_usable && rank == Some(Rank::Impaired);
-            (
-                !is_usable,
-                is_useless_switch,
+        let precedence = |address: &Address| {
+            let is_incumbent =
+                incumbents.iter().any(|old| old.node == address.node || old.addr == address.addr);
+            let is_usable = contains(usable, address.addr);
+            let server = instances.iter().find(|server| server.node == address.node);
+            let is_impaired =
+                is_usable && server.is_some_and(|server| server.verdict().rank() == Rank::Impaired);
+            Precedence {
+                is_broken: !is_usable,
+                is_useless_switch: !is_usable && !is_incumbent,
                 is_impaired,
-                place,
-                !is_incumbent,
-                last_failure(&it.node),
-                it.node.clone(),
-            )
+                place_in_prefer: self
+                    .prefer
+                    .iter()
+                    .position(|name| **name == *address.node)
+                    .unwrap_or(usize::MAX),
+                is_newcomer: !is_incumbent,
+                last_failure: last_failure(&address.node),
+                node: address.node.clone(),
+            }
         };
+
         // Fallback addresses belong to no server.
-        let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(rank).collect();
+        let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(precedence).collect();
         ranked.sort_unstable();
         let mut first: Vec<Rc<str>> = Vec::new();
-        for (.., node) in ranked {
+        for Precedence { node, .. } in ranked {
             if !first.contains(&node) {
                 first.push(node);
             }
         }
+
         let surplus = first.split_off(self.publish_max.min(first.len()));
         let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);
         let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
         decision.desired = Some(kept.into());
         decision.held.retain(|(held, _)| !contains(&backups, held.addr));
+
         let first: Rc<[Rc<str>]> = first.into();
         let unlisted = first.iter().filter(|node| self.prefer.iter().all(|name| **name != ***node));
         let latest = unlisted.map(|node| last_failure(node)).max();

@@ -1,0 +1,311 @@
+//! One server of a site, and its two verdicts: one for DNS, and one for reports.
+
+use core::net::IpAddr;
+use std::rc::Rc;
+
+use super::tags::{Latest, SelfReport};
+use super::verdict::{Rank, Verdict};
+use crate::check::{AppState, Strain};
+use crate::membership::{Absences, Knowledge, Member, State};
+use crate::safety::verify::LastProbe;
+use crate::tags::Name;
+use crate::time::Instant;
+use crate::view;
+
+/// An app on one node, as its tags, its member state and this node's evidence show it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Instance {
+    pub node: Rc<str>,
+    pub member: State,
+    /// The state in the node's last `a.APP` tag.
+    pub app: AppState,
+    pub forced: bool,
+    /// The state is unknown because the node cannot start a check.
+    pub untried: bool,
+    /// It is untried because the node's file no longer has the app.
+    pub has_dropped: bool,
+    /// The running node whose `m.NODE` tag puts this instance into maintenance.
+    pub withdrawn_by: Option<Box<str>>,
+    /// Its server has the turn for a release or a reboot.
+    pub has_turn: bool,
+    /// When the member entered its state.
+    pub since: Instant,
+    pub absences: Absences,
+    /// See `safety/steadiness.rs`.
+    pub last_failure: Option<u32>,
+    /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
+    pub addrs: Vec<IpAddr>,
+    /// The one of several that a failed server seems to have left; see [`view::new_address`].
+    pub old_address: Option<IpAddr>,
+    pub(in crate::safety) report: SelfReport,
+
+    // The rest is this node's evidence, from `facts.rs`.
+    pub fault: Option<Fault>,
+    /// Another server has a newer copy of the site.
+    pub(in crate::safety) is_behind: bool,
+    /// Any handler may have published it.
+    pub(in crate::safety) is_published: bool,
+    /// Its node has failed less than `node_down_after` ago.
+    pub(in crate::safety) has_just_vanished: bool,
+    /// What the verify rule has found, while its node does not check it.
+    pub(in crate::safety) probe: Probe,
+    /// That probe has found an open port, and no more.
+    pub(in crate::safety) is_only_open: bool,
+}
+
+/// Of several results for one node, the first in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Probe {
+    Answered,
+    Pending,
+    /// No address answered, or the app has nothing to probe.
+    Failed,
+}
+
+/// What other nodes have found wrong with an instance that announces itself as up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// The deadtime rule: neither its node nor its public endpoint answers.
+    Silent,
+    /// The outside rule: two observers cannot reach its public endpoint.
+    Unreachable,
+}
+
+impl Instance {
+    /// The verdict for DNS. It is damped: a server that was under strain keeps that verdict for minutes.
+    pub fn verdict(&self) -> Verdict {
+        if self.member == State::Left {
+            return Verdict::Left;
+        }
+        if self.in_maintenance() {
+            return Verdict::Maintenance;
+        }
+
+        match self.fault {
+            Some(Fault::Silent) => Verdict::Dead,
+            Some(Fault::Unreachable) => Verdict::Unreachable,
+            None if self.member == State::Dead || self.untried => self.by_its_probe(),
+            None => self.by_its_checks(),
+        }
+    }
+
+    /// The verdict by its latest checks. Reports get it through `ServerStatus`.
+    pub fn reported_verdict(&self) -> Verdict {
+        match (self.verdict(), self.report.latest) {
+            // Case `unreachable-down`: a server that has failed is not called unreachable.
+            (Verdict::Unreachable, _) if !self.member.is_running() => Verdict::Dead,
+            (Verdict::Unreachable, _) if !self.is_up() => self.by_its_checks(),
+            (verdict, _) if !verdict.fails_some_requests() => verdict,
+            (_, Some(Latest::Well)) => Verdict::Well,
+            (_, Some(Latest::Recovered)) => Verdict::Recovered,
+            (_, Some(Latest::OldCopy)) => Verdict::OldCopy,
+            (_, Some(Latest::Failing)) => Verdict::Failing,
+            (verdict, _) => verdict,
+        }
+    }
+
+    fn by_its_checks(&self) -> Verdict {
+        match self.app {
+            AppState::Up if self.forced => Verdict::Well,
+            AppState::Down if self.forced => Verdict::ForcedDown,
+            AppState::Up => self.report.finding.unwrap_or(Verdict::Well),
+            AppState::Down => self.report.finding.unwrap_or(Verdict::Down),
+            AppState::Unknown | AppState::Maint => Verdict::Pending,
+        }
+    }
+
+    /// A probe speaks only for a server that is published, and has not said that it is down.
+    fn by_its_probe(&self) -> Verdict {
+        let failed = if self.member.is_running() { Verdict::Down } else { Verdict::Dead };
+        if !self.is_published || !self.may_still_serve() {
+            return failed;
+        }
+
+        match self.probe {
+            Probe::Answered => Verdict::Unchecked,
+            Probe::Pending => Verdict::Pending,
+            Probe::Failed if self.has_just_vanished => Verdict::Pending,
+            Probe::Failed => failed,
+        }
+    }
+
+    /// `None` too if its node is not running.
+    pub fn strain(&self) -> Option<Strain> {
+        self.report.strain
+    }
+
+    /// Whether it is meant to be published although it fails some requests.
+    pub fn is_overloaded(&self) -> bool {
+        self.is_good() && self.verdict().fails_some_requests()
+    }
+
+    /// Whether it still counts as well, but has announced that its last check has failed.
+    pub(super) fn is_beginning_to_fail(&self) -> bool {
+        self.verdict() == Verdict::Well && self.report.latest == Some(Latest::JustFailed)
+    }
+
+    /// Whether the operator has taken it out, and nothing says that it has stopped serving.
+    pub(super) fn may_serve_though_excluded(&self) -> bool {
+        self.verdict().rank() == Rank::Excluded && self.report.latest != Some(Latest::Failing)
+    }
+
+    /// Whether it is down by its own checks, and has not announced that its port is closed.
+    pub(super) fn may_only_hang(&self) -> bool {
+        self.verdict() == Verdict::Down
+            && self.app == AppState::Down
+            && self.report.latest != Some(Latest::Closed)
+    }
+
+    /// Whether its node is alive or suspected, and the app is up and not in maintenance.
+    pub fn is_up(&self) -> bool {
+        self.member.is_running() && self.effective() == AppState::Up
+    }
+
+    /// Whether the app is neither down nor in maintenance, as far as its node has said.
+    pub fn may_be_up(&self) -> bool {
+        matches!(self.effective(), AppState::Up | AppState::Unknown)
+    }
+
+    /// Whether it is up, and other nodes have found no fault.
+    pub fn is_good(&self) -> bool {
+        self.is_up() && self.fault.is_none()
+    }
+
+    /// Whether the visitors of `other` can use this instance. Many have no IPv6.
+    pub fn can_replace(&self, other: &Self) -> bool {
+        self.addrs.iter().any(IpAddr::is_ipv4) || !other.addrs.iter().any(IpAddr::is_ipv4)
+    }
+
+    /// Whether the verify rule has taken its old address out of `addrs`.
+    pub fn has_moved(&self) -> bool {
+        self.old_address.is_some_and(|old| !self.addrs.contains(&old))
+    }
+
+    pub fn is_silent(&self) -> bool {
+        self.fault == Some(Fault::Silent)
+    }
+
+    /// Whether an operator set maintenance, on its own node or on another one.
+    pub fn in_maintenance(&self) -> bool {
+        self.app == AppState::Maint || self.withdrawn_by.is_some()
+    }
+
+    /// It has not left and is not in maintenance, though it may be down.
+    pub fn is_in_service(&self) -> bool {
+        self.member != State::Left && !self.in_maintenance()
+    }
+
+    /// Its node is running, but has no check result yet.
+    pub fn awaits_check(&self) -> bool {
+        self.member.is_running() && self.app == AppState::Unknown && !self.untried
+    }
+
+    /// Returns the state, with maintenance taking precedence over the node's own tag.
+    pub fn effective(&self) -> AppState {
+        if self.in_maintenance() { AppState::Maint } else { self.app }
+    }
+
+    /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
+    /// down nor in maintenance.
+    pub fn may_still_serve(&self) -> bool {
+        (self.member == State::Dead || (self.member.is_running() && self.untried)) && self.may_be_up()
+    }
+}
+
+/// Servers as they announce themselves, without any evidence.
+impl Instance {
+    /// The instances of `app` among `members`, sorted by node. Members without an `a.APP` tag have none.
+    pub fn all<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Vec<Self> {
+        Self::all_with(app, members, &|_| None)
+    }
+
+    /// Like [`Instance::all`], but `untagged` may supply one for a member without the tag.
+    pub(super) fn all_with<'a>(
+        app: &str,
+        members: impl Iterator<Item = &'a Member>,
+        untagged: &dyn Fn(&Member) -> Option<Self>,
+    ) -> Vec<Self> {
+        let mut found = Vec::with_capacity(members.size_hint().0);
+        let mut withdrawn = Vec::new();
+        for member in members {
+            found.extend(Self::announced(app, member).or_else(|| untagged(member)));
+            if member.state.is_running() {
+                withdrawn.extend(view::withdrawn_by(app, member));
+            }
+        }
+        found.sort_by(|a, b| a.node.cmp(&b.node));
+        // The sort is stable, so the first member that withdraws a node is the one reported.
+        withdrawn.sort_by_key(|(node, _)| *node);
+
+        let with_maintenance = |instance: Self| {
+            let at = withdrawn.partition_point(|(node, _)| **node < *instance.node);
+            let by = withdrawn.get(at).filter(|(node, _)| **node == *instance.node);
+            Self { withdrawn_by: by.map(|(_, by)| (*by).into()), ..instance }
+        };
+        found.into_iter().map(with_maintenance).collect()
+    }
+
+    /// `member`'s instance of `app`, if its tags show one or have not arrived.
+    pub fn announced(app: &str, member: &Member) -> Option<Self> {
+        let tags = member.tags();
+        let assumed = (member.knowledge() == Knowledge::Partial).then_some(AppState::Unknown.as_str());
+        let word = tags.get(Name::App(app)).or(assumed)?;
+        // A state from a later version counts as unknown, so it neither adds nor removes an address.
+        let (state, forced) = view::parse_state(word).unwrap_or((AppState::Unknown, word.ends_with('!')));
+        // Case `stale-tags`: a running member that is known only from the state file has no result yet.
+        let is_stale = member.state.is_running() && !member.heard;
+
+        let addrs = view::app_addresses(member, app);
+        let gossip = member.addr.ip().to_canonical();
+        let has_moved = member.state == State::Dead
+            && addrs.len() > 1
+            && view::new_address(member).is_some()
+            && addrs.contains(&gossip);
+
+        Some(Self {
+            forced,
+            has_turn: tags.has(Name::Until),
+            untried: word == view::UNTRIED && member.heard,
+            last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
+            old_address: has_moved.then_some(gossip),
+            report: SelfReport::read(member, app),
+            ..Self::plain(member, if is_stale { AppState::Unknown } else { state }, addrs)
+        })
+    }
+
+    /// The instance of a member that has no tags for the app, but is still published at `addrs`.
+    pub(super) fn dropped_by(member: &Member, addrs: Vec<IpAddr>) -> Self {
+        Self { untried: true, has_dropped: true, ..Self::plain(member, AppState::Unknown, addrs) }
+    }
+
+    pub(crate) fn plain(member: &Member, app: AppState, addrs: Vec<IpAddr>) -> Self {
+        Self {
+            node: member.name.clone(),
+            member: member.state,
+            app,
+            forced: false,
+            untried: false,
+            has_dropped: false,
+            withdrawn_by: None,
+            has_turn: false,
+            since: member.since,
+            absences: member.absences,
+            last_failure: None,
+            addrs,
+            old_address: None,
+            report: SelfReport::default(),
+            fault: None,
+            is_behind: false,
+            is_published: false,
+            has_just_vanished: false,
+            probe: Probe::Failed,
+            is_only_open: false,
+        }
+    }
+}
+
+impl Probe {
+    pub fn of(last: Option<LastProbe>) -> Self {
+        last.map_or(Self::Pending, |last| if last.answered { Self::Answered } else { Self::Failed })
+    }
+}

@@ -1,0 +1,345 @@
+//! Step 2: this server judges itself. It is in while it is well, or impaired and needed.
+//!
+//! It announces the result as `up` or `down`. So the damping has one memory, whichever node runs the handler, and older
+//! versions publish the same servers.
+
+use core::time::Duration;
+
+use super::site::{Need, SiteState, Strained};
+use super::tags::{Latest, SelfReport};
+use super::verdict::Verdict;
+use crate::check::{self, AppState, Findings, Held, Strain, Trend};
+use crate::time::{Instant, earliest};
+
+/// For how many calm times a server stays after load has last needed it: 15 minutes by default.
+const STAY: u32 = 3;
+/// The same if the site has needed it again as soon as it had left: 4 hours.
+const STAY_AFTER_RELAPSE: u32 = 48;
+
+/// How much later than the first server the others may notice the beginning or the end of a shared outage.
+const SPREAD: Duration = Duration::from_secs(40);
+
+/// What this server has found about itself.
+#[derive(Clone, Copy)]
+pub struct OwnFacts<'a> {
+    pub config: &'a check::Config,
+    pub checks: Findings,
+    pub has_just_failed: bool,
+    /// By its checks, or by the operator.
+    pub state: AppState,
+    /// It serves the app, and the operator has not set its state.
+    pub follows_checks: bool,
+    pub has_old_copy: bool,
+}
+
+impl<'a> OwnFacts<'a> {
+    pub fn of(app: &'a check::App, has_old_copy: bool) -> Self {
+        Self {
+            config: app.config(),
+            checks: app.findings(),
+            has_just_failed: app.has_just_failed(),
+            state: app.state(),
+            follows_checks: app.has_instance() && !app.is_forced() && app.state() != AppState::Maint,
+            has_old_copy,
+        }
+    }
+}
+
+/// What the last pass has found about the site.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Situation {
+    pub need: Need,
+    /// Otherwise this node may be cut off, and the others well.
+    pub may_act: bool,
+    pub is_unpublished: bool,
+    pub is_desired: bool,
+}
+
+#[derive(Default)]
+pub struct Standing {
+    pub situation: Situation,
+    pub despite_failures: Damping,
+    pub despite_copy: Damping,
+    outage: OwnOutage,
+    /// When it last had visitors, or was needed for them.
+    used_at: Instant,
+}
+
+/// Whether this server's outage is its own, or that of the whole site.
+#[derive(Default)]
+struct OwnOutage {
+    since: Option<Instant>,
+    /// Others have gone on serving, so its recovery says nothing about them.
+    is_alone: bool,
+    /// Until then, the site has just been down.
+    is_shared_until: Instant,
+}
+
+/// Keeps a server in for a while after the need has ended. The others may be well only because it carries its part.
+#[derive(Default)]
+pub struct Damping {
+    is_in: bool,
+    /// It is needed now, and there are signs of load.
+    carries_load: bool,
+    stays_until: Option<Instant>,
+    /// A need before this time shows that it has left too early.
+    on_trial_until: Option<Instant>,
+    has_relapsed: bool,
+}
+
+/// What the site wants from an impaired server.
+#[derive(Clone, Copy, PartialEq)]
+enum Demand {
+    Needed,
+    /// It stays as it is.
+    Indifferent,
+    /// It leaves when its stay is over.
+    Spare,
+    /// It is well again, or no help at all. Its checks alone decide.
+    Void,
+}
+
+impl Standing {
+    /// Applies the latest checks and the latest `situation`, and tells the checks what follows for them.
+    pub fn review(&mut self, now: Instant, app: &mut check::App, has_old_copy: bool) {
+        self.update(now, OwnFacts::of(app, has_old_copy));
+
+        if self.ends_hold(now, app.findings()) {
+            app.end_hold(now);
+        }
+        if self.despite_failures.is_in {
+            app.forget_flaps();
+        }
+        app.set_in_demand(now, self.despite_failures.is_in || self.situation.need.is_high());
+    }
+
+    pub(in crate::safety) fn update(&mut self, now: Instant, facts: OwnFacts<'_>) {
+        let need = self.situation.need;
+        self.outage.update(now, facts.checks.state, need.site);
+        if !self.is_backup() || need.is_high() {
+            self.used_at = now;
+        }
+
+        let is_load =
+            facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
+        let calm_time = facts.config.calm_time();
+        self.despite_failures.update(now, self.demand_despite_failures(now, facts), is_load, calm_time);
+        self.despite_copy.update(now, self.demand_despite_copy(facts), is_load, calm_time);
+    }
+
+    fn demand_despite_failures(&self, now: Instant, facts: OwnFacts<'_>) -> Demand {
+        let OwnFacts { config, checks, .. } = facts;
+        let need = self.situation.need;
+
+        // Case `no-success`: a server without a success for 60 s is broken, however much the site needs it.
+        if !checks.still_answers {
+            return Demand::Void;
+        }
+        // Case `idle-backup`: a backup that fails after a calm time without visitors does not fail from load.
+        if checks.state == AppState::Down && now.since(self.used_at) > config.calm_time() {
+            return Demand::Void;
+        }
+        if !checks.has_trouble {
+            // Case `untested-backup`: in an overload, passes without visitors do not make a backup well.
+            let is_untested = self.is_backup() && need.site == SiteState::Overloaded && need.is_short;
+            return if is_untested { Demand::Spare } else { Demand::Void };
+        }
+        // Case `passing-stays`: a server that passes between its failures stays as it is, until it is calm.
+        if checks.state != AppState::Down {
+            return Demand::Indifferent;
+        }
+
+        if is_worth_its_failures(facts, need) { Demand::Needed } else { Demand::Spare }
+    }
+
+    /// Case `rank-old`: an old copy is in while the need for it is proven. It enters only if it works and may act.
+    fn demand_despite_copy(&self, facts: OwnFacts<'_>) -> Demand {
+        if !facts.has_old_copy {
+            return Demand::Void;
+        }
+
+        let may_enter = self.despite_copy.is_in || (self.situation.may_act && self.can_serve(facts.checks));
+        if may_enter && self.situation.need.is_proven() { Demand::Needed } else { Demand::Spare }
+    }
+
+    fn is_backup(&self) -> bool {
+        self.situation.is_unpublished && !self.situation.is_desired
+    }
+
+    /// Whether the site cannot wait for the rest of the app's hold.
+    pub(in crate::safety) fn ends_hold(&self, now: Instant, checks: Findings) -> bool {
+        let Situation { need, may_act, .. } = self.situation;
+        let is_site_down = need.site == SiteState::Down;
+
+        let is_needed = match checks.held {
+            None => return false,
+            // Case `return-together`: after an outage of the whole site, the others return with the first.
+            Some(_) if !is_site_down && now < self.outage.is_shared_until => true,
+            // Case `hold-app-last`: a server that is not in DNS does not wait while the site is down.
+            // Case `own-outage`: nor does one whose outage has begun long before that of the others.
+            Some(Held::ForHoldUp) => is_site_down && (self.outage.is_alone || self.is_backup()),
+            // Case `hold-app-flaps`: flaps count only while the site can do without the server.
+            Some(Held::ForFlaps) => need.is_high(),
+        };
+        self.despite_failures.is_in || (is_needed && may_act)
+    }
+
+    /// The value of `a.APP`.
+    pub fn state(&self, facts: OwnFacts<'_>) -> AppState {
+        if !facts.follows_checks {
+            facts.state
+        } else if self.is_out_for_copy(facts) {
+            AppState::Down
+        } else if self.despite_failures.is_in {
+            AppState::Up
+        } else {
+            facts.state
+        }
+    }
+
+    /// The other tags.
+    pub fn report(&self, facts: OwnFacts<'_>) -> SelfReport {
+        let finding = self.finding(facts).filter(|_| facts.follows_checks);
+        let strain = self.strain(facts, finding).filter(|_| facts.follows_checks);
+        SelfReport { finding, strain, latest: self.latest(facts, finding) }
+    }
+
+    /// What the next process resumes. It would report an overload for a published server that has recovered.
+    pub fn strain_to_save(&self, facts: OwnFacts<'_>) -> Option<Strain> {
+        let report = self.report(facts);
+        report.strain.filter(|_| !(report.latest == Some(Latest::Well) && self.situation.is_desired))
+    }
+
+    fn finding(&self, facts: OwnFacts<'_>) -> Option<Verdict> {
+        let OwnFacts { config, checks, has_old_copy, .. } = facts;
+        let has_failed = checks.state == AppState::Down || self.despite_failures.is_in;
+
+        Some(match checks.held {
+            _ if has_failed && checks.is_flaky && config.removes_flaky => Verdict::Flaky,
+            _ if has_failed && checks.is_slow && config.keeps_overloaded => Verdict::Slow,
+            _ if self.despite_failures.is_in => Verdict::Strained,
+            None if has_failed && (checks.gives_errors || (checks.still_answers && checks.has_trouble)) => {
+                Verdict::Failing
+            }
+            // Without the tag, its copy would be taken for the reason.
+            None if has_failed => return has_old_copy.then_some(Verdict::Down),
+            _ if has_old_copy => Verdict::OldCopy,
+            Some(Held::ForHoldUp) => Verdict::Recovered,
+            Some(Held::ForFlaps) => Verdict::Flapping,
+            None => return None,
+        })
+    }
+
+    fn strain(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Strain> {
+        match finding {
+            _ if self.is_out_for_copy(facts) => None,
+            _ if self.despite_failures.is_in => Some(Strain::Kept),
+            Some(Verdict::Flaky) => Some(Strain::Flaky),
+            _ => facts.checks.is_strained.then_some(Strain::Suspected),
+        }
+    }
+
+    fn latest(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Latest> {
+        let OwnFacts { checks, has_just_failed, .. } = facts;
+        let site = self.situation.need.site;
+        let state = self.state(facts);
+
+        match state {
+            // Case `tell-when-down`: these two are told only while the site is down.
+            AppState::Maint if checks.state == AppState::Down && has_just_failed => {
+                (site == SiteState::Down).then_some(Latest::Failing)
+            }
+            AppState::Down if checks.is_closed => (site == SiteState::Down).then_some(Latest::Closed),
+            // Case `tell-when-degraded`: a single failure is told only if a server has failed already.
+            AppState::Up if finding.is_none() && facts.follows_checks => {
+                (site == SiteState::Degraded && has_just_failed).then_some(Latest::JustFailed)
+            }
+            _ if !finding.is_some_and(Verdict::fails_some_requests) => None,
+            _ => match checks.trend {
+                Trend::Mixed => None,
+                Trend::Passes if facts.has_old_copy => Some(Latest::OldCopy),
+                Trend::Passes if state == AppState::Up => Some(Latest::Well),
+                Trend::Passes => Some(Latest::Recovered),
+                Trend::Fails => Some(Latest::Failing),
+            },
+        }
+    }
+
+    pub fn can_serve(&self, checks: Findings) -> bool {
+        checks.state == AppState::Up || self.despite_failures.is_in
+    }
+
+    pub fn is_out_for_copy(&self, facts: OwnFacts<'_>) -> bool {
+        facts.has_old_copy && !self.despite_copy.is_in
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        earliest([self.despite_failures.stays_until, self.despite_copy.stays_until])
+    }
+}
+
+fn is_worth_its_failures(OwnFacts { config, checks, .. }: OwnFacts<'_>, need: Need) -> bool {
+    if !config.keeps_overloaded {
+        return need.is_short && checks.is_flaky && config.removes_flaky;
+    }
+    // Case `rank-impaired`: a last server must be known to be flaky or slow. Two outages in a row are no such proof.
+    need.strained == Strained::Most || (need.is_short && (checks.is_flaky || checks.is_slow))
+}
+
+impl OwnOutage {
+    fn update(&mut self, now: Instant, state: AppState, site: SiteState) {
+        if site == SiteState::Down {
+            self.is_shared_until = now + SPREAD;
+        }
+
+        if state == AppState::Down {
+            let since = *self.since.get_or_insert(now);
+            self.is_alone |= site == SiteState::Degraded && now.since(since) > SPREAD;
+        } else {
+            self.since = None;
+            self.is_alone = false;
+        }
+    }
+}
+
+impl Damping {
+    /// For a server that was in when picored stopped. It stays until the new process has seen the site.
+    pub fn resumed(until: Instant) -> Self {
+        Self { is_in: true, stays_until: Some(until), ..Self::default() }
+    }
+
+    pub fn is_in(&self) -> bool {
+        self.is_in
+    }
+
+    fn update(&mut self, now: Instant, demand: Demand, is_load: bool, calm_time: Duration) {
+        match demand {
+            Demand::Needed => self.enter(now, is_load),
+            Demand::Indifferent | Demand::Spare => self.begin_stay(now, calm_time),
+            Demand::Void => *self = Self { on_trial_until: self.on_trial_until, ..Self::default() },
+        }
+        self.stays_until = self.stays_until.filter(|until| *until > now);
+
+        if demand == Demand::Spare && self.is_in && self.stays_until.is_none() {
+            *self = Self { on_trial_until: Some(now + calm_time), ..Self::default() };
+        }
+    }
+
+    fn enter(&mut self, now: Instant, is_load: bool) {
+        if !self.is_in {
+            self.has_relapsed = self.on_trial_until > Some(now);
+        }
+        self.is_in = true;
+        self.carries_load = is_load;
+    }
+
+    /// Case `rank-damping`: a server that load has brought in stays for 15 minutes after the need has ended.
+    fn begin_stay(&mut self, now: Instant, calm_time: Duration) {
+        if self.carries_load {
+            // Case `relapse`: it stays for 4 hours if it was needed again within a calm time after it had left.
+            let stay = if self.has_relapsed { STAY_AFTER_RELAPSE } else { STAY };
+            self.stays_until = Some(now + calm_time * stay);
+            self.carries_load = false;
+        }
+    }
+}
