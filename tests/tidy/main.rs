@@ -3,6 +3,7 @@
 //! and strings.
 
 mod circles;
+mod ranking;
 mod sentences;
 mod tiers;
 mod tokens;

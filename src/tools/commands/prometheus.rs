@@ -10,6 +10,7 @@ use crate::control::{App, Handler, NOT_SERVED, Status};
 use crate::delivery::Where;
 use crate::encoding::json;
 use crate::history::archive::report::{Figures, Report};
+use crate::safety::ranking::Verdict;
 use crate::safety::ranking::site::SiteState;
 
 /// The values of a metric's labels, and the number. `None` leaves the line out.
@@ -81,15 +82,20 @@ impl Metrics {
         self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
     }
 
-    /// Each state has a series, so that none appears or vanishes. An older daemon reports neither metric.
+    /// Each state has a series, so that none appears or vanishes. An older daemon reports none of these.
     fn sites(&mut self, status: &Status) {
         let mut states = Vec::new();
+        let mut verdicts = Vec::new();
         let mut strains = Vec::new();
         for app in status.apps.iter().filter(|app| !app.site.is_empty()) {
             let sample = |label, is_set: bool| (vec![&*app.name, label], Some(u8::from(is_set).into()));
             states.extend(SiteState::ALL.map(|state| sample(state.as_str(), app.site == state)));
 
             if let Some(own) = app.instances.iter().find(|instance| instance.node == status.node) {
+                if !own.verdict.is_empty() {
+                    verdicts
+                        .extend(Verdict::ALL.map(|verdict| sample(verdict.as_str(), own.verdict == verdict)));
+                }
                 strains.extend(
                     Strain::ALL.map(|strain| sample(strain.as_str(), own.strain == Some(strain.into()))),
                 );
@@ -97,6 +103,7 @@ impl Metrics {
         }
 
         self.add("site_state", "Whether the site is in this state.", &["app", "state"], states);
+        self.add("app_verdict", "Whether this server has this verdict.", &["app", "verdict"], verdicts);
         self.add(
             "app_strain",
             "Whether the app fails some checks here, by verdict.",
@@ -165,9 +172,10 @@ mod tests {
     use crate::control::Instance;
 
     #[test]
-    fn only_the_sites_state_and_this_servers_strain_are_set() {
+    fn only_the_sites_state_and_this_servers_verdict_and_strain_are_set() {
         let instance = |node: &str, strain: Strain| Instance {
             node: node.into(),
+            verdict: Verdict::Flaky.into(),
             strain: Some(strain.into()),
             ..Instance::default()
         };
@@ -182,6 +190,7 @@ mod tests {
             set,
             [
                 r#"picored_site_state{app="web",state="overloaded"}"#,
+                r#"picored_app_verdict{app="web",verdict="flaky"}"#,
                 r#"picored_app_strain{app="web",strain="kept"}"#
             ]
         );

@@ -422,7 +422,7 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
 }
 
 fn instances(out: &mut String, status: &Status, colour: bool) {
-    let mut table = Table::new(&["APP", "NODE", "MEMBER", "STATE", "WANTED", "ADDRESSES"]);
+    let mut table = Table::new(&["APP", "NODE", "MEMBER", "STATE", "VERDICT", "WANTED", "ADDRESSES"]);
     for app in &status.apps {
         for instance in &app.instances {
             let mut state = state_text(&instance.state, instance.forced);
@@ -435,6 +435,7 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
             table.row(&[&app.name, &instance.node]);
             table.word(&instance.member);
             table.toned(&state, Tone::from(&instance.state));
+            table.row(&[if instance.verdict.is_empty() { "-" } else { &instance.verdict }]);
             table.row(&[if instance.published { "yes" } else { "no" }, &instance.addrs.join(" ")]);
         }
     }
