@@ -92,9 +92,6 @@ impl Instance {
     /// The verdict by its latest checks. Reports get it through `ServerStatus`.
     pub fn reported_verdict(&self) -> Verdict {
         match (self.verdict(), self.report.latest) {
-            // Case `unreachable-down`: a server that has failed is not called unreachable.
-            (Verdict::Unreachable, _) if !self.member.is_running() => Verdict::Dead,
-            (Verdict::Unreachable, _) if !self.is_up() => self.by_its_checks(),
             (verdict, _) if !verdict.fails_some_requests() => verdict,
             (_, Some(Latest::Well)) => Verdict::Well,
             (_, Some(Latest::Recovered)) => Verdict::Recovered,
