@@ -77,10 +77,6 @@ impl Plot {
             let begin = world.now + world.rng.duration_below(mins(4));
             let end = begin + secs(20) + world.rng.duration_below(mins(4));
             if feature == Feature::Database {
-                // The repair of another fault does not bring the database back.
-                changes.retain(|(at, _, change)| {
-                    !(matches!(change, Change::Health(Health::Up)) && (begin..end).contains(at))
-                });
                 changes.extend(shared_outage(world, begin, end));
                 database_returns_at = Some(end);
                 continue;
