@@ -22,6 +22,10 @@ pub struct Findings {
     pub gives_errors: bool,
     /// A check that is not up has last found its port closed.
     pub is_closed: bool,
+    /// The latest run of a check has failed, even within `grace`.
+    pub has_just_failed: bool,
+    /// The last success of a check took much longer than usual, as it does under load.
+    pub is_busy: bool,
     pub trend: Trend,
 }
 

@@ -6,6 +6,7 @@ mod findings;
 mod hold;
 pub mod http;
 pub mod https;
+mod latency;
 mod listener;
 mod loss;
 pub mod names;
@@ -303,6 +304,13 @@ impl App {
         }
     }
 
+    /// While another server's checks show a change that this one may share, its own run every `fastinter`.
+    pub fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
+        for check in &mut self.checks {
+            check.schedule.set_hurried(now, is_hurried);
+        }
+    }
+
     /// A turn's command may have repaired the app, so only new failures count against it. `is_tested` says that the checks
     /// have passed since the command.
     pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
@@ -384,11 +392,6 @@ impl App {
     /// Whether the latest run of a check has failed, even within `grace`.
     pub fn has_just_failed(&self) -> bool {
         self.checks().filter_map(Schedule::last).any(|(_, outcome)| outcome.was_tried() && !outcome.passed())
-    }
-
-    /// The same, unless the app was getting slow before, as it does under load.
-    pub fn has_failed_suddenly(&self) -> bool {
-        self.has_just_failed() && !self.checks().any(Schedule::was_busy)
     }
 
     /// Whether a check is down because of the status or the body that it gets. Its first pass ends that.
@@ -597,6 +600,8 @@ impl App {
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
             gives_errors: self.verdict() == AppState::Down && failing().all(Schedule::has_failed_by_answer),
             is_closed: failing().any(|check| matches!(check.last(), Some((_, Outcome::Closed(_))))),
+            has_just_failed: self.has_just_failed(),
+            is_busy: self.checks().any(Schedule::was_busy),
             trend: self
                 .checks()
                 .map(|check| check.score().trend(now, check.state()))

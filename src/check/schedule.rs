@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use super::attempt::{Outcome, Target};
+use super::latency::Latency;
 use super::loss::{LossMeter, Visit};
 use super::score::{Failure, Level, Score, silence_max};
 use super::{AppState, CheckConfig};
@@ -42,8 +43,9 @@ pub struct Schedule {
     pub(super) is_in_maintenance: bool,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
-    /// The last right answer took over a fifth of `timeout`.
-    was_busy: bool,
+    /// Another server has news that this check may share.
+    is_hurried: bool,
+    latency: Latency,
     score: Score,
     loss: LossMeter,
 }
@@ -91,7 +93,8 @@ impl Schedule {
             in_demand_since: None,
             is_in_maintenance: false,
             has_failed_by_answer: false,
-            was_busy: false,
+            is_hurried: false,
+            latency: Latency::default(),
             score: Score::default(),
             loss: LossMeter::default(),
         }
@@ -157,7 +160,7 @@ impl Schedule {
 
                 let mut run_at = self.next_run(started, now);
                 // An app that is only slow keeps the full interval to recover.
-                if is_prompt && (self.is_changing() || self.is_in_doubt(now)) {
+                if is_prompt && (self.is_hurried || self.is_changing() || self.is_in_doubt(now)) {
                     run_at = run_at.min(started + self.config.fastinter).max(now);
                 }
                 if let Some(since) = self.untried_since {
@@ -178,6 +181,18 @@ impl Schedule {
         if is_first {
             self.run_by(now);
         }
+    }
+
+    /// A hurry begins with a run at once, or `fastinter` after the last. A run that hangs is not waited for any longer.
+    pub(super) fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
+        if is_hurried && !self.is_hurried && !self.is_changing() {
+            let rested_at = self.last.as_ref().map_or(now, |(at, _)| *at + self.config.fastinter);
+            self.run_by(rested_at.max(now));
+            if !self.score.still_answers(now) {
+                self.end_patience(now);
+            }
+        }
+        self.is_hurried = is_hurried;
     }
 
     /// Brings the next run forward to this time, unless one is under way.
@@ -226,7 +241,7 @@ impl Schedule {
     }
 
     pub(super) fn was_busy(&self) -> bool {
-        self.was_busy
+        self.latency.is_high()
     }
 
     /// Gives a check without results the level that its app had before.
@@ -344,7 +359,7 @@ impl Schedule {
 
     fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, counts: bool) {
         if outcome.passed() {
-            self.was_busy = took > self.config.timeout / 5;
+            self.latency.add(took, self.config.timeout);
         }
         let is_late = outcome.passed() && took > self.config.timeout;
         if is_late {

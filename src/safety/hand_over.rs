@@ -3,6 +3,7 @@
 //! It needs no quorum. A server that is out refuses what it is handed, and the sender then serves the visitor itself.
 
 use super::{AppPolicy, Decision};
+use crate::check::Findings;
 use crate::encoding::names::names;
 use crate::safety::ranking::{Instance, Rank, Verdict};
 
@@ -38,18 +39,19 @@ impl Protection {
     }
 }
 
-/// Unlike a DNS record, a mark is undone at once. So one sudden failure is enough while another server is well. A busy
+/// Unlike a DNS record, a mark is undone at once. So one sudden failure is enough while another server is sound. A busy
 /// server waits for its verdict, because its visitors would overload the next. So does a primary, because two servers
 /// must not take turns with its visitors.
-pub fn mark(server: &Instance, has_failed_suddenly: bool, all: &[Instance], policy: &AppPolicy) -> Mark {
-    let is_well = |other: &Instance| other.verdict() == Verdict::Well && other.strain().is_none();
+pub fn mark(server: &Instance, checks: Findings, all: &[Instance], policy: &AppPolicy) -> Mark {
+    let is_well =
+        |other: &Instance| other.verdict() == Verdict::Well && other.is_sound() && other.strain().is_none();
     let has_well_peer = all.iter().any(|other| other.node != server.node && is_well(other));
     let has_primary = policy.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
     let must_serve = has_primary || server.forced || server.is_overloaded();
 
     if is_out(server) {
         Mark::Out
-    } else if has_failed_suddenly && has_well_peer && !must_serve {
+    } else if checks.has_just_failed && !checks.is_busy && has_well_peer && !must_serve {
         Mark::Doubt
     } else {
         Mark::In

@@ -71,6 +71,10 @@ pub enum Reason {
     KeepLast { good: usize, needed: usize },
     /// No server passes its checks, and some still answer.
     BestRank,
+    /// The server has just gone down, and the last check of every other has failed or was slow.
+    OthersWaver { node: Rc<str> },
+    /// The server counts as down, but its checks pass before it was removed.
+    PassesAgain { node: Rc<str> },
     /// min_up: the good servers have only IPv6, so this node's IPv4 address stays.
     LastIpv4 { node: Rc<str> },
     /// min_up with `keep`: no published addresses are known, so nothing runs.
@@ -264,6 +268,10 @@ impl fmt::Display for Reason {
                 advise(f, "if it is gone, run `picored sync`")
             }
             Self::BestRank => f.write_str("no server is up, so all of the best rank are published"),
+            Self::OthersWaver { node } => {
+                write!(f, "the other servers are busy or begin to fail too: {node} is not removed yet")
+            }
+            Self::PassesAgain { node } => write!(f, "{node} passes its checks again: stays published"),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }

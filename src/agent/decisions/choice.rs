@@ -5,6 +5,7 @@ use crate::agent::inputs::evidence::Evidence;
 use crate::agent::inputs::failures;
 use crate::delivery::AppDecision;
 use crate::safety::addresses::has_instance;
+use crate::safety::ranking::OutageSigns;
 use crate::safety::ranking::standing::Situation;
 
 /// Returns whether that changes the facts, so that the decision is out of date.
@@ -23,7 +24,12 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
         app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !has_instance(set, local));
     own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
 
-    let situation =
-        Situation { need: app.need, may_act, is_unpublished, is_desired: app.overall.desires(me) };
+    let situation = Situation {
+        need: app.need,
+        outage: OutageSigns::of(&app.instances, me),
+        may_act,
+        is_unpublished,
+        is_desired: app.overall.desires(me),
+    };
     own.review(now, situation) || has_changed
 }

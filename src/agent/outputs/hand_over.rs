@@ -110,7 +110,7 @@ impl HandOver {
 
         for (own, app) in apps.iter_mut().zip(decisions) {
             let Some(local) = app.instance(me) else { continue };
-            let mark = mark(local, own.app.has_failed_suddenly(), &app.instances, &own.policy);
+            let mark = mark(local, own.app.findings(), &app.instances, &own.policy);
             let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
             if !self.has_plan {
                 continue;

@@ -10,9 +10,6 @@ const HOLDS_MAX: usize = 4;
 impl Agent {
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
-        for own in &self.apps {
-            own.report().write_latest(own.name(), &mut hints);
-        }
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
         hints
     }

@@ -44,9 +44,12 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     let needed = facts.policy.min_up.of(facts.instances);
 
     if good >= needed {
-        let kept = facts.last_ipv4(&set);
-        decision.held.extend(kept.iter().map(|it| (it.clone(), Reason::LastIpv4 { node: it.node.clone() })));
-        decision.desired = Some(union(&union(&set, &kept), &facts.sharing_outage()).into());
+        let mut kept = set.clone();
+        for (address, reason) in facts.kept_beside(&set) {
+            kept.push(address.clone());
+            decision.held.push((address, reason));
+        }
+        decision.desired = Some(sorted(kept).into());
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
         decision.desired = desired.map(Into::into);
@@ -197,6 +200,27 @@ impl Facts<'_> {
         self.instances.iter().filter(|instance| self.is_good(instance) && has_instance(set, instance)).count()
     }
 
+    /// The published addresses of failed servers that stay although `set` satisfies min_up.
+    fn kept_beside(&self, set: &[Address]) -> Vec<(Address, Reason)> {
+        let mut kept = Vec::new();
+        for address in self.last_ipv4(set) {
+            kept.push((address.clone(), Reason::LastIpv4 { node: address.node }));
+        }
+
+        for server in self.instances.iter().filter(|server| self.stays_in_outage(server)) {
+            let node = server.node.clone();
+            let reason = if server.is_recovering() {
+                Reason::PassesAgain { node }
+            } else {
+                Reason::OthersWaver { node }
+            };
+            let published =
+                addresses::of(server).filter(|own| contains(self.published.unwrap_or_default(), own.addr));
+            kept.extend(published.map(|address| (address, reason.clone())));
+        }
+        kept
+    }
+
     /// Case `last-ipv4`: the published IPv4 addresses stay while the good servers have only IPv6. Resolvers keep an
     /// answer without A records for the zone's negative TTL, often an hour.
     fn last_ipv4(&self, set: &[Address]) -> Vec<Address> {
@@ -250,7 +274,7 @@ impl Facts<'_> {
         }
     }
 
-    pub(super) fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
+    fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
         let choose = |it: &Instance| if counts(it) { Choice::Publish } else { Choice::Remove };
         let all = choices(self.instances, &choose).into_iter();
         all.filter(|(_, instance, _)| counts(instance)).map(|(address, ..)| address).collect()

@@ -136,9 +136,23 @@ impl Instance {
         self.is_good() && self.verdict().fails_some_requests()
     }
 
-    /// Whether it still counts as well, but has announced that its last check has failed.
-    pub(super) fn is_beginning_to_fail(&self) -> bool {
-        self.verdict() == Verdict::Well && self.report.latest == Some(Latest::JustFailed)
+    /// Whether it is well, and its last check has passed in about the usual time.
+    pub fn is_sound(&self) -> bool {
+        self.verdict().rank() == Rank::Well && !self.is_wavering()
+    }
+
+    /// Whether it counts as up, but its last check has failed or was slow.
+    pub(super) fn is_wavering(&self) -> bool {
+        self.is_good() && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Busy))
+    }
+
+    /// Whether it counts as down, but its checks pass again.
+    pub(super) fn is_recovering(&self) -> bool {
+        match self.verdict() {
+            Verdict::Recovered | Verdict::Flapping => true,
+            Verdict::Failing | Verdict::Down => self.report.latest == Some(Latest::Passing),
+            _ => false,
+        }
     }
 
     /// Whether the operator has taken it out, and nothing says that it has stopped serving.

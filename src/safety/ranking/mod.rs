@@ -17,6 +17,7 @@ use std::rc::Rc;
 
 pub use facts::{Probed, ROLLOUT_TIME};
 pub use instance::{Fault, Instance, Probe};
+pub use outage::OutageSigns;
 pub use publish::{Job, Scope};
 use site::{Need, SiteState};
 pub use verdict::{Rank, Verdict};

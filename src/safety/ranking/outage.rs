@@ -1,38 +1,66 @@
-//! The part of the choice for an outage that the servers may share, such as that of their database.
+//! An outage that the servers share, such as that of their database. They notice its beginning and its end seconds apart,
+//! and DNS must not shrink to the one that is last to fail or first to pass: that one could not carry all visitors.
+//!
+//! So each server tells the result of its last check, and three things follow from these tags. The others check at once
+//! ([`OutageSigns`]), a published server is not removed too early ([`Facts::stays_in_outage`]), and while none is up, all
+//! are published ([`Facts::best_rank`]). Nothing here has a memory or a timer.
 
 use super::choice::Facts;
 use super::instance::Instance;
 use super::site::can_do_without;
+use super::tags::Latest;
 use super::verdict::{Rank, Verdict};
-use crate::check::AppState;
+use crate::check::{AppState, Findings};
 use crate::safety::AllDown;
-use crate::safety::addresses::{self, Address, contains, has_instance, sorted, union};
+use crate::safety::addresses::{self, Address, has_instance, sorted, union};
 
-impl Facts<'_> {
-    /// The published addresses that stay because the servers notice a shared outage seconds apart. At its beginning, all
-    /// that are still up have failed their last check. At its end, some pass again and are about to end their hold.
-    pub(super) fn sharing_outage(&self) -> Vec<Address> {
-        let mut good = self.instances.iter().filter(|instance| self.is_good(instance)).peekable();
-        let is_beginning = good.peek().is_some() && good.all(Instance::is_beginning_to_fail);
-        let stays = |instance: &Instance| match instance.verdict() {
-            // Case `outage-ends`: a published server that passes again stays.
-            Verdict::Recovered | Verdict::Flapping => true,
-            // Case `outage-begins`: one that gives errors stays while all that are up have failed a check.
-            Verdict::Failing => is_beginning,
-            _ => false,
-        };
-        if self.policy.all_down != AllDown::Best || !self.instances.iter().any(stays) {
-            return Vec::new();
+/// What the other servers' last checks say. Each field is set if it is true of any of them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OutageSigns {
+    pub begins_to_fail: bool,
+    pub recovers: bool,
+    /// It recovers, or fails at an open port.
+    pub may_recover: bool,
+}
+
+impl OutageSigns {
+    pub fn of(servers: &[Instance], me: &str) -> Self {
+        let mut signs = Self::default();
+        for other in servers.iter().filter(|server| *server.node != *me) {
+            signs.begins_to_fail |=
+                (other.is_good() && other.report.latest == Some(Latest::JustFailed)) || is_just_down(other);
+            signs.recovers |= other.is_recovering();
+            signs.may_recover |=
+                other.is_recovering() || other.verdict() == Verdict::Failing || other.may_only_hang();
         }
-
-        let mut staying = self.addresses_of(&stays);
-        staying.retain(|address| contains(self.published.unwrap_or_default(), address.addr));
-        staying
+        signs
     }
 
-    /// The last step of the ranking: while no server is up, all of the best rank are published. They usually share a
-    /// fault, and the one that has noticed it last could not carry all visitors afterwards. Returns `None` if that
-    /// changes nothing.
+    /// Case `hurry`: a server checks every `fastinter` while it is up and another begins to fail, or the reverse.
+    pub fn hurries(self, checks: Findings) -> bool {
+        if checks.state == AppState::Down { self.recovers } else { self.begins_to_fail }
+    }
+}
+
+fn is_just_down(server: &Instance) -> bool {
+    server.verdict() == Verdict::Failing && server.report.latest == Some(Latest::JustDown)
+}
+
+impl Facts<'_> {
+    /// Whether a published server stays although it counts as down, while others are up.
+    pub(super) fn stays_in_outage(&self, server: &Instance) -> bool {
+        // Case `outage-ends`: it stays once it passes again.
+        // Case `outage-begins`: it stays for 60 s after its last success, while every server that is up wavers.
+        self.policy.all_down == AllDown::Best
+            && (server.is_recovering() || (is_just_down(server) && self.do_all_waver()))
+    }
+
+    fn do_all_waver(&self) -> bool {
+        let mut good = self.instances.iter().filter(|server| self.is_good(server)).peekable();
+        good.peek().is_some() && good.all(Instance::is_wavering)
+    }
+
+    /// While no server is up, all of the best rank are published. Returns `None` if that changes nothing.
     pub(super) fn best_rank(&self) -> Option<Vec<Address>> {
         let published = self.published?;
         let rank = |instance: &Instance| instance.verdict().rank();

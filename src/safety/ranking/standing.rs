@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use super::outage::OutageSigns;
 use super::site::{Need, SiteState, Strained};
 use super::tags::{Latest, SelfReport};
 use super::verdict::Verdict;
@@ -16,15 +17,11 @@ const STAY: u32 = 3;
 /// The same if the site has needed it again as soon as it had left: 4 hours.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
-/// How much later than the first server the others may notice the beginning or the end of a shared outage.
-const SPREAD: Duration = Duration::from_secs(40);
-
 /// What this server has found about itself.
 #[derive(Clone, Copy)]
 pub struct OwnFacts<'a> {
     pub config: &'a check::Config,
     pub checks: Findings,
-    pub has_just_failed: bool,
     /// By its checks, or by the operator.
     pub state: AppState,
     /// It serves the app, and the operator has not set its state.
@@ -37,7 +34,6 @@ impl<'a> OwnFacts<'a> {
         Self {
             config: app.config(),
             checks: app.findings(),
-            has_just_failed: app.has_just_failed(),
             state: app.state(),
             follows_checks: app.has_instance() && !app.is_forced() && app.state() != AppState::Maint,
             has_old_copy,
@@ -49,6 +45,7 @@ impl<'a> OwnFacts<'a> {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Situation {
     pub need: Need,
+    pub outage: OutageSigns,
     /// Otherwise this node may be cut off, and the others well.
     pub may_act: bool,
     pub is_unpublished: bool,
@@ -60,19 +57,8 @@ pub struct Standing {
     pub situation: Situation,
     pub despite_failures: Damping,
     pub despite_copy: Damping,
-    outage: OwnOutage,
     /// When it last had visitors, or was needed for them.
     used_at: Instant,
-}
-
-/// Whether this server's outage is its own, or that of the whole site.
-#[derive(Default)]
-struct OwnOutage {
-    since: Option<Instant>,
-    /// Others have gone on serving, so its recovery says nothing about them.
-    is_alone: bool,
-    /// Until then, the site has just been down.
-    is_shared_until: Instant,
 }
 
 /// Keeps a server in for a while after the need has ended. The others may be well only because it carries its part.
@@ -104,18 +90,18 @@ impl Standing {
     pub fn review(&mut self, now: Instant, app: &mut check::App, has_old_copy: bool) {
         self.update(now, OwnFacts::of(app, has_old_copy));
 
-        if self.ends_hold(now, app.findings()) {
+        if self.ends_hold(app.findings()) {
             app.end_hold(now);
         }
         if self.despite_failures.is_in {
             app.forget_flaps();
         }
         app.set_in_demand(now, self.despite_failures.is_in || self.situation.need.is_high());
+        app.set_hurried(now, self.situation.outage.hurries(app.findings()));
     }
 
     pub(in crate::safety) fn update(&mut self, now: Instant, facts: OwnFacts<'_>) {
         let need = self.situation.need;
-        self.outage.update(now, facts.checks.state, need.site);
         if !self.is_backup() || need.is_high() {
             self.used_at = now;
         }
@@ -167,17 +153,17 @@ impl Standing {
     }
 
     /// Whether the site cannot wait for the rest of the app's hold.
-    pub(in crate::safety) fn ends_hold(&self, now: Instant, checks: Findings) -> bool {
-        let Situation { need, may_act, .. } = self.situation;
-        let is_site_down = need.site == SiteState::Down;
+    pub(in crate::safety) fn ends_hold(&self, checks: Findings) -> bool {
+        let Situation { need, outage, may_act, is_desired, .. } = self.situation;
 
         let is_needed = match checks.held {
             None => return false,
-            // Case `return-together`: after an outage of the whole site, the others return with the first.
-            Some(_) if !is_site_down && now < self.outage.is_shared_until => true,
-            // Case `hold-app-last`: a server that is not in DNS does not wait while the site is down.
-            // Case `own-outage`: nor does one whose outage has begun long before that of the others.
-            Some(Held::ForHoldUp) => is_site_down && (self.outage.is_alone || self.is_backup()),
+            // Case `return-together`: a server that is in DNS anyway does not wait once another is up.
+            Some(_) if is_desired && need.site != SiteState::Down => true,
+            // Case `hold-app-last`: while the site is down, only a server in DNS waits, for others that may follow it.
+            Some(Held::ForHoldUp) => {
+                need.site == SiteState::Down && (self.is_backup() || !outage.may_recover)
+            }
             // Case `hold-app-flaps`: flaps count only while the site can do without the server.
             Some(Held::ForFlaps) => need.is_high(),
         };
@@ -240,28 +226,22 @@ impl Standing {
     }
 
     fn latest(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Latest> {
-        let OwnFacts { checks, has_just_failed, .. } = facts;
-        let site = self.situation.need.site;
-        let state = self.state(facts);
+        let checks = facts.checks;
+        let is_down = checks.state == AppState::Down;
 
-        match state {
-            // Case `tell-when-down`: these two are told only while the site is down.
-            AppState::Maint if checks.state == AppState::Down && has_just_failed => {
-                (site == SiteState::Down).then_some(Latest::Failing)
-            }
-            AppState::Down if checks.is_closed => (site == SiteState::Down).then_some(Latest::Closed),
-            // Case `tell-when-degraded`: a single failure is told only if a server has failed already.
-            AppState::Up if finding.is_none() && facts.follows_checks => {
-                (site == SiteState::Degraded && has_just_failed).then_some(Latest::JustFailed)
-            }
-            _ if !finding.is_some_and(Verdict::fails_some_requests) => None,
-            _ => match checks.trend {
-                Trend::Mixed => None,
-                Trend::Passes if facts.has_old_copy => Some(Latest::OldCopy),
-                Trend::Passes if state == AppState::Up => Some(Latest::Well),
-                Trend::Passes => Some(Latest::Recovered),
-                Trend::Fails => Some(Latest::Failing),
-            },
+        match self.state(facts) {
+            AppState::Maint => (is_down && checks.has_just_failed).then_some(Latest::Failing),
+            _ if !facts.follows_checks => None,
+            state if finding.is_some_and(Verdict::fails_some_requests) => trend_of(facts, state),
+            AppState::Up if checks.has_just_failed => Some(Latest::JustFailed),
+            AppState::Up => checks.is_busy.then_some(Latest::Busy),
+            AppState::Unknown => None,
+            // It is an old copy, or waits for `hold_up`.
+            AppState::Down if !is_down || checks.held.is_some() => None,
+            AppState::Down if checks.is_closed => Some(Latest::Closed),
+            AppState::Down if !checks.still_answers => None,
+            AppState::Down if checks.has_just_failed => Some(Latest::JustDown),
+            AppState::Down => Some(Latest::Passing),
         }
     }
 
@@ -278,28 +258,23 @@ impl Standing {
     }
 }
 
+/// Single results of a server under strain say nothing, and would keep changing its tags.
+fn trend_of(facts: OwnFacts<'_>, state: AppState) -> Option<Latest> {
+    match facts.checks.trend {
+        Trend::Mixed => None,
+        Trend::Passes if facts.has_old_copy => Some(Latest::OldCopy),
+        Trend::Passes if state == AppState::Up => Some(Latest::Well),
+        Trend::Passes => Some(Latest::Recovered),
+        Trend::Fails => Some(Latest::Failing),
+    }
+}
+
 fn is_worth_its_failures(OwnFacts { config, checks, .. }: OwnFacts<'_>, need: Need) -> bool {
     if !config.keeps_overloaded {
         return need.is_short && checks.is_flaky && config.removes_flaky;
     }
     // Case `rank-impaired`: a last server must be known to be flaky or slow. Two outages in a row are no such proof.
     need.strained == Strained::Most || (need.is_short && (checks.is_flaky || checks.is_slow))
-}
-
-impl OwnOutage {
-    fn update(&mut self, now: Instant, state: AppState, site: SiteState) {
-        if site == SiteState::Down {
-            self.is_shared_until = now + SPREAD;
-        }
-
-        if state == AppState::Down {
-            let since = *self.since.get_or_insert(now);
-            self.is_alone |= site == SiteState::Degraded && now.since(since) > SPREAD;
-        } else {
-            self.since = None;
-            self.is_alone = false;
-        }
-    }
 }
 
 impl Damping {

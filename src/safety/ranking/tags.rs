@@ -21,8 +21,14 @@ pub struct SelfReport {
 names! {
     /// What a server's latest checks say, where its verdict hides that.
     pub enum Latest {
-        /// It counts as well, but its last check has failed.
+        /// It does not count as down, but its last check has failed.
         JustFailed = "pending",
+        /// It counts as well, but its last check took much longer than usual.
+        Busy = "busy",
+        /// It is down, and has had a success within the last 60 s.
+        JustDown = "just-down",
+        /// It counts as down, but its last check has passed.
+        Passing = "passing",
         /// It is down, and its port is closed.
         Closed = "down",
         /// It fails all checks, in maintenance or under strain.
@@ -55,9 +61,6 @@ impl SelfReport {
     pub fn write(self, app: &str, tags: &mut Vec<Entry>) {
         tags.extend(self.finding.map(|finding| Name::Finding(app).with(finding.as_str())));
         tags.extend(self.strain.map(|strain| Name::Strain(app).with(strain.as_str())));
-    }
-
-    pub fn write_latest(self, app: &str, tags: &mut Vec<Entry>) {
         tags.extend(self.latest.map(|latest| Name::Latest(app).with(latest.as_str())));
     }
 }

@@ -37,7 +37,6 @@ impl Server {
         let facts = OwnFacts {
             config: &self.config,
             checks: self.checks,
-            has_just_failed: false,
             state: self.checks.state,
             follows_checks: true,
             has_old_copy: self.has_old_copy,

@@ -1,0 +1,53 @@
+//! Compares a check's response time with its usual one, which tells a busy app from one that is always slow.
+
+use core::time::Duration;
+
+/// The usual time follows a longer one by this fraction, and a shorter one at once.
+const RISE_DIVISOR: u32 = 32;
+
+#[derive(Debug, Default)]
+pub struct Latency {
+    usual: Option<Duration>,
+    is_high: bool,
+}
+
+impl Latency {
+    /// Takes the time of a success.
+    pub fn add(&mut self, took: Duration, timeout: Duration) {
+        let usual = self.usual.unwrap_or(took).min(took);
+        self.is_high = took > usual + timeout / 5;
+        self.usual = Some(usual + (took - usual) / RISE_DIVISOR);
+    }
+
+    /// Whether the last success took a fifth of the timeout longer than usual.
+    pub fn is_high(&self) -> bool {
+        self.is_high
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_high_after(millis: &[u64]) -> bool {
+        let mut latency = Latency::default();
+        for &took in millis {
+            latency.add(Duration::from_millis(took), Duration::from_secs(5));
+        }
+        latency.is_high()
+    }
+
+    #[test]
+    fn only_a_time_well_above_the_usual_one_is_high() {
+        assert!(is_high_after(&[50, 1_200]));
+        assert!(is_high_after(&[3_000, 50, 1_200]));
+        assert!(!is_high_after(&[50, 400]));
+        assert!(!is_high_after(&[2_000, 2_200]));
+    }
+
+    #[test]
+    fn a_lasting_change_becomes_the_usual_time() {
+        assert!(is_high_after(&[&[50], &[2_000; 12][..]].concat()));
+        assert!(!is_high_after(&[&[50], &[2_000; 60][..]].concat()));
+    }
+}
