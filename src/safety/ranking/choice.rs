@@ -159,8 +159,10 @@ impl Facts<'_> {
     /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.
     fn choose_failed(&self, instance: &Instance) -> Choice {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
-        match self.probe(instance) {
-            Probe::Answered if self.recalled.contains(&instance.node) => Choice::Publish,
+        match instance.probe {
+            Probe::Answered if instance.serves_unchecked() && self.recalled.contains(&instance.node) => {
+                Choice::Publish
+            }
             Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
             _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
             Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
@@ -171,7 +173,7 @@ impl Facts<'_> {
     /// Case `untried-verify`: a server that cannot start its checks stays while it answers. Only its checks can add it.
     fn choose_untried(&self, instance: &Instance) -> Choice {
         let is_published = self.published.is_some_and(|set| has_instance(set, instance));
-        if !is_published || self.probe(instance) == Probe::Failed {
+        if !is_published || instance.probe == Probe::Failed {
             return Choice::Remove;
         }
 
@@ -182,18 +184,9 @@ impl Facts<'_> {
         )
     }
 
-    /// Case `open-port`: an open port may keep a server in DNS, but does not bring it back.
-    fn probe(&self, instance: &Instance) -> Probe {
-        if instance.is_only_open && self.recalled.contains(&instance.node) {
-            Probe::Failed
-        } else {
-            instance.probe
-        }
-    }
-
     /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
     pub(super) fn is_good(&self, instance: &Instance) -> bool {
-        instance.is_good() || (instance.may_still_serve() && self.probe(instance) == Probe::Answered)
+        instance.is_good() || instance.serves_unchecked()
     }
 
     fn count_good(&self, set: &[Address]) -> usize {

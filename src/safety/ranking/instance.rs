@@ -119,6 +119,7 @@ impl Instance {
         }
 
         match self.probe {
+            Probe::Answered if self.is_only_open => Verdict::Down,
             Probe::Answered => Verdict::Unchecked,
             Probe::Pending => Verdict::Pending,
             Probe::Failed if self.has_just_vanished => Verdict::Pending,
@@ -160,11 +161,24 @@ impl Instance {
         self.verdict().rank() == Rank::Excluded && self.report.latest != Some(Latest::Failing)
     }
 
-    /// Whether it is down by its own checks, and has not announced that its port is closed.
+    /// Whether it gives no reply, although its port is open as far as this node knows.
     pub(super) fn may_only_hang(&self) -> bool {
-        self.verdict() == Verdict::Down
-            && self.app == AppState::Down
-            && self.report.latest != Some(Latest::Closed)
+        let is_open = match self.app {
+            AppState::Down => self.report.latest != Some(Latest::Closed),
+            _ => self.is_kept_by_probe(),
+        };
+        self.verdict() == Verdict::Down && is_open
+    }
+
+    /// Whether the verify rule keeps it in DNS.
+    pub(super) fn is_kept_by_probe(&self) -> bool {
+        self.is_published && self.may_still_serve() && self.fault.is_none() && self.probe == Probe::Answered
+    }
+
+    /// Case `open-port`: a port that is merely open keeps a server in DNS. It neither counts for `min_up`, nor brings the
+    /// server back.
+    pub(super) fn serves_unchecked(&self) -> bool {
+        self.may_still_serve() && self.probe == Probe::Answered && !self.is_only_open
     }
 
     /// Whether its node is alive or suspected, and the app is up and not in maintenance.

@@ -98,6 +98,7 @@ impl Facts<'_> {
         let goes = |worse: &&Instance| {
             rank(worse) > verdict.rank()
                 && !stays(worse)
+&& !worse.is_kept_by_probe()
                 // Case `outage-split`: without a majority, a dead server may only be on the other side of a split.
                 && (self.has_majority || worse.member.is_running())
                 && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))

@@ -97,7 +97,7 @@ impl Ranking<'_> {
         let mut recalled = Vec::new();
 
         for server in site.instances.iter().filter(|server| server.member == State::Dead) {
-            if server.verdict() != Verdict::Unchecked && !seen_before.contains(&server.node) {
+            if !server.is_kept_by_probe() && !seen_before.contains(&server.node) {
                 continue;
             }
             memory.seen_serving.push(server.node.clone());

@@ -257,8 +257,7 @@ fn wrong_alarm(world: &World, plot: &Plot) -> Option<String> {
         return None;
     }
 
-    let is_known_broken = |node: &Node| is_broken(node) && !may_be_slow(world, plot, node);
-    if world.nodes.iter().all(is_known_broken) && !is_open("site-down", "") {
+    if world.nodes.iter().all(is_broken) && !is_open("site-down", "") {
         return Some("no mail says that the site is down".into());
     }
     if world.nodes.iter().all(is_sound) && is_open("site-down", "") {

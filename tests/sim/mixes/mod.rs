@@ -14,7 +14,7 @@ use picored::safety::ranking::backup::Backup;
 use crate::failover::at_rest;
 use crate::load::Traffic;
 use crate::node::Health;
-use crate::world::World;
+use crate::world::{Down, World};
 use crate::{for_seeds, mins, readme, sample, say, secs};
 use judge::Judge;
 use plot::{AFTERMATH, FEATURES, Feature, Plot};
@@ -122,6 +122,24 @@ fn dns_keeps_hanging_servers_beside_one_that_gives_errors_but_no_stopped_one() {
 
         world.set_health("n2", "web", Health::Down);
         world.expect_within(secs(90), "n2 leaves", |world| world.records("web") == ["n1", "n3"]);
+    });
+}
+
+#[test]
+fn a_server_without_its_picored_does_not_get_all_visitors_in_a_shared_hang() {
+    for_seeds(12, |seed| {
+        let mut world = crate::hand_over::cluster(seed);
+        world.crash("n3", Down::Process);
+        world.run_for(secs(60 + 20 * (seed % 12)));
+
+        for name in world.names() {
+            world.set_health(&name, "web", Health::Hang);
+        }
+        world.always("two addresses stay", |world| world.outside.records("web").len() >= 2);
+        world.run_for(secs(90));
+
+        assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+        assert!(crate::mailbox::list(&world.outside.mails).contains("SITE DOWN"));
     });
 }
 
