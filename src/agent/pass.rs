@@ -157,11 +157,13 @@ impl Agent {
     }
 
     /// Starts the children that write the marks and test the hand-over. After a restart, the old marks stay until this
-    /// node has settled.
+    /// node has settled, or its first checks show an app that does not start.
     fn drain_hand_over(&mut self, now: Instant) {
         let Self { hand_over, identity, apps, decisions, actions, rules, .. } = self;
 
-        if rules.has_settled
+        let mut starting = apps.iter().filter(|own| own.awaits_checks()).peekable();
+        let fails_to_start = starting.peek().is_some() && starting.all(|own| own.app.has_just_failed());
+        if (rules.has_settled || fails_to_start)
             && let Some(input) = hand_over.poll_marks(now, &identity.node, apps, decisions)
         {
             actions.push_back(Action::HandOver { job: HandOverJob::Mark, input });

@@ -75,10 +75,11 @@ pub fn takers<'a>(server: &Instance, all: &'a [Instance], decision: &Decision) -
     takers
 }
 
-/// Whether its application should get no visitors. `hold_up` delays only DNS.
+/// Whether its application should get no visitors. `hold_up` and `grace` delay only DNS.
 pub fn is_out(server: &Instance) -> bool {
     let verdict = server.verdict();
-    verdict.rank() > Rank::Unknown && verdict != Verdict::Recovered && !server.is_good()
+    server.fails_to_start()
+        || (verdict.rank() > Rank::Unknown && verdict != Verdict::Recovered && !server.is_good())
 }
 
 /// Whether `other` may get the visitors of `server`. Between two strained servers, that would only add load.

@@ -163,6 +163,25 @@ fn the_next_daemon_removes_a_mark_that_was_left_behind() {
 }
 
 #[test]
+fn errors_after_a_reboot_are_handed_over_during_grace() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed);
+        world.crash("n1", Down::Machine);
+        world.run_for(mins(1));
+        world.set_health("n1", "web", Health::Wrong);
+        world.start("n1");
+
+        world.run_for(secs(4));
+        assert_eq!(world.serving_for(world.node("n1")), [1, 2]);
+        assert_eq!(world.node("n2").marks.takers, ["n3"]);
+        assert!(world.ask(1, r#"{"cmd":"status"}"#).to_string().contains("web has not come up at n1"));
+
+        world.set_health("n1", "web", Health::Up);
+        world.expect_within(secs(15), "no mark", |world| !world.node("n1").marks.passes);
+    });
+}
+
+#[test]
 fn the_first_test_of_many_sites_delays_no_mark() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed);

@@ -22,6 +22,8 @@ pub struct ServerStatus<'a> {
     pub is_fit: bool,
     /// That, or DNS counts on it without a result of its checks.
     pub may_serve: bool,
+    /// It has no verdict yet, and its last check has failed.
+    pub fails_to_start: bool,
     /// Its node does not check it, and its public address has not answered.
     pub has_failed_probe: bool,
 }
@@ -94,6 +96,7 @@ impl AppDecision {
             strain: instance.strain(),
             is_fit: instance.is_good(),
             may_serve: instance.is_good() || instance.verdict().rank() <= Rank::Unknown,
+            fails_to_start: instance.fails_to_start(),
             has_failed_probe: self.has_answered(instance) == Some(false),
         }
     }

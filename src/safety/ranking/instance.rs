@@ -147,6 +147,11 @@ impl Instance {
         self.is_good() && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Busy))
     }
 
+    /// Whether it has no verdict yet, as during `grace`, and its last check has failed.
+    pub fn fails_to_start(&self) -> bool {
+        self.awaits_check() && !self.in_maintenance() && self.report.latest == Some(Latest::JustFailed)
+    }
+
     /// Whether it counts as down, but its checks pass again.
     pub(super) fn is_recovering(&self) -> bool {
         match self.verdict() {

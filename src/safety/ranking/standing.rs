@@ -233,7 +233,7 @@ impl Standing {
             AppState::Maint => (is_down && checks.has_just_failed).then_some(Latest::Failing),
             _ if !facts.follows_checks => None,
             state if finding.is_some_and(Verdict::fails_some_requests) => trend_of(facts, state),
-            AppState::Up if checks.has_just_failed => Some(Latest::JustFailed),
+            AppState::Up | AppState::Unknown if checks.has_just_failed => Some(Latest::JustFailed),
             AppState::Up => checks.is_busy.then_some(Latest::Busy),
             AppState::Unknown => None,
             // It is an old copy, or waits for `hold_up`.

@@ -62,6 +62,8 @@ pub enum Problem<'a> {
     Down { app: &'a str, instance: &'a control::Instance, checks: Option<&'a str> },
     /// The checks fail here, and do not count yet.
     NotStarted { app: &'a str, checks: String },
+    /// The same on another server.
+    NotStartedAt { app: &'a str, node: &'a str },
     /// The maintenance was set on another node. One that was set here is an `Override`.
     Maint { app: &'a str, instance: &'a control::Instance },
     /// The published set is unknown, and the First run rule holds the job back.
@@ -178,6 +180,7 @@ impl fmt::Display for Problem<'_> {
                 if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }
             }
             Self::NotStarted { app, checks } => write!(f, "{app} has not come up here: {checks}"),
+            Self::NotStartedAt { app, node } => write!(f, "{app} has not come up at {node}: its checks fail"),
             Self::Maint { app, instance } => {
                 write!(f, "{app} is in maintenance at {}", instance.node)?;
                 optional(f, ", set on ", instance.withdrawn_by.as_deref())

@@ -211,6 +211,8 @@ impl<'a> View<'a> {
                 problems.push(Problem::Safety { app, reason: Reason::Dropped { node: node.clone() } });
             } else if status.is_heard() && status.cause == VerdictCause::Untried {
                 problems.push(Problem::Untried { app, node, cause: self.cause(node, app) });
+            } else if status.fails_to_start && *node != self.identity.node {
+                problems.push(Problem::NotStartedAt { app, node });
             } else if let Some(text) = unreachable_text(&self.identity.node, own, &reports, instance) {
                 problems.push(Problem::Logged(format!("{app}: {text}")));
             }
