@@ -265,9 +265,7 @@ impl View<'_> {
         let cause = cause.map(|cause| format!(": {}", visible(&cause))).unwrap_or_default();
         let outlook = match status.placement {
             Placement::Kept => "; kept because the site is overloaded",
-            Placement::Out if status.verdict == Verdict::Flaky => {
-                "; it returns after 5 min without repeated failures"
-            }
+            Placement::Out if status.verdict == Verdict::Flaky => &flaky_outlook(own),
             _ => "",
         };
         cause + &copy + outlook
@@ -293,6 +291,13 @@ impl View<'_> {
             records: self.membership.members().filter_map(record).collect(),
         }
     }
+}
+
+/// The time is that of this node's checks. A node without any cannot know it.
+fn flaky_outlook(own: &OwnApp) -> String {
+    let calm_time = own.app.config().calm_time();
+    let time = if calm_time.is_zero() { "a while".into() } else { duration(calm_time) };
+    format!("; it returns after {time} without repeated failures")
 }
 
 /// Whether the server would be published without a safety rule. `None` means that it stays as it is.
