@@ -75,7 +75,7 @@ impl Ranking<'_> {
 
     /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
     pub(super) fn reported_state(&self, site: &Site<'_>) -> SiteState {
-        let has_records = self.published.as_ref().is_some_and(|set| !set.is_empty());
+        let has_records = site.instances.iter().any(|server| self.has_in_dns(server));
         self.doubted(site.state_by(&|server| {
             let is_lost = server.member == State::Suspect && has_records && !self.has_in_dns(server);
             if is_lost { Verdict::Dead } else { server.reported_verdict() }
