@@ -1,7 +1,7 @@
 //! Estimates from one check for how long its app has failed visitors at an open port.
 //!
 //! Each run stands for the time between the previous start and its own. That does not depend on its result, so the pace
-//! of the runs causes no bias.
+//! of the runs causes no bias. A run that has failed after a long wait also stands for the visitors who gave up meanwhile.
 
 use core::time::Duration;
 
@@ -29,7 +29,8 @@ pub enum Visit {
 impl LossMeter {
     /// `weight_max` keeps a stall of picored from counting.
     pub fn add(&mut self, started: Instant, visit: Visit, weight_max: Duration) {
-        let before = self.last_started.replace(started).unwrap_or(started);
+        let before = self.last_started.unwrap_or(started);
+        self.last_started = Some(started.max(before));
         let weight = started.since(before).min(weight_max);
 
         let undecided = core::mem::take(&mut self.undecided);

@@ -427,6 +427,14 @@ impl App {
         self.failed_time
     }
 
+    /// Adds the time since the last result of a check that keeps failing, instead of waiting for its next one.
+    pub fn count_outage_until(&mut self, now: Instant) {
+        for check in &mut self.checks {
+            check.schedule.count_outage_until(now);
+        }
+        self.collect_failed_time(now);
+    }
+
     /// When the failure that the checks see has probably begun.
     pub fn failing_since(&self) -> Option<Instant> {
         earliest(self.checks().map(Schedule::failing_since))

@@ -293,6 +293,11 @@ impl Schedule {
     pub(super) fn score(&self) -> &Score {
         &self.score
     }
+    pub(super) fn count_outage_until(&mut self, now: Instant) {
+        if self.fails >= self.config.fall {
+            self.loss.add(now, Visit::Failed, silence_max(&self.config));
+        }
+    }
     pub(super) fn take_failed_time(&mut self) -> Duration {
         self.loss.take()
     }
@@ -408,6 +413,9 @@ impl Schedule {
         }
 
         self.loss.add(now - took, visit, silence_max(&self.config));
+        if visit == Visit::Failed {
+            self.loss.add(now - 2 * self.config.timeout, visit, PATIENCE_MAX);
+        }
         self.last = Some((now, outcome));
     }
 

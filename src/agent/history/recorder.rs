@@ -83,17 +83,24 @@ impl Agent {
 
     fn record_app(&mut self, now: Instant, index: usize) {
         let time = self.history.process_time(now);
+        let mut new_spans = self.observe_app(now, &self.apps[index], &self.decisions[index]);
+
+        let OwnApp { app, history, .. } = &mut self.apps[index];
+        let ends_sample =
+            find(&history.spans, &self.identity.node).is_none_or(|old| !is_continued(old, &new_spans));
+        if ends_sample {
+            // The next result would come too late for this span's sample.
+            app.count_outage_until(now);
+            history.count_failures(app, &self.identity.node, time);
+        }
+
         let own = &self.apps[index];
         let old_spans = &own.history.spans;
-        let mut new_spans = self.observe_app(now, own, &self.decisions[index]);
-
         let mut lines = String::new();
         for old in old_spans.iter().filter(|old| !is_continued(old, &new_spans)) {
             lines += &old.line(own.name(), time);
         }
 
-        let own_span = find(old_spans, &self.identity.node);
-        let ends_sample = own_span.is_none_or(|old| !is_continued(old, &new_spans));
         if ends_sample {
             lines += &own.history.sample_line(own.name(), &self.identity.node, time);
         }
