@@ -4,6 +4,8 @@ use core::time::Duration;
 
 /// The usual time follows a longer one by this fraction, and a shorter one at once.
 const RISE_DIVISOR: u32 = 32;
+/// A small machine delays a check by less than this now and then.
+const MARGIN_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub struct Latency {
@@ -15,11 +17,11 @@ impl Latency {
     /// Takes the time of a success.
     pub fn add(&mut self, took: Duration, timeout: Duration) {
         let usual = self.usual.unwrap_or(took).min(took);
-        self.is_high = took > usual + timeout / 5;
+        self.is_high = took > usual + (timeout / 10).max(MARGIN_MIN);
         self.usual = Some(usual + (took - usual) / RISE_DIVISOR);
     }
 
-    /// Whether the last success took a fifth of the timeout longer than usual.
+    /// Whether the last success took a tenth of the timeout longer than usual.
     pub fn is_high(&self) -> bool {
         self.is_high
     }

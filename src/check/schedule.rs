@@ -395,6 +395,7 @@ impl Schedule {
                 cause: outcome.text(),
                 follows_pass,
                 is_late,
+                was_busy: self.was_busy(),
                 took,
                 is_down,
                 has_timed_out: self.has_timed_out,

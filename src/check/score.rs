@@ -43,7 +43,7 @@ pub enum Level {
     /// At most one outage, such as a restart.
     #[default]
     Steady,
-    /// It has failed again soon after it had passed, or has answered late.
+    /// It has failed again soon after it had passed, has answered late, or has timed out after it was getting slow.
     Suspected,
     Flaky,
 }
@@ -55,6 +55,8 @@ pub struct Failure<'a> {
     pub follows_pass: bool,
     /// The answer was right, but came after the timeout.
     pub is_late: bool,
+    /// The last success took much longer than usual.
+    pub was_busy: bool,
     pub took: Duration,
     /// `fall` has been reached.
     pub is_down: bool,
@@ -172,7 +174,7 @@ impl Trouble {
 
         if self.points == FLAKY_POINTS {
             self.level = Level::Flaky;
-        } else if is_relapse || failure.is_late {
+        } else if is_relapse || failure.is_late || (failure.was_busy && failure.has_timed_out) {
             self.level = self.level.max(Level::Suspected);
         }
 

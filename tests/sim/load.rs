@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
+use picored::rng::Rng;
 use picored::time::Instant;
 
 use crate::node::{Health, Node};
@@ -24,6 +25,8 @@ pub struct Traffic {
     /// The servers that plain round-robin has.
     pub plain: Vec<usize>,
     plain_queues: Vec<Queue>,
+    /// With this, visitors arrive at random, so the queues of equal servers differ.
+    pub chance: Option<Rng>,
     requests: f64,
     lost: f64,
     plain_lost: f64,
@@ -49,6 +52,7 @@ impl Traffic {
             caches,
             plain,
             plain_queues,
+            chance: None,
             requests: 0.0,
             lost: 0.0,
             plain_lost: 0.0,
@@ -67,6 +71,12 @@ impl Traffic {
         }
     }
 
+    pub fn forget_losses(&mut self) {
+        self.requests = 0.0;
+        self.lost = 0.0;
+        self.plain_lost = 0.0;
+    }
+
     pub fn lost_percent(&self) -> f64 {
         100.0 * self.lost / self.requests
     }
@@ -82,23 +92,31 @@ impl Traffic {
             / seconds().map(|(_, requests, _)| requests).sum::<f64>()
     }
 
+    /// A server's part of this second's visitors. It varies as much as with the four requests a second of `make visitors`.
+    fn weight(&mut self) -> f64 {
+        self.chance.as_mut().map_or(1.0, |rng| 0.1 + rng.below(19) as f64 / 10.0)
+    }
+
     fn visit(&mut self, world: &mut World, requests: f64) {
         self.caches.pop_front();
         self.caches.push_back(published(world));
 
+        let weights = Vec::from_iter(world.nodes.iter().map(|_| self.weight()));
         let mut arrivals = vec![0.0; world.nodes.len()];
         for answer in &self.caches {
             let share = requests / self.caches.len() as f64;
-            spread(share, answer, &mut arrivals, |index| refuses(&world.nodes[index], world.now));
+            spread(share, answer, &weights, &mut arrivals, |index| refuses(&world.nodes[index], world.now));
         }
 
         let at_web_servers = std::mem::replace(&mut arrivals, vec![0.0; world.nodes.len()]);
         for (node, requests) in world.nodes.iter().zip(at_web_servers) {
-            spread(requests, &world.serving_for(node), &mut arrivals, |_| false);
+            spread(requests, &world.serving_for(node), &weights, &mut arrivals, |_| false);
         }
 
         let mut plain_arrivals = vec![0.0; world.nodes.len()];
-        spread(requests, &self.plain, &mut plain_arrivals, |index| is_port_closed(&world.nodes[index]));
+        spread(requests, &self.plain, &weights, &mut plain_arrivals, |index| {
+            is_port_closed(&world.nodes[index])
+        });
 
         self.requests += requests;
         self.lost += requests;
@@ -142,10 +160,17 @@ fn note_impaired(world: &mut World) {
 }
 
 /// A browser tries the next address of an answer if a server refuses it.
-fn spread(requests: f64, answer: &[usize], arrivals: &mut [f64], refuses: impl Fn(usize) -> bool) {
+fn spread(
+    requests: f64,
+    answer: &[usize],
+    weights: &[f64],
+    arrivals: &mut [f64],
+    refuses: impl Fn(usize) -> bool,
+) {
     let accepting: Vec<usize> = answer.iter().copied().filter(|&index| !refuses(index)).collect();
+    let total: f64 = accepting.iter().map(|&index| weights[index]).sum();
     for &index in &accepting {
-        arrivals[index] += requests / accepting.len() as f64;
+        arrivals[index] += requests * weights[index] / total;
     }
 }
 

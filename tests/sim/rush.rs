@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use picored::rng::Rng;
 use picored::safety::AllDown;
 
 use crate::failover::at_rest;
@@ -50,10 +51,12 @@ struct Setup {
     refuse: bool,
     hands_over: bool,
     judges_site: bool,
+    is_random: bool,
     seeds: u64,
 }
 
-const THREE: Setup = Setup { servers: 3, refuse: true, hands_over: false, judges_site: true, seeds: 6 };
+const THREE: Setup =
+    Setup { servers: 3, refuse: true, hands_over: false, judges_site: true, is_random: false, seeds: 6 };
 
 impl Setup {
     fn start(self, seed: u64) -> World {
@@ -75,6 +78,7 @@ impl Setup {
         for seed in sample(count) {
             let mut world = self.start(seed);
             let mut traffic = Traffic::new(&world, TTL, BACKLOGS[seed as usize % BACKLOGS.len()]);
+            traffic.chance = self.is_random.then(|| Rng::new(seed));
             story(&mut world, &mut traffic);
 
             lost += traffic.lost_percent() / count as f64;
@@ -83,7 +87,7 @@ impl Setup {
         }
 
         say(&format!(
-            "{self:?}, {name}: {lost:.1} % lost, {plain_lost:.1} % without picored, {changes:.0} changes"
+            "{self:?}, {name}: {lost:.2} % lost, {plain_lost:.2} % without picored, {changes:.1} changes"
         ));
         lost - plain_lost
     }
@@ -133,6 +137,46 @@ fn a_short_rush_costs_half_a_point_more_only_without_the_rules() {
     let (name, story) = STORIES[0];
     assert!(THREE.excess(name, story) < 0.5);
     assert!(Setup { judges_site: false, seeds: 24, ..THREE }.excess(name, story) > 0.5);
+}
+
+/// The load of `make visitors`, and a shared outage of a site that needs all its servers afterwards.
+#[test]
+fn visitors_who_arrive_at_random_lose_at_most_half_a_point_more() {
+    let stories: [(&str, Story); 4] = [
+        ("130 % for 2 min, then 75 %", |world, traffic| {
+            traffic.run(world, 1.3, mins(2));
+            traffic.run(world, 0.75, mins(13));
+        }),
+        ("115 %", |world, traffic| traffic.run(world, 1.15, mins(15))),
+        ("70 %, the database is away", |world, traffic| shared_outage(world, traffic, Health::Wrong)),
+        ("70 %, the database hangs", |world, traffic| shared_outage(world, traffic, Health::Hang)),
+    ];
+
+    let mut worse = Vec::new();
+    for (servers, hands_over) in [(3, false), (3, true), (2, true)] {
+        let setup = Setup { servers, refuse: false, hands_over, is_random: true, seeds: 18, ..THREE };
+        for (name, story) in stories {
+            if setup.excess(name, story) > 0.5 {
+                worse.push((setup, name));
+            }
+        }
+    }
+    assert!(worse.is_empty(), "{worse:?}");
+}
+
+/// The servers fail 5 s apart. Only the minute after their return counts.
+fn shared_outage(world: &mut World, traffic: &mut Traffic, health: Health) {
+    for node in world.names() {
+        world.set_health(&node, "web", health);
+        traffic.run(world, 0.7, secs(5));
+    }
+    traffic.run(world, 0.7, secs(45));
+
+    for node in world.names() {
+        world.set_health(&node, "web", Health::Up);
+    }
+    traffic.forget_losses();
+    traffic.run(world, 0.7, mins(1));
 }
 
 /// Returns when the rush has lasted for ten minutes.

@@ -144,7 +144,8 @@ impl Instance {
 
     /// Whether it counts as up, but its last check has failed or was slow.
     pub(super) fn is_wavering(&self) -> bool {
-        self.is_good() && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Busy))
+        self.is_good()
+            && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Failing | Latest::Busy))
     }
 
     /// Whether it has no verdict yet, as during `grace`, and its last check has failed.
