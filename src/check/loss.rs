@@ -1,7 +1,7 @@
 //! Estimates from one check for how long its app has failed visitors at an open port.
 //!
 //! Each run stands for the time between the previous start and its own. That does not depend on its result, so the pace
-//! of the runs causes no bias. A run that has failed after a long wait also stands for the visitors who gave up meanwhile.
+//! of the runs causes no bias. A run that has failed also stands for the time for which it has waited.
 
 use core::time::Duration;
 

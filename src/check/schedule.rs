@@ -415,7 +415,7 @@ impl Schedule {
 
         self.loss.add(now - took, visit, silence_max(&self.config));
         if visit == Visit::Failed {
-            self.loss.add(now - 2 * self.config.timeout, visit, PATIENCE_MAX);
+            self.loss.add(now, visit, PATIENCE_MAX);
         }
         self.last = Some((now, outcome));
     }

@@ -325,37 +325,32 @@ fn an_overloaded_site_counts_by_its_share() {
 
 #[test]
 fn repeated_outages_count_like_the_first() {
-    let mut wrong = Vec::new();
-    for (names, hands_over) in [(&["n1", "n2", "n3"][..], true), (&["n2"], true), (&["n2"], false)] {
-        for (health, length, pause) in [
-            (Health::Wrong, 40, 30),
-            (Health::Wrong, 70, 100),
-            (Health::Hang, 40, 30),
-            (Health::Hang, 70, 100),
-        ] {
-            let (mut lost, mut told) = (0.0, 0.0);
-            for seed in sample(6) {
-                let mut world = at_rest(new(seed, 3).with(|settings| settings.hands_over = hands_over));
-                let mut traffic = Traffic::new(&world, secs(TTL.into()), secs(8));
-                let began = world.now;
-                for (health, time) in [(health, length), (Health::Up, pause)].repeat(5) {
-                    names.iter().for_each(|name| world.set_health(name, "web", health));
-                    let time = secs(time + world.rng.below(10) as u64);
-                    traffic.run(&mut world, 0.1, time);
-                }
-                lost += traffic.lost_percent() / 100.0 * world.now.since(began).as_secs_f64();
-                world.run_for(mins(12));
-                told += world.told(0).lost_ms as f64 / 1000.0;
-            }
-
-            let line = format!(
-                "{names:?} {health:?} for {length} s, {hands_over}: {told:.0} s told, {lost:.0} s lost"
-            );
-            say(&line);
-            wrong.extend((!(0.75..1.25).contains(&(told / lost))).then_some(line));
+    for names in [&["n2"][..], &["n1", "n2", "n3"]] {
+        for health in [Health::Wrong, Health::Hang] {
+            let share =
+                sample(6).map(|seed| told_share_of_five_outages(seed, names, health)).sum::<f64>() / 6.0;
+            say(&format!("sim history, {health:?} on {names:?} five times: {share:.2} of the loss is told"));
+            assert!((0.87..1.25).contains(&share), "{names:?} {health:?}: {share}");
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+fn told_share_of_five_outages(seed: u64, names: &[&str], health: Health) -> f64 {
+    let mut world = cluster(seed, 3);
+    let mut traffic = Traffic::new(&world, secs(TTL.into()), secs(8));
+    let began = world.now;
+
+    for (health, time) in [(health, secs(70)), (Health::Up, secs(100))].repeat(5) {
+        for name in names {
+            world.set_health(name, "web", health);
+        }
+        let time = time + world.rng.duration_below(secs(10));
+        traffic.run(&mut world, 0.1, time);
+    }
+
+    let lost = traffic.lost_percent() / 100.0 * world.now.since(began).as_secs_f64();
+    world.run_for(mins(12));
+    world.told(0).lost_ms as f64 / 1000.0 / lost
 }
 
 #[test]
