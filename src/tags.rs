@@ -57,6 +57,8 @@ pub enum Name<'a> {
     HeldOut(&'a str),
     /// The node has heavy packet loss.
     PacketLoss,
+    /// Why the node cannot write its state file.
+    Disk,
     /// The handler that has closed the node's door.
     Door,
     /// Hashes of the settings that all nodes must share.
@@ -98,6 +100,7 @@ impl<'a> Name<'a> {
             Door,
             Long,
             PacketLoss,
+            Disk,
             Release,
         ];
         plain
@@ -149,6 +152,7 @@ impl<'a> Name<'a> {
             Self::Copy(app) => ("w.d.", app),
             Self::HeldOut(node) => ("w.o.", node),
             Self::PacketLoss => ("t.loss", ""),
+            Self::Disk => ("t.disk", ""),
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),

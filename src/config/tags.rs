@@ -92,6 +92,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Copy(_)
             | Name::HeldOut(_)
             | Name::PacketLoss
+            | Name::Disk
             | Name::Door
             | Name::Long
             | Name::Fingerprint,

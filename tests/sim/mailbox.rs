@@ -21,7 +21,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 15] = [
+const TOPICS: [(&str, &str); 16] = [
+    ("disk-recovered", "disk-failing"),
     ("hand-over-recovered", "hand-over-failing"),
     ("site-recovered", "site-down"),
     ("site-overloaded", "site-down"),

@@ -120,3 +120,26 @@ fn a_flaky_backup_does_not_make_the_site_overloaded_once_the_primary_is_back() {
     assert_eq!(world.records("web"), ["n1"]);
     assert_ne!(site(&mut world), "overloaded");
 }
+
+#[test]
+fn a_full_disk_is_mailed_once_and_changes_no_record() {
+    for_seeds(3, |seed| {
+        let mut world = cluster(seed);
+        let index = seed as usize % 3;
+        world.always("all are published", |world| world.outside.records("web").len() == 3);
+
+        for (is_full, words) in [(true, "cannot write to its disk"), (false, "can write to its disk again")] {
+            world.outside.mails.clear();
+            world.nodes[index].disk.broken = is_full;
+            world.expect_within(mins(11), "a mail", |world| !world.outside.mails.is_empty());
+            world.run_for(mins(30));
+
+            let wanted = format!("{} {words}", world.nodes[index].name);
+            assert!(
+                matches!(subjects(&world)[..], [only] if only.starts_with(&wanted)),
+                "{:?}",
+                subjects(&world)
+            );
+        }
+    });
+}

@@ -135,6 +135,7 @@ impl Agent {
             }
             Err(why) => {
                 self.history.journal.roll_back();
+                self.store.test_disk();
                 Some(format!("cannot write the history of uptime: {why}"))
             }
         };

@@ -1,4 +1,4 @@
-//! The tags that need this node's decisions or its links: which servers it holds out, and whether it loses packets.
+//! The tags about this node as a whole: which servers it holds out, and whether its link or its disk fails.
 
 use crate::agent::Agent;
 use crate::safety::ranking::tags::HeldOut;
@@ -11,6 +11,7 @@ impl Agent {
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
+        hints.extend(self.store.disk_tag());
         hints
     }
 

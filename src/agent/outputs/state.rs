@@ -20,6 +20,8 @@ use crate::limits::APPS_MAX;
 use crate::membership::{Listed, PacketLoss};
 use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
 use crate::safety::ranking::standing::Damping;
+use crate::tags::{Entry, Name, from_text};
+use crate::text::shortened;
 use crate::time::Instant;
 use crate::wire::crypt::Key;
 use crate::{delivery, membership, safety};
@@ -30,6 +32,8 @@ pub const FORMAT: u32 = 2;
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The bytes of an error in the tag `t.disk`.
+const DISK_ERROR_MAX: usize = 48;
 
 objects! {
     /// The content of the state file.
@@ -228,6 +232,19 @@ impl Store {
         Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }
 
+    /// Tells the others, because a mailer may need the disk too.
+    pub fn disk_tag(&self) -> Option<Entry> {
+        // The path comes first, and would take the room.
+        let error = self.problem.as_ref()?.rsplit(": ").next()?;
+        Some(Name::Disk.with(&from_text(&shortened(error, DISK_ERROR_MAX))))
+    }
+
+    /// Another file could not be written, so this one is written again to test the disk.
+    pub fn test_disk(&mut self) {
+        self.written = None;
+        self.note_change();
+    }
+
     pub fn log_problem(&self) -> Option<String> {
         self.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }
@@ -393,6 +410,7 @@ impl Agent {
             }
             self.reply(client, reply_line(&Done { message }));
         }
+        self.dirty |= result.is_err() != self.store.problem.is_some();
         match result {
             Ok(()) => {
                 if self.store.problem.take().is_some() {
@@ -417,6 +435,7 @@ impl Agent {
     pub fn handle_log(&mut self, now: Instant, problem: Option<String>) {
         if let Some(why) = problem.as_ref().filter(|_| problem != self.store.log_problem) {
             self.emit(event_text::log_not_written(now, why));
+            self.store.test_disk();
         }
         self.store.log_problem = problem;
     }

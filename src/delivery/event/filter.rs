@@ -59,8 +59,8 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
             Some(EventKind::AppDown)
         }
         EventKind::SiteRecovered | EventKind::HandOverRecovered => Some(EventKind::AppUp),
-        EventKind::PacketLoss => Some(EventKind::NodeFailed),
-        EventKind::PacketLossOver => Some(EventKind::NodeJoined),
+        EventKind::PacketLoss | EventKind::DiskFailing => Some(EventKind::NodeFailed),
+        EventKind::PacketLossOver | EventKind::DiskRecovered => Some(EventKind::NodeJoined),
         _ => None,
     }
 }

@@ -45,6 +45,9 @@ names! {
         /// A node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
+        /// A node cannot write its state file, as with a full disk, or can again.
+        DiskFailing = "disk-failing",
+        DiskRecovered = "disk-recovered",
         /// No server serves an app. The three events about a site name no node.
         SiteDown = "site-down",
         /// Servers that fail some requests stay published, because the others are no better.
@@ -105,6 +108,8 @@ impl EventKind {
             Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
             Self::PacketLoss => (AnyNode, Up, Alarm(self)),
             Self::PacketLossOver => (AnyNode, Up, Recovery(Self::PacketLoss)),
+            Self::DiskFailing => (AnyNode, Up, Alarm(self)),
+            Self::DiskRecovered => (AnyNode, Up, Recovery(Self::DiskFailing)),
             Self::SiteDown => (Site, Down, Alarm(self)),
             Self::SiteOverloaded => (Site, Up, Alarm(Self::SiteDown)),
             Self::SiteRecovered => (Site, Up, Recovery(Self::SiteDown)),
@@ -174,6 +179,8 @@ impl EventKind {
             | Self::HandOverRecovered
             | Self::PacketLoss
             | Self::PacketLossOver
+            | Self::DiskFailing
+            | Self::DiskRecovered
             | Self::SiteDown
             | Self::SiteOverloaded
             | Self::SiteRecovered

@@ -268,7 +268,10 @@ impl<'a> Message<'a> {
 impl Urgency {
     fn of(item: &Item) -> Self {
         let kind = item.event.kind;
-        let is_warning = matches!(kind.topic(), EventKind::CertificateExpiring | EventKind::RetestFailing);
+        let is_warning = matches!(
+            kind.topic(),
+            EventKind::CertificateExpiring | EventKind::RetestFailing | EventKind::DiskFailing
+        );
         Self {
             needs_attention: item.is_firing() && !item.event.is_planned(),
             is_lost_quorum: item.is_firing() && kind == EventKind::NoQuorum,

@@ -116,6 +116,7 @@ impl Message<'_> {
             }
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
+            EventKind::DiskFailing => format!("{node} cannot write to its disk{so_far}{because}"),
             EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
             EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far}{because}"),
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
@@ -138,6 +139,7 @@ impl Message<'_> {
             EventKind::AppUp | EventKind::NodeJoined => format!("{node} is back{after}"),
             EventKind::AppReachable => format!("{node} is reachable again{after}"),
             EventKind::PacketLossOver => format!("{node} no longer loses packets{after}"),
+            EventKind::DiskRecovered => format!("{node} can write to its disk again{after}"),
             EventKind::Quorum => format!("{node} has a quorum again{after}"),
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
@@ -170,6 +172,7 @@ impl Message<'_> {
             EventKind::AppUnreachable => "was unreachable",
             EventKind::NoQuorum => "was unable to act",
             EventKind::PacketLoss => "had heavy packet loss",
+            EventKind::DiskFailing => "could not write to its disk",
             _ => "had a fault",
         };
         let length = duration_phrase("for", self.outage_secs(event));

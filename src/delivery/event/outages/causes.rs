@@ -36,6 +36,10 @@ impl Causes {
         Self { key: FAILED_TURN.into(), ..self }
     }
 
+    pub(super) fn of_disk(member: &Member) -> Self {
+        Self::plain(&to_text(member.tags().get(Name::Disk).unwrap_or_default()))
+    }
+
     pub(super) fn of_packet_loss(member: &Member) -> Self {
         match PacketLoss::announced_by(member) {
             PacketLoss::Heavy { only_peer } => Self::plain(&PacketLoss::evidence(only_peer.as_deref())),

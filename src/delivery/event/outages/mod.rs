@@ -120,6 +120,7 @@ impl Outages {
         self.review_subject(review, member, EventKind::NodeFailed, None);
         self.review_subject(review, member, EventKind::RetestFailing, None);
         self.review_subject(review, member, EventKind::PacketLoss, None);
+        self.review_subject(review, member, EventKind::DiskFailing, None);
         for (app, _) in member.tags().each(Name::App) {
             self.review_subject(review, member, EventKind::AppDown, Some(app));
         }
@@ -185,6 +186,7 @@ impl Outages {
             (EventKind::AppDown, Some(app)) => Causes::of_app(world, member, app),
             (EventKind::RetestFailing, _) => Causes::of_dry_runs(world, member),
             (EventKind::PacketLoss, _) => Causes::of_packet_loss(member),
+            (EventKind::DiskFailing, _) => Causes::of_disk(member),
             (EventKind::CertificateExpiring, Some(app)) => Causes::of_certificate(member, app),
             _ => match self.local_state(kind, app) {
                 Some(state) => Causes::of_local_state(*publication, &state.why, &state.key),

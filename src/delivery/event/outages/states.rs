@@ -68,6 +68,8 @@ impl Outages {
             EventKind::RetestFailing => Some(state_of_dry_runs(member)),
             EventKind::PacketLoss if member.tags().has(Name::PacketLoss) => Some(EventKind::PacketLoss),
             EventKind::PacketLoss => Some(EventKind::PacketLossOver),
+            EventKind::DiskFailing if member.tags().has(Name::Disk) => Some(EventKind::DiskFailing),
+            EventKind::DiskFailing => Some(EventKind::DiskRecovered),
             _ if *member.name == *world.node => Some(self.local_state(topic, app)?.kind),
             _ => None,
         }
