@@ -22,7 +22,7 @@ GDNSD = Setup("gdnsd", failover="gdnsd")
 
 FULL_SECONDS, QUICK_SECONDS = 900, 240
 # The number of trials. picored needs many, because each removal rests on a few failed checks.
-RUSH_TRIALS = {NO_FAILOVER: 1, PICORED: 2, REFUSE: 2, GDNSD: 1}
+RUSH_TRIALS = {NO_FAILOVER: 6, PICORED: 6, REFUSE: 6, GDNSD: 1}
 FLAKY_TRIALS = {NO_FAILOVER: 1, PICORED_HTTP: 15, GDNSD: 3}
 FLAKY_LOAD = 0.1
 # A shorter removal does not reach all caches.
@@ -31,7 +31,7 @@ OUT_SECONDS_MIN = PICORED.ttl
 CONTROL_LOSS_MAX = 16
 
 # The targets: percentage points above no failover, two medians, and the relative error of `picored uptime`.
-EXTRA_LOSS_MAX = 2
+EXTRA_LOSS_MAX = 0.5
 REMOVAL_SECONDS_MAX, MAIL_SECONDS_MAX = 120, 900
 ACCURACY = 0.25
 
