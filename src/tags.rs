@@ -1,6 +1,6 @@
 //! The gossip tags: their names, how to read them from a member's metadata, and their size.
 //!
-//! Each value is parsed by the module that gives it meaning. `src/README.md` describes the values.
+//! Each value is parsed by the module that gives it meaning. `tags.md` describes the values.
 
 use core::fmt;
 

@@ -1,6 +1,6 @@
 //! Runs handlers: decides when, on which node and with what input, and keeps the record of what they published.
 //!
-//! It does not decide which addresses to publish; that comes from `safety` through [`World`]. `src/README.md` lists the
+//! It does not decide which addresses to publish; that comes from `safety` through [`World`]. `README.md` lists the
 //! rules by name. Each pass calls [`Delivery::read_tags`], computes the decisions, and calls [`Delivery::update`].
 
 mod event;

@@ -1,4 +1,4 @@
-//! Tests delivery in virtual time. src/README.md describes its rules.
+//! Tests delivery in virtual time. src/delivery/README.md describes its rules.
 
 mod cluster;
 mod ends;

@@ -1,4 +1,4 @@
-//! The safety rules. A rule that prevents a change returns a [`Reason`]. `src/README.md` explains each rule.
+//! The safety rules. A rule that prevents a change returns a [`Reason`]. `README.md` explains each rule.
 //!
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
 //! - Which addresses are desired: [`ranking`], which also calls [`stranger`] and [`max_remove`].

@@ -64,6 +64,9 @@ fn every_link_leads_to_a_file_and_a_heading() {
     pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
     let others = ["README.md", "src/README.md", "src/dns/README.md", "tests/README.md", "tests/FIGURES.md"];
     pages.extend(others.map(PathBuf::from));
+    let beside_code =
+        ["changing", "tags", "delivery/README", "driver/README", "safety/README", "safety/ranking/README"];
+    pages.extend(beside_code.map(|page| PathBuf::from(format!("src/{page}.md"))));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());

@@ -1,4 +1,4 @@
-//! Scenarios for the safety rules, which src/README.md describes.
+//! Scenarios for the safety rules, which src/safety/README.md describes.
 
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 use picored::time::Instant;
