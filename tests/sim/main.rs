@@ -41,6 +41,7 @@ mod observers;
 mod outside;
 mod person;
 mod pool;
+mod predictions;
 mod public;
 mod readme;
 mod records;
