@@ -34,6 +34,24 @@ fn config(name: &str, advertise: SocketAddr) -> Config {
     }
 }
 
+impl Membership {
+    /// A member list for the tests of other modules.
+    pub fn of(members: Vec<Member>) -> Self {
+        let mut membership = Self::new(config("observer", addr(1)), &[], Seed::from_u64(1), Instant::ZERO);
+        for member in members {
+            membership.table.insert(member, &mut membership.rng);
+        }
+        membership
+    }
+}
+
+impl Member {
+    pub fn with_meta(mut self, meta: &[u8]) -> Self {
+        self.set_meta(Instant::ZERO, meta, false);
+        self
+    }
+}
+
 mod forgetting;
 mod input;
 mod joining;

@@ -5,12 +5,13 @@ mod decide;
 mod fence;
 mod instance;
 mod node_rules;
+mod ranking;
 mod site;
 mod standing;
 mod stranger;
 mod verify;
 
-use super::ranking::choice::{self, Facts};
+use super::ranking::choice::{self, Chooser};
 use super::ranking::{Instance, Probe};
 use super::*;
 use crate::check::AppState;
@@ -42,10 +43,14 @@ fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPol
     choice::decide(&case(instances, published, policy))
 }
 
-fn case<'a>(instances: &'a [Instance], published: Option<&'a [Address]>, policy: &'a AppPolicy) -> Facts<'a> {
+fn case<'a>(
+    instances: &'a [Instance],
+    published: Option<&'a [Address]>,
+    policy: &'a AppPolicy,
+) -> Chooser<'a> {
     let node_down_after = Duration::from_secs(5);
     let incumbents = published.unwrap_or_default();
-    Facts {
+    Chooser {
         now: at(100),
         instances,
         published,

@@ -19,7 +19,7 @@ pub struct Backup {
 struct Precedence {
     /// Only min_up keeps it.
     is_broken: bool,
-    /// Case `backup-broken`: a broken server does not replace another broken one.
+    /// Case `backup-broken`: among the broken servers that the choice has left, a published one keeps its place.
     is_useless_switch: bool,
     is_impaired: bool,
     place_in_prefer: usize,

@@ -12,9 +12,9 @@ use crate::safety::addresses::{self, Address, Addresses, contains, has_instance,
 use crate::safety::{AllDown, AppPolicy, Decision, MinUp, Reason, copies};
 use crate::time::{Instant, earliest, flap};
 
-/// Everything that a decision depends on.
+/// Everything that the choice for one job depends on.
 #[derive(Clone, Copy)]
-pub struct Facts<'a> {
+pub struct Chooser<'a> {
     pub now: Instant,
     pub instances: &'a [Instance],
     /// The addresses that may be published now; `None` if unknown.
@@ -38,26 +38,26 @@ enum Choice {
     Publish,
 }
 
-pub fn decide(facts: &Facts<'_>) -> Decision {
-    let (set, mut decision) = facts.each_address();
-    let good = facts.count_good(&set);
-    let needed = facts.policy.min_up.of(facts.instances);
+pub fn decide(chooser: &Chooser<'_>) -> Decision {
+    let (set, mut decision) = chooser.each_address();
+    let good = chooser.count_good(&set);
+    let needed = chooser.policy.min_up.of(chooser.instances);
 
     if good >= needed {
         let mut kept = set.clone();
-        for (address, reason) in facts.kept_beside(&set) {
+        for (address, reason) in chooser.kept_beside(&set) {
             kept.push(address.clone());
             decision.held.push((address, reason));
         }
         decision.desired = Some(sorted(kept).into());
     } else {
-        let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
+        let (desired, guard) = chooser.below_min_up(&set, &decision.held, good, needed);
         decision.desired = desired.map(Into::into);
         decision.guard = Some(guard);
     }
 
-    if let Some(backup) = &facts.policy.backup {
-        backup.limit(facts.instances, &set, facts.incumbents, &mut decision);
+    if let Some(backup) = &chooser.policy.backup {
+        backup.limit(chooser.instances, &set, chooser.incumbents, &mut decision);
     }
     let mut reasons = decision.held.iter().map(|(_, reason)| reason);
     decision.guard = decision.guard.or_else(|| reasons.find(|reason| !reason.guard().is_empty()).cloned());
@@ -65,16 +65,17 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
 }
 
 /// `withdraw_self`: the published set without the addresses of `me`, if it has any and enough good ones remain.
-pub fn withdrawal(facts: &Facts<'_>, me: &str) -> Option<Addresses> {
-    let own = facts.instances.iter().find(|instance| *instance.node == *me);
+pub fn withdrawal(chooser: &Chooser<'_>, me: &str) -> Option<Addresses> {
+    let own = chooser.instances.iter().find(|instance| *instance.node == *me);
     let is_own = |it: &Address| *it.node == *me || own.is_some_and(|own| own.addrs.contains(&it.addr));
-    let published = facts.published?;
+    let published = chooser.published?;
     let rest: Addresses = published.iter().filter(|address| !is_own(address)).cloned().collect();
-    let is_enough = !rest.is_empty() && facts.count_good(&rest) >= facts.policy.min_up.of(facts.instances);
-    (rest.len() < published.len() && is_enough && facts.last_ipv4(&rest).is_empty()).then_some(rest)
+    let is_enough =
+        !rest.is_empty() && chooser.count_good(&rest) >= chooser.policy.min_up.of(chooser.instances);
+    (rest.len() < published.len() && is_enough && chooser.last_ipv4(&rest).is_empty()).then_some(rest)
 }
 
-impl Facts<'_> {
+impl Chooser<'_> {
     /// Returns the set before min_up, and a decision that so far lists only the held addresses.
     fn each_address(&self) -> (Vec<Address>, Decision) {
         let (mut set, mut decision) = (Vec::new(), Decision::default());
@@ -141,7 +142,7 @@ impl Facts<'_> {
     /// Case `hold-flaps-last`: flaps count only while enough other servers are published.
     fn flaps_of(&self, instance: &Instance) -> u32 {
         let published = self.published.unwrap_or_default();
-        let stays = |other: &Instance| self.is_good(other) && has_instance(published, other);
+        let stays = |other: &Instance| self.counts_as_up(other) && has_instance(published, other);
         let is_spare = || can_do_without(instance, self.instances, self.policy, &stays);
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
@@ -185,12 +186,15 @@ impl Facts<'_> {
     }
 
     /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
-    pub(super) fn is_good(&self, instance: &Instance) -> bool {
+    pub(super) fn counts_as_up(&self, instance: &Instance) -> bool {
         instance.is_good() || instance.serves_unchecked()
     }
 
     fn count_good(&self, set: &[Address]) -> usize {
-        self.instances.iter().filter(|instance| self.is_good(instance) && has_instance(set, instance)).count()
+        self.instances
+            .iter()
+            .filter(|instance| self.counts_as_up(instance) && has_instance(set, instance))
+            .count()
     }
 
     /// The published addresses of failed servers that stay although `set` satisfies min_up.
@@ -221,7 +225,7 @@ impl Facts<'_> {
         let keeps = matches!(self.policy.all_down, AllDown::Best | AllDown::Keep | AllDown::All)
             && self.policy.backup.is_none()
             && self.policy.min_up != MinUp::Count(0);
-        if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.is_good(it)) {
+        if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.counts_as_up(it)) {
             return Vec::new();
         }
         // A server that is down gets its turn even if it is the last.

@@ -2,15 +2,15 @@
 //! and DNS must not shrink to the one that is last to fail or first to pass: that one could not carry all visitors.
 //!
 //! So each server tells the result of its last check, and three things follow from these tags. The others check at once
-//! ([`OutageSigns`]), a published server is not removed too early ([`Facts::stays_in_outage`]), and while none is up, all
-//! are published ([`Facts::best_rank`]). Nothing here has a memory or a timer.
+//! ([`OutageSigns`]), a published server is not removed too early ([`Chooser::stays_in_outage`]), and while none is up, all
+//! of the best verdict are published ([`Chooser::best_rank`]). Nothing here has a memory or a timer.
 
-use super::choice::Facts;
+use super::choice::Chooser;
 use super::instance::Instance;
 use super::site::can_do_without;
 use super::tags::Latest;
 use super::verdict::{Rank, Verdict};
-use crate::check::{AppState, Findings};
+use crate::check::AppState;
 use crate::safety::AllDown;
 use crate::safety::addresses::{self, Address, has_instance, sorted, union};
 
@@ -37,8 +37,8 @@ impl OutageSigns {
     }
 
     /// Case `hurry`: a server checks every `fastinter` while it is up and another begins to fail, or the reverse.
-    pub fn hurries(self, checks: Findings) -> bool {
-        if checks.state == AppState::Down { self.recovers } else { self.begins_to_fail }
+    pub fn hurries(self, own: AppState) -> bool {
+        if own == AppState::Down { self.recovers } else { self.begins_to_fail }
     }
 }
 
@@ -46,7 +46,7 @@ fn is_just_down(server: &Instance) -> bool {
     server.verdict() == Verdict::Failing && server.report.latest == Some(Latest::JustDown)
 }
 
-impl Facts<'_> {
+impl Chooser<'_> {
     /// Whether a published server stays although it counts as down, while others are up.
     pub(super) fn stays_in_outage(&self, server: &Instance) -> bool {
         // Case `outage-ends`: it stays once it passes again.
@@ -56,57 +56,68 @@ impl Facts<'_> {
     }
 
     fn do_all_waver(&self) -> bool {
-        let mut good = self.instances.iter().filter(|server| self.is_good(server)).peekable();
+        let mut good = self.instances.iter().filter(|server| self.counts_as_up(server)).peekable();
         good.peek().is_some() && good.all(Instance::is_wavering)
     }
 
     /// While no server is up, all of the best rank are published. Returns `None` if that changes nothing.
     pub(super) fn best_rank(&self) -> Option<Vec<Address>> {
         let published = self.published?;
-        let rank = |instance: &Instance| instance.verdict().rank();
-        let inside = || self.instances.iter().filter(|instance| has_instance(published, instance));
+        let verdict = self.best_verdict(published)?;
 
-        let verdict = match self.instances.iter().map(rank).min()? {
-            // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
-            _ if inside().any(Instance::may_serve_though_excluded) => return None,
-            // Case `rank-failing`: servers that give errors replace those that do not answer.
-            Rank::Failing => Verdict::Failing,
-            // Case `all-silent`: servers that do not answer are added only while no published one may serve unheard.
-            Rank::Dead
-                if inside().next().is_some()
-                    && inside().all(|instance| instance.verdict() == Verdict::Down) =>
-            {
-                Verdict::Down
-            }
-            _ => return None,
-        };
-
-        let is_best = |instance: &&Instance| instance.verdict() == verdict && instance.app == AppState::Down;
+        let is_best = |server: &&Instance| server.verdict() == verdict && server.app == AppState::Down;
         let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
         let candidates = best.len();
         // Case `outage-old-copy`: an old copy is not added beside a current one.
-        if best.iter().any(|instance| !instance.is_behind) {
-            best.retain(|instance| !instance.is_behind || has_instance(published, instance));
+        if best.iter().any(|server| !server.is_behind) {
+            best.retain(|server| !server.is_behind || has_instance(published, server));
         }
+        // Case `hang-yields`: a server that hangs does not stay while a better one may be left out.
         let has_all_best = best.len() == candidates && self.policy.backup.is_none();
 
-        // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
-        // Case `hang-stays`: one that hangs stays beside those that give errors, because it may wait for the same database.
-        // Case `hang-yields`: it is never preferred to one of them.
-        let stays =
-            |worse: &Instance| rank(worse) == Rank::Excluded || (worse.may_only_hang() && has_all_best);
-        let goes = |worse: &&Instance| {
-            rank(worse) > verdict.rank()
-                && !stays(worse)
-&& !worse.is_kept_by_probe()
-                // Case `outage-split`: without a majority, a dead server may only be on the other side of a split.
-                && (self.has_majority || worse.member.is_running())
+        let mut gone = Vec::new();
+        for worse in self.instances.iter().filter(|server| server.verdict().rank() > verdict.rank()) {
+            if !self.stays_beside_best(worse, has_all_best)
                 && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
-        };
+            {
+                gone.extend(addresses::of(worse));
+            }
+        }
 
-        let gone = sorted(self.instances.iter().filter(goes).flat_map(addresses::of).collect());
         let added = sorted(best.iter().copied().flat_map(addresses::of).collect());
-        let set = union(&added, &addresses::difference(published, &gone));
+        let set = union(&added, &addresses::difference(published, &sorted(gone)));
         (set != published).then_some(set)
+    }
+
+    /// The verdict whose servers are added. There is none while a server may still serve, or is about to.
+    fn best_verdict(&self, published: &[Address]) -> Option<Verdict> {
+        let inside = Vec::from_iter(self.instances.iter().filter(|server| has_instance(published, server)));
+        // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
+        if inside.iter().any(|server| server.may_serve_though_excluded()) {
+            return None;
+        }
+
+        let are_all_down =
+            !inside.is_empty() && inside.iter().all(|server| server.verdict() == Verdict::Down);
+        match self.instances.iter().map(|server| server.verdict().rank()).min()? {
+            // Case `rank-failing`: servers that give errors replace those that do not answer.
+            Rank::Failing => Some(Verdict::Failing),
+            // Case `all-silent`: servers that do not answer are added only while no published one may serve unheard.
+            Rank::Dead if are_all_down => Some(Verdict::Down),
+            _ => None,
+        }
+    }
+
+    fn stays_beside_best(&self, worse: &Instance, has_all_best: bool) -> bool {
+        // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
+        if worse.verdict().rank() == Rank::Excluded {
+            return true;
+        }
+        // Case `outage-split`: without a majority, a dead server stays. It may only be on the other side of a split.
+        if !self.has_majority && !worse.member.is_running() {
+            return true;
+        }
+        // Case `hang-stays`: a server that hangs stays, because it may wait for the same database.
+        worse.is_kept_by_probe() || (worse.may_only_hang() && has_all_best)
     }
 }

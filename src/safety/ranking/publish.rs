@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use super::choice::{Facts, decide, withdrawal};
+use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
 use super::{Memory, Ranking};
 use crate::membership::State;
@@ -102,7 +102,7 @@ impl Ranking<'_> {
             return Decision { guard, ..Decision::default() };
         }
 
-        let facts = Facts {
+        let chooser = Chooser {
             now: self.now,
             instances,
             published: published.as_deref(),
@@ -112,14 +112,14 @@ impl Ranking<'_> {
             has_majority: self.has_majority,
             recalled,
         };
-        let mut decision = decide(&facts);
+        let mut decision = decide(&chooser);
         if decision.desired == published {
             decision.desired.clone_from(&published); // shares the allocation
         }
         if let Some(job) = job.filter(|_| self.may_withdraw) {
             // Not the doubtful addresses: two nodes that withdraw at once would keep adding each other again.
             decision.withdrawal =
-                withdrawal(&Facts { published: job.published.as_deref(), ..facts }, self.me);
+                withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
         }
         hold_private(&mut decision, &private);
         decision

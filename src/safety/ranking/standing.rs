@@ -97,12 +97,12 @@ impl Standing {
             app.forget_flaps();
         }
         app.set_in_demand(now, self.despite_failures.is_in || self.situation.need.is_high());
-        app.set_hurried(now, self.situation.outage.hurries(app.findings()));
+        app.set_hurried(now, self.situation.outage.hurries(app.findings().state));
     }
 
     pub(in crate::safety) fn update(&mut self, now: Instant, facts: OwnFacts<'_>) {
         let need = self.situation.need;
-        if !self.is_backup() || need.is_high() {
+        if !self.is_out_of_dns() || need.is_high() {
             self.used_at = now;
         }
 
@@ -127,7 +127,7 @@ impl Standing {
         }
         if !checks.has_trouble {
             // Case `untested-backup`: in an overload, passes without visitors do not make a backup well.
-            let is_untested = self.is_backup() && need.site == SiteState::Overloaded && need.is_short;
+            let is_untested = self.is_out_of_dns() && need.site == SiteState::Overloaded && need.is_short;
             return if is_untested { Demand::Spare } else { Demand::Void };
         }
         // Case `passing-stays`: a server that passes between its failures stays as it is, until it is calm.
@@ -148,7 +148,7 @@ impl Standing {
         if may_enter && self.situation.need.is_proven() { Demand::Needed } else { Demand::Spare }
     }
 
-    fn is_backup(&self) -> bool {
+    fn is_out_of_dns(&self) -> bool {
         self.situation.is_unpublished && !self.situation.is_desired
     }
 
@@ -162,7 +162,7 @@ impl Standing {
             Some(_) if is_desired && need.site != SiteState::Down => true,
             // Case `hold-app-last`: while the site is down, only a server in DNS waits, for others that may follow it.
             Some(Held::ForHoldUp) => {
-                need.site == SiteState::Down && (self.is_backup() || !outage.may_recover)
+                need.site == SiteState::Down && (self.is_out_of_dns() || !outage.may_recover)
             }
             // Case `hold-app-flaps`: flaps count only while the site can do without the server.
             Some(Held::ForFlaps) => need.is_high(),

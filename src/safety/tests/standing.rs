@@ -1,7 +1,8 @@
 //! When an impaired server is in, and for how long.
 
 use super::*;
-use crate::check::{self, Findings};
+use crate::check::{self, Findings, Held};
+use crate::safety::ranking::OutageSigns;
 use crate::safety::ranking::site::{Need, SiteState, Strained};
 use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 
@@ -105,4 +106,54 @@ fn a_backup_that_goes_on_failing_without_visitors_does_not_stay() {
 
     server.is_unpublished = true;
     assert_eq!([1, 5, 6].map(|minute| server.is_in(minute, NONE)), [true, true, false]);
+}
+
+#[test]
+fn a_kept_server_stays_while_it_passes_between_its_failures() {
+    let mut server = Server::new(strained());
+    assert!(server.is_in(0, OVERLOAD));
+
+    server.checks.state = AppState::Up;
+    for minute in [1, 30] {
+        server.is_in(minute, NONE);
+        assert!(server.standing.despite_failures.is_in());
+    }
+}
+
+#[test]
+fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
+    for is_backup in [false, true] {
+        let mut server = Server::new(strained());
+        assert!(server.is_in(0, OVERLOAD));
+
+        server.is_unpublished = is_backup;
+        server.checks = Findings { state: AppState::Up, still_answers: true, ..Findings::default() };
+        server.is_in(6, Need { is_short: true, ..OVERLOAD });
+        assert_eq!(server.standing.despite_failures.is_in(), is_backup);
+    }
+}
+
+#[test]
+fn a_hold_ends_when_it_protects_no_visitor() {
+    const DOWN: Need = Need { site: SiteState::Down, ..LAST };
+    // The hold, the need, whether the server is in DNS, and whether another may recover.
+    for (case @ (held, need, is_in_dns, may_recover), ends) in [
+        ((Held::ForHoldUp, NONE, false, false), false),
+        ((Held::ForHoldUp, NONE, true, true), true),
+        ((Held::ForHoldUp, DOWN, false, true), true),
+        ((Held::ForHoldUp, DOWN, true, true), false),
+        ((Held::ForHoldUp, DOWN, true, false), true),
+        ((Held::ForFlaps, NONE, false, false), false),
+        ((Held::ForFlaps, LAST, false, false), true),
+    ] {
+        let mut standing = Standing::default();
+        let outage = OutageSigns { may_recover, ..OutageSigns::default() };
+        standing.situation =
+            Situation { need, outage, may_act: true, is_unpublished: !is_in_dns, is_desired: is_in_dns };
+        assert_eq!(
+            standing.ends_hold(Findings { held: Some(held), ..Findings::default() }),
+            ends,
+            "{case:?}"
+        );
+    }
 }

@@ -1,0 +1,235 @@
+//! The ranking as a whole, from the members' tags to the desired set.
+//!
+//! A cluster is written as its servers, such as `+up, down q=failing`. A `+` marks a published one. Then come the value
+//! of `a.web`, other tags by their letter, and what the first server has found.
+
+use super::*;
+use crate::membership::Membership;
+use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::site::SiteState;
+use crate::safety::ranking::{Job, Memory, OutageSigns, Probed, Ranked, Ranking, Scope};
+use crate::tags::{self, Announcement, Name};
+
+struct Node {
+    now: Instant,
+    policy: AppPolicy,
+    may_act: Result<(), Reason>,
+    has_majority: bool,
+    has_job: bool,
+    memory: Memory,
+}
+
+fn node() -> Node {
+    let verify = Verify::Http {
+        port: 80,
+        host: None,
+        path: "/".into(),
+        status: Vec::new(),
+        body: Body::Any,
+        extras: Default::default(),
+        tls: None,
+    };
+    let policy = AppPolicy {
+        verify: Some(verify.into()),
+        hold_up: Duration::from_secs(15),
+        ..policy(MinUp::Count(1), AllDown::Best)
+    };
+    Node {
+        now: at(100),
+        policy,
+        may_act: Ok(()),
+        has_majority: true,
+        has_job: true,
+        memory: Memory::default(),
+    }
+}
+
+fn with_primary() -> Node {
+    let mut node = node();
+    node.policy.backup = Some(Backup { publish_max: 1, prefer: vec!["n1".into()] });
+    node
+}
+
+fn member(number: u8, text: &str) -> Member {
+    let mut member = Member::new(&format!("n{number}"), (ip(number), 7946).into(), Instant::ZERO);
+    let mut entries = Vec::new();
+
+    for word in text.trim_start_matches('+').split(' ') {
+        match word.split_once('=').unwrap_or((word, "")) {
+            ("up" | "up!" | "down" | "maint" | "unknown", _) => entries.push(Name::App("web").with(word)),
+            (letter @ ("q" | "l" | "s"), value) => entries.push((format!("w.{letter}.web"), value.into())),
+            ("p", value) => entries.push(Name::Publish.with(value)),
+            ("release", value) => entries.push(Name::Release.with(value)),
+            ("gossip", value) => member.addr.set_ip(value.parse().unwrap()),
+            ("long-tags", _) => entries.push(Announcement::entry(b"missing", true)),
+            ("dead", _) => member.state = State::Dead,
+            ("suspect", _) => member.state = State::Suspect,
+            ("unheard", _) => member.heard = false,
+            ("joined", _) => member.since = at(95),
+            ("moved", _) => member.seen_at = Some(ip(77)),
+            ("answers" | "open" | "unreachable" | "no-app", _) => {}
+            _ => panic!("unknown word {word}"),
+        }
+    }
+    member.with_meta(&tags::encode(&entries))
+}
+
+impl Node {
+    fn rank(&mut self, cluster: &str) -> Ranked {
+        let servers = Vec::from_iter((1_u8..).zip(cluster.split(", ")));
+        let those = |word: &str| {
+            set(&Vec::from_iter(
+                servers.iter().filter(|(_, text)| text.contains(word)).map(|(number, _)| *number),
+            ))
+        };
+        let probed = |server: &Instance| {
+            let has = |word| addresses::has_node(&those(word), &server.node);
+            let result = if has("answers") || has("open") { Probe::Answered } else { Probe::Failed };
+            Probed { result, is_only_open: has("open"), is_silent: false, has_moved: has("moved") }
+        };
+
+        let published = Some(those("+")).filter(|set| !set.is_empty());
+        let job = Job {
+            handler: "dns",
+            scope: Scope::Local,
+            published: published.clone(),
+            possibly_published: published.clone(),
+            is_manual: false,
+            is_forced: false,
+        };
+        let ranking = Ranking {
+            now: self.now,
+            me: "n1",
+            started: Instant::ZERO,
+            name: "web",
+            policy: &self.policy,
+            config: &Config::default(),
+            membership: &Membership::of(servers.iter().map(|(number, text)| member(*number, text)).collect()),
+            voters: &Default::default(),
+            may_act: &self.may_act,
+            may_withdraw: false,
+            has_majority: self.has_majority,
+            is_forced: false,
+            published: published.clone(),
+            shared_set: published.as_deref(),
+            incumbents: published.clone(),
+            last: published.clone(),
+            unreachable: those("unreachable").iter().map(|address| address.node.clone()).collect(),
+            probed: Box::new(probed),
+            lacks_app: |_, _| true,
+        };
+        ranking.decide(self.has_job.then_some(job).as_slice(), &mut self.memory)
+    }
+
+    /// `wanted` has the last byte of each desired address.
+    #[track_caller]
+    fn expect(&mut self, cluster: &str, wanted: &[u8]) {
+        let desired = self.rank(cluster).overall.desired.unwrap_or_default();
+        let addrs = Vec::from_iter(desired.iter().map(|address| address.addr));
+        assert_eq!(addrs, Vec::from_iter(wanted.iter().copied().map(ip)), "{cluster}");
+    }
+}
+
+#[test]
+fn a_server_has_only_the_addresses_that_visitors_can_use() {
+    node().expect("+up, +up p=192.0.2.2,192.0.2.12 dead answers moved", &[1]);
+    node().expect("+up, +long-tags gossip=192.0.2.50", &[1, 2]);
+    node().expect("+up, up gossip=10.0.0.2", &[1]);
+    node().expect("+up, +up dead answers, down p=192.0.2.2", &[1]);
+    node().expect("+up, +up unreachable, +up! unreachable", &[1, 3]);
+}
+
+#[test]
+fn a_server_without_a_current_result_is_not_added_and_delays_the_first_run() {
+    node().expect("+up, up unheard", &[1]);
+    node().expect("+up release=2, up joined, up", &[1, 3]);
+    node().expect("up, unknown", &[]);
+}
+
+#[test]
+fn a_server_that_has_dropped_the_app_stays_for_ten_minutes() {
+    let mut node = node();
+    node.expect("+up, +up, +no-app answers", &[1, 2, 3]);
+    node.policy.verify = None;
+    node.expect("+up, +up, +no-app", &[1, 2, 3]);
+    node.now = at(700);
+    node.expect("+up, +up, +no-app", &[1, 2]);
+}
+
+#[test]
+fn a_primary_waits_after_its_own_start_unless_each_node_decides_for_itself() {
+    Node { now: at(5), ..with_primary() }.expect("up, +up", &[2]);
+    Node { now: at(5), has_job: false, ..with_primary() }.expect("up, +up", &[1]);
+}
+
+#[test]
+fn a_server_that_has_just_gone_down_stays_while_all_others_waver() {
+    node().expect("+down q=failing l=just-down, +up l=pending, +up l=busy", &[1, 2, 3]);
+    node().expect("+down q=failing l=just-down, +up l=pending, +up", &[2, 3]);
+    node().expect("down q=failing l=just-down, +down q=failing, +down l=down, +up l=pending", &[4]);
+}
+
+#[test]
+fn a_server_that_passes_again_stays_but_is_not_added() {
+    node().expect("+up, +down q=failing l=passing, +down q=recovered, down q=recovered", &[1, 2, 3]);
+}
+
+#[test]
+fn while_no_server_is_up_the_best_are_added_and_only_the_hopeless_go() {
+    node().expect("+down, +down l=down, +up dead, down q=failing", &[1, 4]);
+    node().expect("+down q=failing release=2, down q=failing, +down release=2", &[1]);
+    with_primary().expect("+down, down q=failing", &[2]);
+    Node { has_majority: false, ..node() }.expect("down q=failing, +up dead", &[1, 2]);
+}
+
+#[test]
+fn an_open_port_keeps_its_server_but_replaces_no_other() {
+    node().expect("+down, +up dead answers", &[2]);
+    node().expect("+down, down, +up dead open", &[1, 2, 3]);
+    node().expect("+up, +up dead open", &[1, 2]);
+    assert_eq!(node().rank("+down, +up dead open").site, SiteState::Down);
+}
+
+#[test]
+fn a_server_without_its_picored_returns_only_if_it_has_served_and_is_needed() {
+    let mut node = node();
+    node.expect("+down, up dead answers", &[1]);
+    node.expect("+up, +up dead answers", &[1, 2]);
+    node.expect("+up, up dead answers", &[1]);
+    node.expect("+down, up dead open", &[1]);
+    node.expect("+down, up dead answers", &[2]);
+}
+
+#[test]
+fn the_site_is_judged_by_the_servers_that_have_visitors() {
+    assert_eq!(node().rank("+up, +up s=kept").site, SiteState::Overloaded, "version 0.5");
+    assert_eq!(with_primary().rank("+up, up q=slow s=kept").site, SiteState::Well);
+    assert_eq!(node().rank("+down, up suspect").site, SiteState::Down);
+
+    let may_act = Err(Reason::CannotSend { unsendable: 1, others: 1 });
+    assert_eq!(Node { may_act, ..node() }.rank("+down, +up dead").site, SiteState::Unknown);
+}
+
+#[test]
+fn a_pending_server_does_not_relieve_one_that_helps_out() {
+    assert!(node().rank("+up q=slow s=kept, +unknown").need.is_short);
+    assert!(!node().rank("down q=slow, +unknown").need.is_short);
+}
+
+#[test]
+fn a_server_checks_sooner_while_another_changes_to_the_opposite_state() {
+    for (other, if_up, if_down) in [
+        ("up l=pending", true, false),
+        ("down q=failing l=just-down", true, false),
+        ("down q=failing l=passing", false, true),
+        ("down q=failing", false, false),
+        ("up l=pending dead", false, false),
+    ] {
+        let signs = OutageSigns::of(&node().rank(&format!("+up, {other}")).servers, "n1");
+        assert_eq!(
+            [AppState::Up, AppState::Down].map(|state| signs.hurries(state)),
+            [if_up, if_down],
+            "{other}"
+        );
+    }
+}
