@@ -161,7 +161,7 @@ impl Schedule {
                 let mut run_at = self.next_run(started, now);
                 // An app that is only slow keeps the full interval to recover.
                 if is_prompt && (self.is_hurried || self.is_changing() || self.is_in_doubt(now)) {
-                    run_at = run_at.min(started + self.config.fastinter).max(now);
+                    run_at = run_at.min(started + self.short_interval(now)).max(now);
                 }
                 if let Some(since) = self.untried_since {
                     run_at = run_at.min(now + UNTRIED_INTERVAL_MAX).min(since + UNTRIED_MAX);
@@ -341,6 +341,15 @@ impl Schedule {
         let is_mixed =
             self.passes > 0 || (self.score.still_answers(now) && self.score.level() > Level::Steady);
         is_mixed && self.score.is_in_doubt()
+    }
+
+    /// `fastinter`, or a third of it in a flaky app's long run of failures. One that passes a quarter of its checks would
+    /// otherwise count as broken by chance about once an hour.
+    fn short_interval(&self, now: Instant) -> Duration {
+        let may_be_chance = self.score.level() == Level::Flaky
+            && self.score.still_answers(now)
+            && self.fails / 3 >= self.config.fall;
+        if may_be_chance { self.config.fastinter / 3 } else { self.config.fastinter }
     }
 
     /// The time limit of a run that starts now. A failing request may wait longer than `timeout`, to learn whether the
