@@ -67,7 +67,7 @@ fn member(number: u8, text: &str) -> Member {
             ("unheard", _) => member.heard = false,
             ("joined", _) => member.since = at(95),
             ("moved", _) => member.seen_at = Some(ip(77)),
-            ("answers" | "open" | "unreachable" | "no-app", _) => {}
+            ("answers" | "open" | "unreachable" | "forgotten" | "no-app", _) => {}
             _ => panic!("unknown word {word}"),
         }
     }
@@ -88,6 +88,12 @@ impl Node {
             Probed { result, is_only_open: has("open"), is_silent: false, has_moved: has("moved") }
         };
 
+        let mut membership =
+            Membership::of(servers.iter().map(|(number, text)| member(*number, text)).collect());
+        for address in those("forgotten").iter() {
+            assert!(membership.forget_member(self.now, &address.node).is_ok());
+        }
+
         let published = Some(those("+")).filter(|set| !set.is_empty());
         let job = Job {
             handler: "dns",
@@ -104,7 +110,7 @@ impl Node {
             name: "web",
             policy: &self.policy,
             config: &Config::default(),
-            membership: &Membership::of(servers.iter().map(|(number, text)| member(*number, text)).collect()),
+            membership: &membership,
             voters: &Default::default(),
             may_act: &self.may_act,
             may_withdraw: false,
@@ -136,6 +142,7 @@ fn a_server_has_only_the_addresses_that_visitors_can_use() {
     node().expect("+up, +long-tags gossip=192.0.2.50", &[1, 2]);
     node().expect("+up, up gossip=10.0.0.2", &[1]);
     node().expect("+up, +up dead answers, down p=192.0.2.2", &[1]);
+    node().expect("+down, +up dead forgotten", &[1]);
     node().expect("+up, +up unreachable, +up! unreachable", &[1, 3]);
 }
 
