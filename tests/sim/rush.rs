@@ -253,6 +253,20 @@ fn restarts_of_picored_do_not_end_an_overload() {
     });
 }
 
+#[test]
+fn a_slow_server_does_not_leave_its_visitors_to_one_that_is_getting_slow() {
+    for_seeds(8, |seed| {
+        let mut world = crate::hand_over::cluster(seed);
+        world.set_health("n1", "web", Health::Wrong);
+        world.run_for(mins(1));
+
+        world.always("both stay", |world| world.records("web") == ["n2", "n3"]);
+        world.node_mut("n2").slowness = secs(3);
+        world.node_mut("n3").slowness = secs(7);
+        world.run_for(mins(3));
+    });
+}
+
 /// The servers answer late for a while, and have then been well for 90 s.
 fn after_a_slow_spell(seed: u64) -> World {
     let mut world = crate::hand_over::cluster(seed);

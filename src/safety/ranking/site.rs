@@ -42,6 +42,8 @@ pub struct Need {
     /// Too few other servers are well.
     pub is_short: bool,
     pub strained: Strained,
+    /// Most servers would be under strain or waver, if this one were among them.
+    pub is_crowded: bool,
 }
 
 /// How many of the servers are under strain.
@@ -159,7 +161,11 @@ impl<'a> Site<'a> {
         let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);
 
         let is_short = !can_do_without(server, self.instances, policy, &counts);
-        Need { site: self.state(), is_short, strained: self.strained() }
+        let is_strained = |other: &Instance| other.strain().is_some();
+        let has_no_room =
+            |other: &Instance| other.node == server.node || is_strained(other) || other.is_wavering();
+        let is_crowded = self.strained(&has_no_room) == Strained::Most;
+        Need { site: self.state(), is_short, strained: self.strained(&is_strained), is_crowded }
     }
 
     fn has(&self, instance: &Instance) -> bool {
@@ -170,10 +176,10 @@ impl<'a> Site<'a> {
     ///
     /// Envoy's panic threshold is a half too. Envoy counts all unhealthy hosts, and then uses the dead ones again. Here
     /// only servers that still answer count.
-    fn strained(&self) -> Strained {
+    fn strained(&self, is_strained: &dyn Fn(&Instance) -> bool) -> Strained {
         let (mut strained, mut others) = (0, 0);
         for server in &self.servers {
-            if server.strain().is_some() && server.fault.is_none() {
+            if is_strained(server) && server.fault.is_none() {
                 strained += 1;
             } else if serves(server) {
                 others += 1;

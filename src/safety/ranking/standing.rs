@@ -135,7 +135,10 @@ impl Standing {
             return Demand::Indifferent;
         }
 
-        if is_worth_its_failures(facts, need) { Demand::Needed } else { Demand::Spare }
+        // Case `no-room`: a strained server does not leave DNS while it would leave its visitors to busy ones.
+        let has_no_room =
+            config.keeps_overloaded && checks.is_strained && need.is_crowded && !self.is_out_of_dns();
+        if has_no_room || is_worth_its_failures(facts, need) { Demand::Needed } else { Demand::Spare }
     }
 
     /// Case `rank-old`: an old copy is in while the need for it is proven. It enters only if it works and may act.

@@ -6,7 +6,8 @@ use crate::safety::ranking::OutageSigns;
 use crate::safety::ranking::site::{Need, SiteState, Strained};
 use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 
-const NONE: Need = Need { site: SiteState::Degraded, is_short: false, strained: Strained::None };
+const NONE: Need =
+    Need { site: SiteState::Degraded, is_short: false, strained: Strained::None, is_crowded: false };
 const LAST: Need = Need { is_short: true, ..NONE };
 const OVERLOAD: Need = Need { site: SiteState::Overloaded, strained: Strained::Most, ..NONE };
 
@@ -156,4 +157,12 @@ fn a_hold_ends_when_it_protects_no_visitor() {
             "{case:?}"
         );
     }
+}
+
+#[test]
+fn busy_servers_keep_a_strained_one_in_but_bring_none_back() {
+    let crowded = Need { is_crowded: true, ..NONE };
+    assert!(Server::new(strained()).is_in(0, crowded));
+    assert!(!Server { is_unpublished: true, ..Server::new(strained()) }.is_in(0, crowded));
+    assert!(!Server::new(Findings { is_strained: false, ..strained() }).is_in(0, crowded));
 }
