@@ -71,7 +71,7 @@ pub enum Reason {
     KeepLast { good: usize, needed: usize },
     /// No server passes its checks, and some still answer.
     BestRank,
-    /// The server has just gone down, and the last check of every other has failed or was slow.
+    /// The server may share a fault with the others, of which none is sound.
     OthersWaver { node: Rc<str> },
     /// The server counts as down, but its checks pass before it was removed.
     PassesAgain { node: Rc<str> },
@@ -269,7 +269,7 @@ impl fmt::Display for Reason {
             }
             Self::BestRank => f.write_str("no server is up, so all of the best rank are published"),
             Self::OthersWaver { node } => {
-                write!(f, "the other servers are busy or begin to fail too: {node} is not removed yet")
+                write!(f, "the other servers are busy or fail some checks too: {node} is not removed yet")
             }
             Self::PassesAgain { node } => write!(f, "{node} passes its checks again: stays published"),
             Self::KeepLast { good, needed } => {

@@ -59,6 +59,7 @@ fn case<'a>(
         node_down_after,
         has_majority: true,
         recalled: &[],
+        follows_outage: false,
     }
 }
 

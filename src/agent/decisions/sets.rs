@@ -42,7 +42,6 @@ impl Inputs<'_> {
             instances: ranked.servers,
             site: ranked.site,
             need: ranked.need,
-            recalled: ranked.recalled,
             overall: ranked.overall,
             differing: ranked.differing,
             awaits_checks: own.awaits_checks(),

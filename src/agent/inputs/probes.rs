@@ -64,7 +64,7 @@ impl Agent {
         let may_be_published =
             |it: &Instance| is_unknown || sets.iter().flatten().any(|set| has_instance(set, it));
         let probed = app.instances.iter().filter(|it| {
-            (it.may_still_serve() && (app.recalled.contains(&it.node) || may_be_published(it)))
+            (it.may_still_serve() && (own.memory.recalled.contains(&it.node) || may_be_published(it)))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
         let mut wanted: Vec<Wanted> = probed.filter_map(|it| prober.endpoint(it, Purpose::Failed)).collect();

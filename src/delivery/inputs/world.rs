@@ -45,8 +45,6 @@ pub struct AppDecision {
     pub site: SiteState,
     /// How much the site needs this server.
     pub need: Need,
-    /// The servers without a picored that an answer would publish again.
-    pub recalled: Vec<Rc<str>>,
     /// The servers that wait after an absence of their node. Only reports read this.
     pub holds: Vec<(Rc<str>, HeldOut)>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.

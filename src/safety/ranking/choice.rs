@@ -27,6 +27,8 @@ pub struct Chooser<'a> {
     pub has_majority: bool,
     /// The servers without a picored that an answer publishes again.
     pub recalled: &'a [Rc<str>],
+    /// The site has just been down.
+    pub follows_outage: bool,
 }
 
 /// What should happen to one instance's addresses.

@@ -66,6 +66,9 @@ pub struct Memory {
     drop_is_intended_at: Option<Instant>,
     /// The failed members that have been seen serving since their failure.
     seen_serving: Vec<Rc<str>>,
+    /// Those of them that an answer would publish again.
+    pub recalled: Vec<Rc<str>>,
+    outage: outage::LastOutage,
     /// For max_remove, by handler.
     removals: Vec<(Box<str>, History)>,
 }
@@ -77,8 +80,6 @@ pub struct Ranked {
     pub need: Need,
     /// The site's state for reports.
     pub site: SiteState,
-    /// The servers without a picored that an answer would publish again.
-    pub recalled: Vec<Rc<str>>,
     /// All jobs' decisions together, and by handler those that differ from that.
     pub overall: Decision,
     pub differing: Vec<(Box<str>, Decision)>,
@@ -90,14 +91,16 @@ impl Ranking<'_> {
 
         let site = self.site(&servers);
         let need = self.own_need(&site);
-        let recalled = self.recalled(&site, memory);
+        memory.recalled = self.recalled(&site, memory);
+        memory.outage = memory.outage.next(self.now, site.state());
 
-        let mut differing = self.decide_jobs(&servers, &recalled, jobs, memory);
-        let mut overall = self.overall(&servers, &recalled, &differing);
+        let mut differing = self.decide_jobs(&servers, jobs, memory);
+        let mut overall = self.overall(&servers, memory, &differing);
         differing.retain(|(_, decision)| *decision != overall);
         differing.shrink_to_fit();
-        overall.until = earliest([overall.until, memory.drop_is_intended_at.filter(|at| *at > self.now)]);
+        let drop_at = memory.drop_is_intended_at.filter(|at| *at > self.now);
+        overall.until = earliest([overall.until, drop_at, memory.outage.deadline()]);
 
-        Ranked { need, site: self.reported_state(&site), servers, recalled, overall, differing }
+        Ranked { need, site: self.reported_state(&site), servers, overall, differing }
     }
 }

@@ -3,16 +3,48 @@
 //!
 //! So each server tells the result of its last check, and three things follow from these tags. The others check at once
 //! ([`OutageSigns`]), a published server is not removed too early ([`Chooser::stays_in_outage`]), and while none is up, all
-//! of the best verdict are published ([`Chooser::best_rank`]). Nothing here has a memory or a timer.
+//! of the best verdict are published ([`Chooser::best_rank`]).
+
+use core::time::Duration;
 
 use super::choice::Chooser;
 use super::instance::Instance;
-use super::site::can_do_without;
+use super::site::{SiteState, can_do_without};
 use super::tags::Latest;
 use super::verdict::{Rank, Verdict};
 use crate::check::AppState;
 use crate::safety::AllDown;
 use crate::safety::addresses::{self, Address, has_instance, sorted, union};
+use crate::time::Instant;
+
+/// How long the servers get after an outage of the site to work off the requests that have waited.
+const BACKLOG_TIME: Duration = Duration::from_secs(40);
+
+/// Whether the site is down, or has just been.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum LastOutage {
+    #[default]
+    LongAgo,
+    Ongoing,
+    Recent {
+        until: Instant,
+    },
+}
+
+impl LastOutage {
+    pub(super) fn next(self, now: Instant, site: SiteState) -> Self {
+        match self {
+            _ if site == SiteState::Down => Self::Ongoing,
+            Self::Ongoing => Self::Recent { until: now + BACKLOG_TIME },
+            Self::Recent { until } if now < until => self,
+            Self::Recent { .. } | Self::LongAgo => Self::LongAgo,
+        }
+    }
+
+    pub(super) fn deadline(self) -> Option<Instant> {
+        if let Self::Recent { until } = self { Some(until) } else { None }
+    }
+}
 
 /// What the other servers' last checks say. Each field is set if it is true of any of them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,8 +62,7 @@ impl OutageSigns {
             signs.begins_to_fail |=
                 (other.is_good() && other.report.latest == Some(Latest::JustFailed)) || is_just_down(other);
             signs.recovers |= other.is_recovering();
-            signs.may_recover |=
-                other.is_recovering() || other.verdict() == Verdict::Failing || other.may_only_hang();
+            signs.may_recover |= other.is_recovering() || fails_at_open_port(other);
         }
         signs
     }
@@ -42,6 +73,10 @@ impl OutageSigns {
     }
 }
 
+fn fails_at_open_port(server: &Instance) -> bool {
+    server.verdict() == Verdict::Failing || server.may_only_hang()
+}
+
 fn is_just_down(server: &Instance) -> bool {
     server.verdict() == Verdict::Failing && server.report.latest == Some(Latest::JustDown)
 }
@@ -49,15 +84,19 @@ fn is_just_down(server: &Instance) -> bool {
 impl Chooser<'_> {
     /// Whether a published server stays although it counts as down, while others are up.
     pub(super) fn stays_in_outage(&self, server: &Instance) -> bool {
+        if self.policy.all_down != AllDown::Best {
+            return false;
+        }
         // Case `outage-ends`: it stays once it passes again.
-        // Case `outage-begins`: it stays for 60 s after its last success, while every server that is up wavers.
-        self.policy.all_down == AllDown::Best
-            && (server.is_recovering() || (is_just_down(server) && self.do_all_waver()))
-    }
+        if server.is_recovering() {
+            return true;
+        }
 
-    fn do_all_waver(&self) -> bool {
-        let mut good = self.instances.iter().filter(|server| self.counts_as_up(server)).peekable();
-        good.peek().is_some() && good.all(Instance::is_wavering)
+        // Case `no-sound-server`: while none that is up is sound, one that fails at an open port stays. That lasts for 60 s
+        // after its last success, or for 40 s after an outage of the site.
+        let may_share = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
+        let mut good = self.instances.iter().filter(|other| self.counts_as_up(other));
+        may_share && good.clone().next().is_some() && !good.any(Instance::is_sound)
     }
 
     /// While no server is up, all of the best rank are published. Returns `None` if that changes nothing.

@@ -1,10 +1,9 @@
 //! Makes the choice for each job of an app, from the set that this job has published. The rules stranger and max_remove
 //! may then hold a removal back.
 
-use std::rc::Rc;
-
 use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
+use super::outage::LastOutage;
 use super::{Memory, Ranking};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, union};
@@ -42,7 +41,6 @@ impl Ranking<'_> {
     pub(super) fn decide_jobs(
         &self,
         servers: &[Instance],
-        recalled: &[Rc<str>],
         jobs: &[Job<'_>],
         memory: &mut Memory,
     ) -> Vec<(Box<str>, Decision)> {
@@ -50,7 +48,7 @@ impl Ranking<'_> {
         let mut decisions = Vec::with_capacity(jobs.len());
 
         for job in jobs {
-            let mut decision = self.choose(servers, recalled, Some(job));
+            let mut decision = self.choose(servers, memory, Some(job));
             if job.scope == Scope::Shared
                 && !job.is_manual
                 && let Some(published) = self.without_forgotten(servers, job.possibly_published.clone())
@@ -77,14 +75,14 @@ impl Ranking<'_> {
     pub fn overall(
         &self,
         servers: &[Instance],
-        recalled: &[Rc<str>],
+        memory: &Memory,
         decisions: &[(Box<str>, Decision)],
     ) -> Decision {
         let combined = decisions.iter().map(|(_, decision)| decision.clone()).reduce(combine);
-        combined.unwrap_or_else(|| self.choose(servers, recalled, None))
+        combined.unwrap_or_else(|| self.choose(servers, memory, None))
     }
 
-    fn choose(&self, servers: &[Instance], recalled: &[Rc<str>], job: Option<&Job<'_>>) -> Decision {
+    fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(servers, self.assumed_published(servers, job));
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
         let public: Vec<Instance>;
@@ -110,7 +108,8 @@ impl Ranking<'_> {
             policy: self.policy,
             node_down_after: self.config.node_down_after,
             has_majority: self.has_majority,
-            recalled,
+            recalled: &memory.recalled,
+            follows_outage: memory.outage != LastOutage::LongAgo,
         };
         let mut decision = decide(&chooser);
         if decision.desired == published {

@@ -73,7 +73,7 @@ impl View<'_> {
             None => {
                 let ranking = ranking(self.evidence(self.now), &self.delivery, own);
                 app.instance(me).is_some_and(|local| app.status(local).is_fit)
-                    && ranking.overall(&app.instances, &app.recalled, &[]).desires(me)
+                    && ranking.overall(&app.instances, &own.memory, &[]).desires(me)
             }
         };
         self.rules.may_act.is_ok() && is_published
