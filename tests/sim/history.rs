@@ -335,6 +335,41 @@ fn repeated_outages_count_like_the_first() {
     }
 }
 
+#[test]
+fn an_outage_goes_on_through_a_restart_of_picored() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3);
+        world.set_health("n2", "web", Health::Wrong);
+        world.run_for(mins(1));
+        world.crash("n2", Down::Process);
+        world.start("n2");
+        world.run_for(secs(15));
+        assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["site"], "degraded");
+
+        world.run_for(secs(45));
+        world.set_health("n2", "web", Health::Up);
+        let down_secs: u32 = world.agreed().outages.iter().map(|(.., secs)| secs).sum();
+        assert!((110..145).contains(&down_secs), "{down_secs}");
+    });
+}
+
+#[test]
+fn a_shared_hang_also_costs_the_visitors_of_a_server_without_its_picored() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3);
+        world.crash("n3", Down::Process);
+        world.run_for(mins(3));
+        for (health, time) in [(Health::Hang, mins(5)), (Health::Up, mins(1))] {
+            for name in world.names() {
+                world.set_health(&name, "web", health);
+            }
+            world.run_for(time);
+        }
+        let lost_secs = world.agreed().lost_ms / 1000;
+        assert!((270..330).contains(&lost_secs), "{lost_secs}");
+    });
+}
+
 fn told_share_of_five_outages(seed: u64, names: &[&str], health: Health) -> f64 {
     let mut world = cluster(seed, 3);
     let mut traffic = Traffic::new(&world, secs(TTL.into()), secs(8));

@@ -134,6 +134,7 @@ fn a_full_disk_is_mailed_once_and_changes_no_record() {
             world.expect_within(mins(11), "a mail", |world| !world.outside.mails.is_empty());
             world.run_for(mins(30));
 
+            assert_eq!(world.ask((index + 1) % 3, r#"{"cmd":"status"}"#)["code"], u8::from(is_full));
             let wanted = format!("{} {words}", world.nodes[index].name);
             assert!(
                 matches!(subjects(&world)[..], [only] if only.starts_with(&wanted)),

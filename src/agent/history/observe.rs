@@ -173,6 +173,7 @@ impl Server<'_> {
             // Only the node that runs the handler finds a suspect silent.
             _ if contact == Contact::Suspected && was_just_removed && self.instance.is_up() => State::Failed,
             _ if contact == Contact::Suspected => previous?.state,
+            Verdict::Pending if self.status.fails_to_start => State::Down,
             Verdict::Pending => self.probe.and(previous)?.state,
 
             Verdict::Well => State::Up,

@@ -7,6 +7,7 @@ use super::world::AppDecision;
 use crate::check::Strain;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
+use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
 use crate::safety::ranking::{Instance, Rank, Verdict};
 
@@ -117,6 +118,8 @@ impl AppDecision {
 
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
         match (self.has_answered(instance), instance.member.is_running()) {
+            // Its port is only open.
+            (Some(true), false) if self.site == SiteState::Down && verdict == Verdict::Down => Verdict::Dead,
             (Some(true), _) => Verdict::Unchecked,
             (Some(false), true) => Verdict::Down,
             (None, true) => Verdict::Pending,

@@ -135,7 +135,9 @@ impl<'a> Site<'a> {
     fn state_by(&self, verdict: &dyn Fn(&Instance) -> Verdict) -> SiteState {
         let any = |test: &dyn Fn(&Instance) -> bool| self.servers.iter().any(|server| test(server));
         let serves = |server: &Instance| serves(server) && verdict(server).rank() < Rank::Failing;
-        let has_failure = any(&|server| !serves(server) && verdict(server) != Verdict::Pending);
+        let has_failure = any(&|server| {
+            !serves(server) && (verdict(server) != Verdict::Pending || server.fails_to_start())
+        });
         // Case `impaired-comes`: the site is not down while an impaired server has yet to hear that it is needed.
         let may_serve = any(&|server| {
             matches!(verdict(server), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)

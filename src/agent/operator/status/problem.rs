@@ -44,6 +44,8 @@ pub enum Problem<'a> {
     UdpBlocked { node: &'a str, port: u16 },
     /// With `only_peer`, that member may be at fault instead.
     PacketLoss { node: &'a str, only_peer: Option<Rc<str>> },
+    /// Another node cannot write its state file.
+    Disk { node: &'a str },
     /// A running member's long tags do not arrive, so a failure of its apps would go unnoticed.
     StatesUnknown { node: &'a str, port: u16 },
     /// Some entries of `join` were never reached. These have not answered at all.
@@ -150,6 +152,7 @@ impl fmt::Display for Problem<'_> {
             Self::UdpBlocked { node, port } => {
                 write!(f, "UDP port {port} to or from {node} is blocked (see `picored ping`)")
             }
+            Self::Disk { node } => write!(f, "{node} cannot write to its disk"),
             Self::PacketLoss { node, only_peer } => {
                 f.write_str(&event_text::packet_loss(node, only_peer.as_deref()))
             }

@@ -93,6 +93,11 @@ impl<'a> View<'a> {
 
     fn of_network(&self, member: &'a Member, problems: &mut Vec<Problem<'a>>) {
         let (node, port) = (&*member.name, member.addr.port());
+        // This node has the whole error as a problem of its own.
+        let is_running_peer = member.state.is_running() && member.name != self.identity.node;
+        if is_running_peer && member.tags().has(Name::Disk) {
+            problems.push(Problem::Disk { node });
+        }
         if let PacketLoss::Heavy { only_peer } = self.packet_loss(member) {
             problems.push(Problem::PacketLoss { node, only_peer });
         }
