@@ -301,6 +301,10 @@ impl Schedule {
     pub(super) fn take_failed_time(&mut self) -> Duration {
         self.loss.take()
     }
+    /// How long the app may go without a success, and still count as busy.
+    pub fn silence_max(&self) -> Duration {
+        silence_max(&self.config)
+    }
     /// Passes in a row.
     pub fn passes(&self) -> u16 {
         self.passes

@@ -17,7 +17,7 @@ use crate::time::Instant;
 
 /// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
-/// The same for a node that cannot start its checks. The probes take their place.
+/// The same for a node that cannot start its checks, and in an overload. The probes then take the place of checks.
 pub const UNTRIED_EVERY: Duration = Duration::from_secs(10);
 /// The most healthy servers that an answer is compared with.
 pub const HEALTHY_PEERS_MAX: usize = 3;

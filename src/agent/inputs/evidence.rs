@@ -24,11 +24,13 @@ impl<'a> Evidence<'a> {
     /// What the pings and probes have found that earlier passes have asked for.
     pub fn probed(&self, own: &OwnApp, instance: &Instance) -> Probed {
         let probes = &self.rules.probes;
-        let is_probed = instance.may_still_serve();
+        let key = instance.may_still_serve().then(|| Key::node(own.name(), &instance.node, Purpose::Failed));
+        let answered_at = key.as_ref().and_then(|key| probes.answered_at(key));
         Probed {
-            result: if is_probed { self.probe_result(own, instance) } else { Probe::Failed },
-            is_only_open: is_probed
-                && probes.was_only_open(&Key::node(own.name(), &instance.node, Purpose::Failed)),
+            result: if key.is_some() { self.probe_result(own, instance) } else { Probe::Failed },
+            is_only_open: key.is_some_and(|key| probes.was_only_open(&key)),
+            has_recent_success: answered_at
+                .is_some_and(|at| own.app.checks().any(|check| self.now < at + check.silence_max())),
             is_silent: self.is_silent(own, instance),
             has_moved: instance.old_address.is_some() && probes.has_moved(own.name(), &instance.node),
         }

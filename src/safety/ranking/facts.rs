@@ -21,6 +21,8 @@ pub struct Probed {
     pub result: Probe,
     /// Its port has accepted the connection, and its HTTPS request got no reply.
     pub is_only_open: bool,
+    /// An earlier probe was answered, within the time for which a check's success counts.
+    pub has_recent_success: bool,
     /// By the deadtime rule.
     pub is_silent: bool,
     /// It sends from a new address, and does not answer at the old one.
@@ -39,10 +41,10 @@ impl Ranking<'_> {
 
         let versions = announced.iter().map(|server| self.version_of(server));
         let newest = versions.fold(Version::default(), Version::newest);
-        announced.into_iter().map(|server| self.with_evidence(server, newest)).collect()
+        announced.into_iter().map(|server| self.with_evidence(server, newest, memory)).collect()
     }
 
-    fn with_evidence(&self, announced: Instance, newest: Version) -> Instance {
+    fn with_evidence(&self, announced: Instance, newest: Version, memory: &Memory) -> Instance {
         let probed = (self.probed)(&announced);
         let addrs = self.addresses_of(&announced, probed);
         let is_published = match &self.published {
@@ -56,7 +58,7 @@ impl Ranking<'_> {
             absences: self.absences_of(&announced),
             is_behind: newest != Version::default() && self.version_of(&announced).is_behind(newest),
             fault: self.fault_of(&announced, probed),
-            probe: self.probe_of(&announced, probed),
+            probe: self.probe_of(&announced, probed, memory),
             is_only_open: probed.is_only_open,
             has_just_vanished: announced.member == State::Dead
                 && self.now < announced.since + self.config.node_down_after,
@@ -101,7 +103,11 @@ impl Ranking<'_> {
         is_unreachable.then_some(Fault::Unreachable)
     }
 
-    fn probe_of(&self, server: &Instance, probed: Probed) -> Probe {
+    fn probe_of(&self, server: &Instance, probed: Probed, memory: &Memory) -> Probe {
+        // Case `busy-unchecked`: in an overload, a server without its picored gets its 60 s after a success too.
+        if memory.is_overloaded && probed.has_recent_success {
+            return probed.result.min(Probe::Pending);
+        }
         if self.policy.verify.is_some() {
             return probed.result;
         }

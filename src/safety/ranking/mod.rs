@@ -68,6 +68,8 @@ pub struct Memory {
     seen_serving: Vec<Rc<str>>,
     /// Those of them that an answer would publish again.
     pub recalled: Vec<Rc<str>>,
+    /// The site was overloaded in the last pass.
+    pub is_overloaded: bool,
     outage: outage::LastOutage,
     /// For max_remove, by handler.
     removals: Vec<(Box<str>, History)>,
@@ -93,6 +95,7 @@ impl Ranking<'_> {
         let need = self.own_need(&site);
         memory.recalled = self.recalled(&site, memory);
         memory.outage = memory.outage.next(self.now, site.state());
+        memory.is_overloaded = site.state() == SiteState::Overloaded;
 
         let mut differing = self.decide_jobs(&servers, jobs, memory);
         let mut overall = self.overall(&servers, memory, &differing);

@@ -67,7 +67,7 @@ fn member(number: u8, text: &str) -> Member {
             ("unheard", _) => member.heard = false,
             ("joined", _) => member.since = at(95),
             ("moved", _) => member.seen_at = Some(ip(77)),
-            ("answers" | "open" | "unreachable" | "forgotten" | "no-app", _) => {}
+            ("answers" | "open" | "unreachable" | "lately" | "forgotten" | "no-app", _) => {}
             _ => panic!("unknown word {word}"),
         }
     }
@@ -85,7 +85,13 @@ impl Node {
         let probed = |server: &Instance| {
             let has = |word| addresses::has_node(&those(word), &server.node);
             let result = if has("answers") || has("open") { Probe::Answered } else { Probe::Failed };
-            Probed { result, is_only_open: has("open"), is_silent: false, has_moved: has("moved") }
+            Probed {
+                result,
+                is_only_open: has("open"),
+                has_recent_success: has("lately"),
+                is_silent: false,
+                has_moved: has("moved"),
+            }
         };
 
         let mut membership =
@@ -217,6 +223,15 @@ fn a_server_without_its_picored_returns_only_if_it_has_served_and_is_needed() {
     node.expect("+up, up dead answers", &[1]);
     node.expect("+down, up dead open", &[1]);
     node.expect("+down, up dead answers", &[2]);
+}
+
+#[test]
+fn in_an_overload_one_failed_probe_removes_no_server() {
+    let mut node = node();
+    node.expect("+up, +up dead lately", &[1]);
+    node.expect("+up q=slow s=kept, +up dead answers", &[1, 2]);
+    node.expect("+up q=slow s=kept, +up dead lately", &[1, 2]);
+    node.expect("+up q=slow s=kept, +up dead", &[1]);
 }
 
 #[test]
