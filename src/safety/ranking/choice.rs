@@ -46,12 +46,10 @@ pub fn decide(chooser: &Chooser<'_>) -> Decision {
     let needed = chooser.policy.min_up.of(chooser.instances);
 
     if good >= needed {
-        let mut kept = set.clone();
-        for (address, reason) in chooser.kept_beside(&set) {
-            kept.push(address.clone());
-            decision.held.push((address, reason));
-        }
-        decision.desired = Some(sorted(kept).into());
+        let kept = chooser.kept_beside(&set);
+        let addresses = Vec::from_iter(kept.iter().map(|(address, _)| address.clone()));
+        decision.desired = Some(union(&set, &addresses).into());
+        decision.held.extend(kept);
     } else {
         let (desired, guard) = chooser.below_min_up(&set, &decision.held, good, needed);
         decision.desired = desired.map(Into::into);

@@ -44,9 +44,10 @@ impl Ranking<'_> {
         announced.into_iter().map(|server| self.with_evidence(server, newest, memory)).collect()
     }
 
-    fn with_evidence(&self, announced: Instance, newest: Version, memory: &Memory) -> Instance {
+    fn with_evidence(&self, mut announced: Instance, newest: Version, memory: &Memory) -> Instance {
         let probed = (self.probed)(&announced);
-        let addrs = self.addresses_of(&announced, probed);
+        let tagged = core::mem::take(&mut announced.addrs);
+        let addrs = self.addresses_of(&announced, tagged, probed);
         let is_published = match &self.published {
             Some(set) => addrs.iter().any(|&addr| contains(set, addr)),
             None => announced.app == AppState::Up,
@@ -66,8 +67,8 @@ impl Ranking<'_> {
         }
     }
 
-    fn addresses_of(&self, server: &Instance, probed: Probed) -> Vec<IpAddr> {
-        let mut addrs = self.assumed_addresses(server).unwrap_or_else(|| server.addrs.clone());
+    fn addresses_of(&self, server: &Instance, tagged: Vec<IpAddr>, probed: Probed) -> Vec<IpAddr> {
+        let mut addrs = self.assumed_addresses(server).unwrap_or(tagged);
         // Case `old-address`: an answer at a server's other addresses does not keep one that it has left.
         if probed.has_moved {
             addrs.retain(|&addr| Some(addr) != server.old_address);

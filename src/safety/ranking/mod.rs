@@ -90,12 +90,7 @@ pub struct Ranked {
 impl Ranking<'_> {
     pub fn decide(&self, jobs: &[Job<'_>], memory: &mut Memory) -> Ranked {
         let servers = self.servers(memory);
-
-        let site = self.site(&servers);
-        let need = self.own_need(&site);
-        memory.recalled = self.recalled(&site, memory);
-        memory.outage = memory.outage.next(self.now, site.state());
-        memory.is_overloaded = site.state() == SiteState::Overloaded;
+        let (need, site) = self.judge_site(&servers, memory);
 
         let mut differing = self.decide_jobs(&servers, jobs, memory);
         let mut overall = self.overall(&servers, memory, &differing);
@@ -104,6 +99,17 @@ impl Ranking<'_> {
         let drop_at = memory.drop_is_intended_at.filter(|at| *at > self.now);
         overall.until = earliest([overall.until, drop_at, memory.outage.deadline()]);
 
-        Ranked { need, site: self.reported_state(&site), servers, overall, differing }
+        Ranked { need, site, servers, overall, differing }
+    }
+
+    /// Returns the need for this server and the state for reports, and notes what the choice must know of the site.
+    fn judge_site(&self, servers: &[Instance], memory: &mut Memory) -> (Need, SiteState) {
+        let site = self.site(servers);
+        let state = site.state();
+
+        memory.recalled = self.recalled(&site, memory);
+        memory.outage = memory.outage.next(self.now, state);
+        memory.is_overloaded = state == SiteState::Overloaded;
+        (self.own_need(&site), self.reported_state(&site))
     }
 }
