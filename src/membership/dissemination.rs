@@ -10,14 +10,25 @@ use crate::limits::BROADCASTS_MAX;
 /// One encoded message.
 #[derive(Debug)]
 struct Broadcast {
-    /// A newer message with the same subject replaces this one.
-    subject: Box<str>,
-    /// The hash of `subject`, which speeds up the search in `push`.
+    /// The subject and then the message. A large cluster has one of these for each member, so they share an allocation.
+    data: Box<[u8]>,
+    subject_len: u32,
+    /// The hash of the subject, which speeds up the search in `push`.
     hash: u64,
-    bytes: Box<[u8]>,
     sent: u32,
     /// Order of arrival.
     id: u64,
+}
+
+impl Broadcast {
+    /// A newer message with the same subject replaces this one.
+    fn is_about(&self, subject: &str) -> bool {
+        self.data[..self.subject_len as usize] == *subject.as_bytes()
+    }
+
+    fn bytes(&self) -> &[u8] {
+        &self.data[self.subject_len as usize..]
+    }
 }
 
 /// Messages are sent in this order: fewest transmissions, then longest, then newest. The vector is sorted in
@@ -45,14 +56,15 @@ impl Broadcasts {
     /// often.
     pub fn push(&mut self, subject: &str, bytes: &[u8]) {
         let hash = hash_of(subject);
-        if let Some(at) = self.queue.iter().position(|b| b.hash == hash && *b.subject == *subject) {
+        if let Some(at) = self.queue.iter().position(|b| b.hash == hash && b.is_about(subject)) {
             self.queue.remove(at);
         }
         if self.queue.len() >= self.max {
             self.queue.remove(0);
         }
         self.next_id += 1;
-        let new = Broadcast { subject: subject.into(), hash, bytes: bytes.into(), sent: 0, id: self.next_id };
+        let data = [subject.as_bytes(), bytes].concat().into();
+        let new = Broadcast { data, subject_len: subject.len() as u32, hash, sent: 0, id: self.next_id };
         let at = self.queue.partition_point(|b| order(b) > order(&new));
         self.queue.insert(at, new);
     }
@@ -62,7 +74,7 @@ impl Broadcasts {
     pub fn take(&mut self, limit: u32, mut put: impl FnMut(&[u8]) -> bool) {
         let mut any = false;
         for broadcast in self.queue.iter_mut().rev() {
-            if put(&broadcast.bytes) {
+            if put(broadcast.bytes()) {
                 broadcast.sent += 1;
                 any = true;
             }
@@ -78,7 +90,7 @@ impl Broadcasts {
 
     /// Whether a message about `subject` is queued.
     pub fn has(&self, subject: &str) -> bool {
-        self.queue.iter().any(|b| *b.subject == *subject)
+        self.queue.iter().any(|b| b.is_about(subject))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -91,7 +103,7 @@ pub fn hash_of(value: impl Hash) -> u64 {
 }
 
 fn order(b: &Broadcast) -> (u32, Reverse<usize>, Reverse<u64>) {
-    (b.sent, Reverse(b.bytes.len()), Reverse(b.id))
+    (b.sent, Reverse(b.bytes().len()), Reverse(b.id))
 }
 
 /// How often each message is sent: `mult * ceil(log10(members + 1))`, or `mult` times the digits of `members`.
