@@ -21,8 +21,9 @@ REFUSE = Setup("`refuse`", refuse=True)
 GDNSD = Setup("gdnsd", failover="gdnsd")
 
 FULL_SECONDS, QUICK_SECONDS = 900, 240
-# The number of trials. picored needs many, because each removal rests on a few failed checks.
-RUSH_TRIALS = {NO_FAILOVER: 6, PICORED: 6, REFUSE: 6, GDNSD: 1}
+# The number of trials. picored needs many, because each removal rests on a few failed checks. Without failover,
+# the same visitors give the same result.
+RUSH_TRIALS = {NO_FAILOVER: 1, PICORED: 6, REFUSE: 6, GDNSD: 1}
 FLAKY_TRIALS = {NO_FAILOVER: 1, PICORED_HTTP: 15, GDNSD: 3}
 FLAKY_LOAD = 0.1
 # A shorter removal does not reach all caches.
@@ -68,7 +69,7 @@ Figures = dict[str, Callable[[list[Outcome]], str]]
 
 
 class Bench:
-    """Runs all trials of a part side by side. A quick run has too few checks to judge `uptime` or a rare failure."""
+    """Runs many trials side by side. A quick run has too few checks to judge `uptime` or a rare failure."""
 
     def __init__(self, internet: Internet, seed: str, is_quick: bool) -> None:
         self.internet, self.seed, self.is_quick = internet, seed, is_quick
@@ -80,7 +81,10 @@ class Bench:
             Scenario("130 %, then 75 %", [Phase(120, 1.3), Phase(self.seconds - 120, 0.75)]),
             Scenario("Steady 115 %", [Phase(self.seconds, 1.15)]),
         ]
-        results = self._play_all("rush", scenarios, RUSH_TRIALS)
+        # One thread cannot play the visitors of both scenarios at once.
+        results = {}
+        for scenario in scenarios:
+            results.update(self._play_all("rush", [scenario], RUSH_TRIALS))
 
         # A quick run may lose as many requests as a full one, because the first minutes cost the most.
         allowed = EXTRA_LOSS_MAX * FULL_SECONDS / self.seconds
@@ -98,7 +102,8 @@ class Bench:
     def flaky(self) -> Result:
         phases = [Phase(self.seconds, FLAKY_LOAD)]
         often, rarely = Scenario("30 %", phases, 0.3), Scenario("10 %", phases, 0.1)
-        results = self._play_all("flaky", [often, rarely], FLAKY_TRIALS)
+        counts = {setup: math.ceil(count / 3) if self.is_quick else count for setup, count in FLAKY_TRIALS.items()}
+        results = self._play_all("flaky", [often, rarely], counts)
 
         problems = []
         removed = statistics.median(trial.removed_after for trial in results[often.title][PICORED_HTTP])
@@ -117,7 +122,7 @@ class Bench:
             (scenario, setup, turn)
             for scenario in scenarios
             for setup, count in counts.items()
-            for turn in range(math.ceil(count / 3) if self.is_quick else count)
+            for turn in range(count)
         ]
         with ThreadPoolExecutor(len(trials)) as pool:
             futures = [pool.submit(self._play, part, *trial) for trial in trials]
