@@ -13,6 +13,7 @@ pub struct LossMeter {
     /// The time of a last run that was [`Visit::CutShort`].
     undecided: Duration,
     failed: Duration,
+    has_just_failed: bool,
 }
 
 /// What a visitor would have got in place of a run. Visitors wait for twice the check's timeout.
@@ -33,6 +34,7 @@ impl LossMeter {
         self.last_started = Some(started.max(before));
         let weight = started.since(before).min(weight_max);
 
+        self.has_just_failed = visit == Visit::Failed;
         let undecided = core::mem::take(&mut self.undecided);
         if visit != Visit::ServedLate {
             self.failed += undecided;
@@ -41,6 +43,13 @@ impl LossMeter {
             Visit::Served | Visit::ServedLate => {}
             Visit::CutShort => self.undecided = weight,
             Visit::Failed => self.failed += weight,
+        }
+    }
+
+    /// If the last run has failed, so has the time since then.
+    pub fn extend_failure(&mut self, now: Instant, weight_max: Duration) {
+        if self.has_just_failed {
+            self.add(now, Visit::Failed, weight_max);
         }
     }
 

@@ -295,7 +295,7 @@ impl Schedule {
     }
     pub(super) fn count_outage_until(&mut self, now: Instant) {
         if self.fails >= self.config.fall {
-            self.loss.add(now, Visit::Failed, silence_max(&self.config));
+            self.loss.extend_failure(now, silence_max(&self.config));
         }
     }
     pub(super) fn take_failed_time(&mut self) -> Duration {
@@ -420,16 +420,15 @@ impl Schedule {
             visit = if is_late && took <= 2 * self.config.timeout {
                 Visit::ServedLate
             } else if is_timeout && took <= self.config.timeout && !was_down {
-                Visit::CutShort
+                // A busy app has probably answered a moment later.
+                if self.was_busy() { Visit::ServedLate } else { Visit::CutShort }
             } else {
                 Visit::Failed
             };
         }
 
         self.loss.add(now - took, visit, silence_max(&self.config));
-        if visit == Visit::Failed {
-            self.loss.add(now, visit, PATIENCE_MAX);
-        }
+        self.loss.extend_failure(now, PATIENCE_MAX);
         self.last = Some((now, outcome));
     }
 
