@@ -222,7 +222,8 @@ fn a_server_without_its_picored_returns_only_if_it_has_served_and_is_needed() {
     node.expect("+up, +up dead answers", &[1, 2]);
     node.expect("+up, up dead answers", &[1]);
     node.expect("+down, up dead open", &[1]);
-    node.expect("+down, up dead answers", &[2]);
+    node.expect("+down, up dead answers", &[1, 2]);
+    node.expect("+down, +up dead answers", &[2]);
 }
 
 #[test]
