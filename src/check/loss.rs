@@ -34,7 +34,7 @@ impl LossMeter {
         self.last_started = Some(started.max(before));
         let weight = started.since(before).min(weight_max);
 
-        self.has_just_failed = visit == Visit::Failed;
+        self.has_just_failed = matches!(visit, Visit::Failed | Visit::CutShort);
         let undecided = core::mem::take(&mut self.undecided);
         if visit != Visit::ServedLate {
             self.failed += undecided;
@@ -46,7 +46,7 @@ impl LossMeter {
         }
     }
 
-    /// If the last run has failed, so has the time since then.
+    /// If the last run has failed or timed out, so has the time since then.
     pub fn extend_failure(&mut self, now: Instant, weight_max: Duration) {
         if self.has_just_failed {
             self.add(now, Visit::Failed, weight_max);

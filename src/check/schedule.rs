@@ -428,7 +428,9 @@ impl Schedule {
         }
 
         self.loss.add(now - took, visit, silence_max(&self.config));
-        self.loss.extend_failure(now, PATIENCE_MAX);
+        if visit == Visit::Failed {
+            self.loss.extend_failure(now, PATIENCE_MAX);
+        }
         self.last = Some((now, outcome));
     }
 
