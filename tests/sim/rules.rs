@@ -349,8 +349,9 @@ impl Case<'_> {
             place(other) < place(addr) || (place(other) == place(addr) && is_incumbent(other))
         };
         let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
-        let is_impaired =
-            world.nodes.iter().any(|node| node.had(addr) && (node.was_impaired() || differs(node)));
+        let is_impaired = world.nodes.iter().any(|node| {
+            node.had(addr) && (node.was_impaired() || differs(node) || !node.health.contains(&Health::Up))
+        });
         is_impaired || self.told.addrs.iter().all(comes_first)
     }
 
