@@ -41,6 +41,12 @@ pub enum Name<'a> {
     FailingName(&'a str),
     /// The number of this app's last failure, if the app has backups.
     LastFailure(&'a str),
+    /// The node's file makes it the only writer of this app. The value says since when.
+    Writer(&'a str),
+    /// The node is a read-only standby of this app, and has no proof that it refuses writes.
+    Writable(&'a str),
+    /// The node was this app's only published server when its turn began.
+    Place(&'a str),
     /// What the node has found about this app, if it is impaired or failing.
     Finding(&'a str),
     /// What its latest checks say, if that differs from the finding.
@@ -111,6 +117,9 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
+            .chain(subject.strip_prefix("p.").map(Writer))
+            .chain(subject.strip_prefix("w.").map(Writable))
+            .chain(subject.strip_prefix("t.").map(Place))
             .chain(subject.strip_prefix("q.").map(Finding))
             .chain(subject.strip_prefix("l.").map(Latest))
             .chain(subject.strip_prefix("s.").map(Strain))
@@ -144,6 +153,9 @@ impl<'a> Name<'a> {
             Self::Certificate(app) => ("w.c.", app),
             Self::FailingName(app) => ("w.n.", app),
             Self::LastFailure(app) => ("w.f.", app),
+            Self::Writer(app) => ("w.p.", app),
+            Self::Writable(app) => ("w.w.", app),
+            Self::Place(app) => ("w.t.", app),
             Self::Finding(app) => ("w.q.", app),
             Self::Latest(app) => ("w.l.", app),
             Self::Strain(app) => ("w.s.", app),

@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --chat | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --reason | --skip | --status-page | --ttl | --user | --wait | --zone | -n | -o)
+        -c | --config | --socket | --app | --chat | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --primary | --reason | --skip | --status-page | --ttl | --user | --wait | --zone | -n | -o)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -53,7 +53,7 @@ _picored() {
     maint:--wait) all="15m 1h 8h 1d" ;;
     maint:--drain) all="15m 1h 8h 1d" ;;
     maint:--skip) all="$(_picored_names members)" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac
@@ -62,7 +62,7 @@ _picored() {
         run) all="--cron $global" ;;
         install) all="--yes --node $global" ;;
         uninstall) all="--yes --leave --purge $global" ;;
-        init) all="--dns --dns-server --zone --ttl --mail --chat --refuse --each --status-page --nodes -o --output --join --node $global" ;;
+        init) all="--dns --dns-server --zone --ttl --mail --chat --primary --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;
@@ -71,6 +71,7 @@ _picored() {
         ping) all="--json $global" ;;
         why) all="--json $global" ;;
         uptime) all="--json --page $global" ;;
+        holds) all="--writes $global" ;;
         app) all="--for $global" ;;
         maint) all="--app --node --for --reason --wait --drain --quick --any-page --reboot --skip --force $global" ;;
         sync) all="--dry-run --force --json $global" ;;

@@ -33,6 +33,8 @@ const LOOKS = {
 // The states of a site or a server: the look, and the words in the list of outages.
 const STATES = {
   up: { look: "up" },
+  "on its standby": { look: "partial", now: "served by a standby", past: "was served by a standby" },
+  "read-only": { look: "partial", now: "read-only on a standby", past: "was read-only on a standby" },
   overloaded: { look: "partial", past: "was overloaded" },
   flaky: { look: "partial", past: "failed some requests" },
   "partly down": { look: "partial", past: "was partly down" },
@@ -44,8 +46,8 @@ const STATES = {
   left: { look: "planned" },
 };
 
-// The states of a site whose visitors get errors, the worst first.
-const AFFECTED = ["down", "overloaded", "partly down"];
+// The states of a site that its visitors may notice, the worst first.
+const AFFECTED = ["down", "overloaded", "partly down", "read-only", "on its standby"];
 
 const COUNTED = "A failure counts for its share of the visitors, until DNS has changed and the TTL has run out. " +
   "Faults of DNS or of your own network are not seen.";
@@ -116,7 +118,7 @@ function named(names, plural) {
 }
 
 function sitesAre(sites, state) {
-  return `${named(sites.map(site => site.app), "sites")} ${sites.length > 1 ? "are" : "is"} ${state}`;
+  return `${named(sites.map(site => site.app), "sites")} ${sites.length > 1 ? "are" : "is"} ${STATES[state]?.now ?? state}`;
 }
 
 // --- The present ---

@@ -46,7 +46,7 @@ pub use operator::reload;
 use operator::shutdown::Shutdown;
 use operator::{Operator, keys};
 use outputs::hand_over::HandOver;
-pub use outputs::hand_over::HandOverJob;
+pub use outputs::hand_over::{HandOverJob, READ_ONLY};
 pub use outputs::state;
 use outputs::state::Saved;
 use outputs::tags;

@@ -1,6 +1,7 @@
 //! The work around every input, and the pass that decides the sets and starts handlers.
 
 use core::time::Duration;
+use std::rc::Rc;
 
 use crate::agent::decisions::{Inputs, choice};
 use crate::agent::inputs::copies;
@@ -10,9 +11,10 @@ use crate::agent::logging::throttle::Kind;
 use crate::agent::logging::{event_text, run_text};
 use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::tags;
-use crate::agent::{Action, Agent, HandOverJob, OwnApp};
+use crate::agent::{Action, Agent, HandOverJob, OwnApp, VERSION};
 use crate::delivery::{self, AppDecision, Delivery, MemberEvent, ReportKind};
 use crate::membership::{Member, SILENCE_LONG};
+use crate::tags::Name;
 use crate::text;
 use crate::time::Instant;
 
@@ -106,7 +108,16 @@ impl Agent {
         self.review_copies(now);
         for own in &mut self.apps {
             own.review(now, own.standing.situation);
+            let app = &own.app.config().name;
+            own.term.update(
+                &self.identity.node,
+                app,
+                &own.policy,
+                &self.membership,
+                self.wall.unix_secs(now),
+            );
         }
+        self.rules.primary = self.agreed_primary();
 
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
         self.update_tags(now);
@@ -116,6 +127,13 @@ impl Agent {
         self.read_reports();
     }
 
+    /// The primary of the first published app that has one. Another version may not know of primaries.
+    fn agreed_primary(&self) -> Option<Rc<str>> {
+        let primary = self.decisions.iter().filter(|app| app.has_jobs).find_map(|app| app.primary.clone())?;
+        let mut versions = self.membership.members().filter_map(|member| member.tags().get(Name::Version));
+        versions.all(|version| version == VERSION).then_some(primary)
+    }
+
     /// Turns the decisions into log lines, probes, history, runs and tags.
     fn act(&mut self, now: Instant, events: Vec<Event>) {
         events.into_iter().for_each(|event| self.emit(event));
@@ -123,6 +141,7 @@ impl Agent {
         self.report_names(now);
         self.report_hand_over(now);
         self.note_servers_out(now);
+        self.release_places();
         self.keep_published_members();
 
         let mut wanted = self.review_own_addresses();
@@ -139,21 +158,16 @@ impl Agent {
     }
 
     fn report_hand_over(&mut self, now: Instant) {
-        for index in 0..self.apps.len() {
-            let own = &mut self.apps[index];
-            let Some((kind, is_news)) = own.hand_over.poll_event() else { continue };
-            let text = if kind.is_alarm() {
-                "the tests of the hand-over fail; run `picored doctor` there"
-            } else {
-                "the hand-over is no longer broken"
-            };
-
-            self.delivery.handle_own_state(kind, Some(own.name()), text);
-            if is_news {
-                let event = event_text::of_own_app(now, kind, own.name(), text);
-                self.emit(event);
+        let mut events = Vec::new();
+        for own in &mut self.apps {
+            for found in [own.hand_over.poll_event(), own.standby.poll_event()].into_iter().flatten() {
+                self.delivery.handle_own_state(found.kind, Some(own.name()), found.text);
+                if found.is_news {
+                    events.push(event_text::of_own_app(now, found.kind, own.name(), found.text));
+                }
             }
         }
+        events.into_iter().for_each(|event| self.emit(event));
     }
 
     /// Starts the children that write the marks and test the hand-over. After a restart, the old marks stay until this

@@ -115,6 +115,8 @@ pub struct Extras {
     /// Whole lines, each with its CRLF. The values are secrets.
     pub headers: Box<str>,
     pub proxy_protocol: bool,
+    /// Only the test of a read-only standby posts. It has no body.
+    pub is_post: bool,
 }
 
 /// The settings that only an HTTPS request has.

@@ -295,7 +295,7 @@ fn decimal(digits: &[u8]) -> Option<u64> {
 
 fn request(target: &HttpTarget) -> Vec<u8> {
     let mut out = Vec::with_capacity(160);
-    out.extend_from_slice(b"GET ");
+    out.extend_from_slice(if target.extras.is_post { b"POST " } else { b"GET " });
     for &byte in target.path.as_bytes() {
         // Escape non-ASCII bytes and those that would end the request line.
         match byte.is_ascii_graphic() {

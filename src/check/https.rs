@@ -74,6 +74,7 @@ pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration, trusted: &Trus
     }
     add("headers", Some(&*target.extras.headers).filter(|lines| !lines.is_empty()));
     add("proxy_protocol", target.extras.proxy_protocol.then_some(""));
+    add("post", target.extras.is_post.then_some(""));
     add("ca_file", tls.ca_file.as_deref());
     add("client_cert", tls.client_cert.as_deref());
     add("any_certificate", tls.any_certificate.then_some(""));
@@ -104,6 +105,7 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
             "body_version" => target.body = Body::Version,
             "headers" => target.extras.headers = value,
             "proxy_protocol" => target.extras.proxy_protocol = true,
+            "post" => target.extras.is_post = true,
             "ca_file" => tls.ca_file = Some(value),
             "client_cert" => tls.client_cert = Some(value),
             "any_certificate" => tls.any_certificate = true,
@@ -193,7 +195,11 @@ mod tests {
         };
         HttpTarget {
             is_localhost: flag,
-            extras: crate::check::attempt::Extras { headers: text.into(), proxy_protocol: flag },
+            extras: crate::check::attempt::Extras {
+                headers: text.into(),
+                proxy_protocol: flag,
+                is_post: flag,
+            },
             status: vec![200, 401],
             body: if flag { Body::Contains(text.into()) } else { Body::Equals(text.into()) },
             tls: Some(Box::new(tls)),

@@ -184,6 +184,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
         }
         ("status", []) if args.has("prometheus") => Command::Prometheus,
         ("uptime", []) => Command::Uptime { page: args.value("page") },
+        ("holds", [app]) if args.has("writes") => Command::IsPrimary { app: app.clone() },
         ("holds", [app]) => Command::Holds { app: app.clone() },
         ("maint", _) => maint(words, args)?,
         _ => Command::Ask(request(name, words, args)?),
@@ -238,7 +239,18 @@ fn wrong_words(name: &str, first: &str) -> String {
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
     let needs_site = !words.is_empty()
-        || has_any(&["dns", "dns-server", "zone", "ttl", "mail", "chat", "refuse", "each", "status-page"]);
+        || has_any(&[
+            "dns",
+            "dns-server",
+            "zone",
+            "ttl",
+            "mail",
+            "chat",
+            "primary",
+            "refuse",
+            "each",
+            "status-page",
+        ]);
     if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
         return Err(wrong_words("init", ""));
     }
@@ -267,6 +279,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         body_contains: None,
         each: args.has("each"),
         status_page: args.value("status-page"),
+        primary: args.value("primary").map(|name| name.trim().into()),
         refuse: args.has("refuse"),
         nodes: init::nodes::parse(&args.list("nodes"))?,
         node: args.value("node"),
@@ -335,8 +348,17 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
             return Err("--quick needs a running web server, so it cannot be used for a reboot".into());
         }
         let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
-        let turn =
-            Request::TakeTurn { app, for_secs, reason, by: None, run: None, skip, force, release: false };
+        let turn = Request::TakeTurn {
+            app,
+            for_secs,
+            reason,
+            by: None,
+            run: None,
+            skip,
+            force,
+            release: false,
+            quick: options.is_quick,
+        };
         return Ok(Command::MaintRun { turn, options });
     }
     if args.has("drain") || args.has("quick") || args.has("reboot") || args.has("any-page") || force {
@@ -364,6 +386,7 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
             skip,
             force,
             release: false,
+            quick: false,
         },
         wait,
     })

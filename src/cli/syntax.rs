@@ -8,7 +8,7 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 47] = [
+pub const OPTIONS: [CommandOption; 49] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "install", long: "yes", short: None, has_value: false },
     CommandOption { command: "install", long: "node", short: None, has_value: true },
@@ -21,6 +21,7 @@ pub const OPTIONS: [CommandOption; 47] = [
     CommandOption { command: "init", long: "ttl", short: None, has_value: true },
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "chat", short: None, has_value: true },
+    CommandOption { command: "init", long: "primary", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
     CommandOption { command: "init", long: "each", short: None, has_value: false },
     CommandOption { command: "init", long: "status-page", short: None, has_value: true },
@@ -37,6 +38,7 @@ pub const OPTIONS: [CommandOption; 47] = [
     CommandOption { command: "events", long: "follow", short: Some('f'), has_value: false },
     CommandOption { command: "events", long: "lines", short: Some('n'), has_value: true },
     CommandOption { command: "uptime", long: "page", short: None, has_value: true },
+    CommandOption { command: "holds", long: "writes", short: None, has_value: false },
     CommandOption { command: "app", long: "for", short: None, has_value: true },
     CommandOption { command: "maint", long: "app", short: None, has_value: true },
     CommandOption { command: "maint", long: "node", short: None, has_value: true },
@@ -69,7 +71,7 @@ pub const USAGES: [(&str, &str); 12] = [
     ("join", "ADDR..."),
     ("forget", "NODE"),
     ("why", "[APP] [--json]"),
-    ("holds", "APP"),
+    ("holds", "APP [--writes]"),
     ("app", "APP up|down|auto [--for TIME]"),
     (
         "maint",

@@ -12,7 +12,7 @@ use super::{lists, units, url};
 use crate::check::attempt::Target;
 use crate::safety::Config;
 use crate::safety::outside::Outside;
-use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::backup::{Backup, Standby};
 
 pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     let section = file.child(&top::SAFETY, report);
@@ -88,15 +88,25 @@ pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) ->
     }
 }
 
-/// Reads an app's `publish_max` and `prefer`.
+/// Reads an app's `publish_max`, `prefer` and `standby`.
 pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
-    if !app.is_set(&app::PUBLISH_MAX) {
+    let standby = app.get(&app::STANDBY, report);
+    let mut backup = None;
+    if app.is_set(&app::PUBLISH_MAX) {
+        let publish_max =
+            usize::try_from(app.field(&app::PUBLISH_MAX).get_or(report, 0)).unwrap_or(usize::MAX);
+        backup =
+            Some(Backup { publish_max, prefer: lists::node_names(report, app.field(&app::PREFER)), standby });
+    } else {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
         app.field(&app::PREFER).reject(report, text);
-        return None;
     }
-    let publish_max = usize::try_from(app.field(&app::PUBLISH_MAX).get_or(report, 0)).unwrap_or(usize::MAX);
-    Some(Backup { publish_max, prefer: lists::node_names(report, app.field(&app::PREFER)) })
+
+    if standby == Standby::ReadOnly && backup.as_ref().and_then(Backup::named_primary).is_none() {
+        let text = "needs a primary; set \"publish_max\": 1, and name that server first in \"prefer\"";
+        app.field(&app::STANDBY).reject(report, text);
+    }
+    backup
 }
 
 fn max_remove(report: &mut Report, section: &Section<'_, Safety>) -> Option<u8> {

@@ -82,7 +82,8 @@ fn request(
     let (status, body) = (status(report, section), body(report, section));
     let url = section.get(key, report)?;
     let headers = headers::read(report, section, server.secrets_allowed);
-    let extras = Extras { headers, proxy_protocol: section.get(&check::PROXY_PROTOCOL, report) };
+    let extras =
+        Extras { headers, proxy_protocol: section.get(&check::PROXY_PROTOCOL, report), is_post: false };
     let plain = section.field(key).parsed(report, server.fill(url).and_then(|url| parse(&url)))?;
     Some(HttpTarget { status, body, extras, is_published: url.contains("//{addr}"), ..plain })
 }
@@ -209,7 +210,7 @@ mod tests {
             let config = parse("", &format!(r#""checks": [{check}], "verify": "{verify}""#)).unwrap();
             let probe = config.agent.apps[0].policy.verify.as_ref().unwrap().target([192, 0, 2, 1].into());
             assert!(
-                matches!(probe, Target::Http(http) if http.extras == Extras { headers: headers.into(), proxy_protocol }),
+                matches!(probe, Target::Http(http) if http.extras == Extras { headers: headers.into(), proxy_protocol, is_post: false }),
                 "{verify}"
             );
         }

@@ -166,6 +166,8 @@ replies! {
         pub not_served: bool,
         /// The answer of `picored holds`. Older versions have none.
         pub holds: Option<bool>,
+        /// With `publish_max` 1, once this node has settled.
+        pub primary: Option<String>,
         pub jobs: Vec<WhyJob>,
         /// The app on all servers together. Older versions send none.
         pub site: Word<SiteState>,

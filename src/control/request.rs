@@ -77,9 +77,19 @@ requests! {
         /// The command changes the site.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         release: bool,
+        /// `--quick`.
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        quick: bool,
     },
     /// Renews the lease of `maint run`. The reply is [`super::TurnKept`].
-    KeepTurn = "keep-turn" { run: u64, app: Option<String>, secs: u64, lapse: Lapse },
+    KeepTurn = "keep-turn" {
+        run: u64,
+        app: Option<String>,
+        secs: u64,
+        lapse: Lapse,
+        /// The command is not about to begin, so a primary may go on serving.
+        serves: bool,
+    },
     /// Ends the maintenance that `take-turn` began, unless an earlier command has failed.
     CancelTurn = "cancel-turn" { app: Option<String> },
     /// The work of `maint run` is over. With a `reason` it has failed, and the server stays out. Otherwise each app

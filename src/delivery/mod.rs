@@ -131,14 +131,15 @@ impl Delivery {
         self.update_handlers(now, world);
         self.start_retests(now, world);
         if !self.is_auditing && self.lifecycle == Lifecycle::Running {
-            self.start_audit(world);
+            self.start_audit(now, world);
         }
     }
 
-    fn start_audit(&mut self, world: &World<'_>) {
+    fn start_audit(&mut self, now: Instant, world: &World<'_>) {
+        let mut pass = Pass { now, world, out: &mut self.out };
         let mut questions = String::new();
         for Handler { config, work, .. } in &mut self.handlers {
-            for question in work.jobs_mut().iter_mut().filter_map(|job| job.poll_audit(config, world)) {
+            for question in work.jobs_mut().iter_mut().filter_map(|job| job.poll_audit(&mut pass, config)) {
                 questions += &(json::text(&question) + "\n");
             }
         }
@@ -219,7 +220,7 @@ impl Delivery {
             let handler = self.handlers.iter_mut().find(|handler| handler.config.name == finding.handler);
             if let Some(Handler { config, work, .. }) = handler
                 && let [job] = work.jobs_mut()
-                && job.audit.handle_finding(now, &finding)
+                && job.handle_finding(now, &finding)
             {
                 self.out.report(
                     config,

@@ -235,6 +235,7 @@ fn in_world_of(
         apps: &apps,
         may_act: Ok(()),
         acts_since: None,
+        is_half: false,
         is_later_half: false,
         peers_withdraw: false,
         is_past_settle: true,

@@ -14,7 +14,7 @@ use crate::limits::NAME_MAX;
 /// The text has the positions in these two lists. Add new entries at the end.
 const AUTHORITIES: [Authority; Authority::ALL.len()] =
     [Authority::Alone, Authority::Witnessed, Authority::Majority, Authority::Inferred];
-const STATES: [State; State::ALL.len()] = [
+const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
     State::Up,
     State::Left,
     State::Maintenance,
@@ -27,6 +27,10 @@ const STATES: [State; State::ALL.len()] = [
     State::Overloaded,
     State::Flaky,
 ];
+
+/// Versions up to 0.7 drop a row with an unknown state. So these are all written as `Up`, with their position in place of the
+/// TTL. Nothing that is up and unpublished has a TTL.
+const KINDS_OF_UP: [State; 3] = [State::Up, State::OnStandby, State::ReadOnly];
 
 /// The seventh number of a server that is down and hands over. Version 0.5 keeps and merges it, but counts a loss.
 const HANDED_OVER: u16 = 1;
@@ -113,7 +117,7 @@ fn basic_form(observation: Observation) -> Option<Observation> {
     }
 
     let state = match observation.state {
-        State::Overloaded => State::Up,
+        State::Overloaded | State::OnStandby | State::ReadOnly => State::Up,
         State::Flaky => State::Recovered,
         state => state,
     };
@@ -128,15 +132,20 @@ fn basic_form(observation: Observation) -> Option<Observation> {
 
 fn span_numbers(Span { from, to, observation }: Span) -> [u32; 7] {
     let authority = code(&AUTHORITIES, observation.authority);
-    let state = code(&STATES, observation.state);
+    let is_standby = observation.state.is_standby();
+    let state = code(&STATES, if is_standby { State::Up } else { observation.state });
+    let ttl = if is_standby { code(&KINDS_OF_UP, observation.state) } else { observation.ttl };
     let published = observation.published.unwrap_or(0);
     let failed = if observation.is_handed_over { HANDED_OVER } else { observation.failed_permille };
 
-    [from, to, authority, state, published.into(), observation.ttl, failed.into()]
+    [from, to, authority, state, published.into(), ttl, failed.into()]
 }
 
 fn read_full_span([from, to, authority, state, published, ttl, failed]: [u32; 7]) -> Option<Span> {
-    let state = *STATES.get(state as usize)?;
+    let state = match *STATES.get(state as usize)? {
+        State::Up if published == 0 => *KINDS_OF_UP.get(ttl as usize).unwrap_or(&State::Up),
+        state => state,
+    };
     let is_handed_over = state == State::Down && failed == u32::from(HANDED_OVER);
     let observation = Observation {
         authority: *AUTHORITIES.get(authority as usize)?,
@@ -144,7 +153,7 @@ fn read_full_span([from, to, authority, state, published, ttl, failed]: [u32; 7]
         is_handed_over,
         failed_permille: if is_handed_over { 0 } else { failed.min(ALL_FAILED.into()) as u16 },
         published: Some(published.try_into().ok()?),
-        ttl,
+        ttl: if state.is_standby() { 0 } else { ttl },
     };
     (from <= to).then_some(Span { from, to, observation })
 }

@@ -51,6 +51,9 @@ names! {
     #[derive(PartialOrd, Ord)]
     pub enum State {
         Up = "up",
+        /// Only a site has these two states: a standby serves in place of the primary, and may refuse writes.
+        OnStandby = "on its standby",
+        ReadOnly = "read-only",
         Left = "left",
         Maintenance = "maintenance",
         /// The server is off during its maintenance, as in a reboot.
@@ -117,6 +120,10 @@ impl State {
     /// Whether every request fails.
     pub fn fails(self) -> bool {
         matches!(self, Self::Off | Self::PartlyDown | Self::Down | Self::Unreachable | Self::Failed)
+    }
+
+    pub fn is_standby(self) -> bool {
+        matches!(self, Self::OnStandby | Self::ReadOnly)
     }
 
     pub fn is_planned(self) -> bool {

@@ -20,7 +20,7 @@ const NACK_AGE_MAX: Duration = Duration::from_secs(3);
 /// The rule goes on for this long after the member has failed. A shutdown stops picored first, and systemd gives the
 /// web server 90 s.
 const AFTER_FAILURE: Duration = Duration::from_secs(120);
-/// A witness proves only this node's own network, so both sides of a cut pair act. The later one by name waits this
+/// A witness proves only this node's own network, so both sides of a cut pair act. The later one waits this
 /// much longer, or each could delete the other's DNS record in the same second.
 const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 
@@ -28,6 +28,8 @@ const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 pub struct Deadtime<'a> {
     pub now: Instant,
     pub me: &'a str,
+    /// The primary of the first site that has one, if the partner knows it too.
+    pub primary: Option<&'a str>,
     pub config: &'a Config,
     pub voters: &'a Voters,
     pub votes: &'a Votes,
@@ -71,12 +73,19 @@ impl Deadtime<'_> {
     /// Whether the evidence is complete.
     pub fn is_silent(&self, watch: &Watch, endpoint: Endpoint) -> bool {
         let (confirmed_since, delay) = match self.is_partner(&watch.node) {
-            true => (self.witnessed_at, if *watch.node < *self.me { LATER_OF_PAIR } else { Duration::ZERO }),
+            true => {
+                (self.witnessed_at, if self.acts_after(&watch.node) { LATER_OF_PAIR } else { Duration::ZERO })
+            }
             false => (self.is_confirmed(watch).then_some(watch.silent_since), Duration::ZERO),
         };
         let Some((since, deadtime)) = confirmed_since.zip(self.config.deadtime) else { return false };
         let silence = watch.silent_until(self.now).since(since.max(endpoint.answered_at.unwrap_or(since)));
         silence >= deadtime + delay && !watch.answered && endpoint.has_failed
+    }
+
+    /// A standby acts first, because only a dead primary costs visitors. Otherwise the names decide.
+    fn acts_after(&self, partner: &str) -> bool {
+        self.primary == Some(self.me) || (self.primary != Some(partner) && partner < self.me)
     }
 
     /// Whether the endpoint has answered too recently to count as gone, whatever a single probe says.

@@ -86,6 +86,21 @@ pub struct AppPolicy {
     pub backup: Option<ranking::backup::Backup>,
 }
 
+impl AppPolicy {
+    /// Whether one server is published at a time.
+    pub fn has_primary(&self) -> bool {
+        self.backup.as_ref().is_some_and(|backup| backup.publish_max == 1)
+    }
+
+    pub fn named_primary(&self) -> Option<&str> {
+        self.backup.as_ref()?.named_primary()
+    }
+
+    pub fn has_read_only_standby(&self) -> bool {
+        self.backup.as_ref().is_some_and(|backup| backup.standby == ranking::backup::Standby::ReadOnly)
+    }
+}
+
 /// An app's public endpoint, without the address.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verify {

@@ -255,6 +255,16 @@ impl<'a> Reports<'a> {
         }
     }
 
+    /// The same for the only published server. If that is unreachable the whole site is, so one observer's report is an alarm.
+    pub fn verdict_on_only_server(&self, node: &str) -> Verdict {
+        let mut reports = self.about(node).peekable();
+        let all_fail = reports.peek().is_some() && reports.all(|report| report.mark.is_failure());
+        match self.verdict(node) {
+            Verdict::Undecided if all_fail => Verdict::Warn,
+            verdict => verdict,
+        }
+    }
+
     /// The first observer that does not reach the server.
     pub fn complaint(&self, node: &str) -> Option<&'a str> {
         self.about(node).find(|report| report.mark != Mark::Answers).map(|report| report.observer)

@@ -57,6 +57,8 @@ pub enum Reason {
     JustFailed { node: Rc<str> },
     /// Hold: the node returned less than `hold_up` ago.
     JustBack { node: Rc<str> },
+    /// Hold: the only published server hands its visitors over for a quick turn.
+    QuickTurn { node: Rc<str> },
     /// Hold: the node has returned from several outages in a row.
     Flaps { node: Rc<str> },
     /// Hold: the node is suspected and not published.
@@ -271,6 +273,7 @@ impl fmt::Display for Reason {
             Self::OthersWaver { node } => {
                 write!(f, "the other servers are busy or fail some checks too: {node} is not removed yet")
             }
+            Self::QuickTurn { node } => write!(f, "{node} has a quick turn: DNS is left alone"),
             Self::PassesAgain { node } => write!(f, "{node} passes its checks again: stays published"),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")

@@ -314,7 +314,7 @@ fn the_last_ipv4_addresses_stay_beside_a_server_with_only_ipv6() {
 }
 
 fn backup_of_one() -> crate::safety::ranking::backup::Backup {
-    crate::safety::ranking::backup::Backup { publish_max: 1, prefer: Vec::new() }
+    crate::safety::ranking::backup::Backup::new(1, Vec::new())
 }
 
 #[test]

@@ -120,3 +120,15 @@ fn a_chats_url_goes_only_into_a_private_file_that_keeps_its_edits() {
     assert!(init(PROGRAM, &folder, &words).status.success());
     assert_eq!(folder.read("chat.env"), edited);
 }
+
+#[test]
+fn a_forgotten_primary_does_not_make_the_standby_writable() {
+    let folder = Folder::new();
+    for (primary, succeeds) in
+        [("--primary fra1", true), ("", false), ("--primary nyc1", false), ("--primary par1", true)]
+    {
+        let output = init(PROGRAM, &folder, &format!("{SITE} {BEFORE} {primary} -o file"));
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+        assert_eq!(read(&folder)["apps"]["web"]["standby"], "read-only");
+    }
+}

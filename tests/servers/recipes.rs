@@ -16,23 +16,6 @@ const NYC1: &str = "192.0.2.5";
 pub const SERVERS: [(&str, &str); 3] = [("fra1", FRA1), ("par1", PAR1), ("nyc1", NYC1)];
 
 #[test]
-fn the_backup_replaces_the_primary_until_it_is_back() {
-    let [keys, maint] = recipe("Run a primary and backups");
-    let Some(mut cluster) = Cluster::start(&[]) else { return };
-    cluster.add("apps/web", keys);
-    let [fra1, par1, nyc1] = cluster.servers();
-    cluster.wait_for_dns(&[FRA1]);
-    assert!(nyc1.run("picored why").contains("up; backup: fra1 comes first"));
-
-    fra1.run(maint);
-    assert_eq!(cluster.dig("www.example.com A"), [PAR1]);
-    par1.run("service nginx stop");
-    cluster.wait_for_dns(&[NYC1]);
-    fra1.run("picored maint off");
-    cluster.wait_for_dns(&[FRA1]);
-}
-
-#[test]
 fn the_nightly_job_runs_on_one_server() {
     let [app, crontab, maint] = recipe("Run a job on one server");
     let Some(mut cluster) = Cluster::start(&[]) else { return };

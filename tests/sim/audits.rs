@@ -24,7 +24,9 @@ impl World {
                 self.outside.stale_answer.as_deref().unwrap_or(self.outside.records(&config.apps[0]));
 
             let difference = (answer != published).then(|| "DNS has other addresses".into());
-            let finding = Finding { handler, difference, patience_secs: self.outside.patience_secs };
+            let is_displaced = !published.iter().any(|addr| answer.contains(addr));
+            let finding =
+                Finding { handler, difference, is_displaced, patience_secs: self.outside.patience_secs };
             output += &(serde_json::to_string(&finding).expect("JSON") + "\n");
         }
         // It draws no random number, so that the replays of old failures keep their course.

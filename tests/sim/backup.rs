@@ -10,7 +10,7 @@ use crate::{first_seed, for_seeds, mins, secs};
 
 pub fn one_of(world: World, prefer: &[&str]) -> World {
     let prefer = prefer.iter().map(|&name| name.into()).collect();
-    world.app("web").with(|settings| settings.backup = Some(Backup { publish_max: 1, prefer }))
+    world.app("web").with(|settings| settings.backup = Some(Backup::new(1, prefer)))
 }
 
 /// n3 is the primary and n2 the first backup, against the order of the names.

@@ -133,8 +133,7 @@ fn another_substitute_keeps_the_door_closed_when_one_dies() {
 
 #[test]
 fn a_primary_closes_only_once_its_backup_is_published() {
-    let mut world =
-        cluster(first_seed(), 3, |it| it.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] }));
+    let mut world = cluster(first_seed(), 3, |it| it.backup = Some(Backup::new(1, vec!["n2".into()])));
     world.nodes.iter_mut().for_each(|node| node.failing = Some("dns"));
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(secs(40));

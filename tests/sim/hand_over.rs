@@ -1,6 +1,6 @@
 //! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
 
-use picored::agent::HandOverJob;
+use picored::agent::{HandOverJob, READ_ONLY};
 use picored::safety::ranking::backup::Backup;
 
 use crate::engine::What;
@@ -14,6 +14,8 @@ use crate::{for_seeds, millis, mins, readme, secs};
 pub struct Marks {
     pub is_out: bool,
     pub passes: bool,
+    pub passes_writes: bool,
+    pub is_read_only: bool,
     pub takers: Vec<String>,
 }
 
@@ -24,7 +26,13 @@ impl World {
         if let Some(line) = input.lines().next() {
             let fields: Vec<String> = line.split('\t').map(Into::into).collect();
             let takers = fields[3..].iter().take(fields[2].parse().expect("a number")).cloned().collect();
-            node.marks = Marks { is_out: fields[1] == "out", passes: fields[1] != "in", takers };
+            node.marks = Marks {
+                is_out: fields[1] == "out",
+                passes: ["doubt", "out"].contains(&&*fields[1]),
+                passes_writes: fields[1] != "in",
+                is_read_only: input.contains(READ_ONLY),
+                takers,
+            };
         }
 
         let is_open =
@@ -32,7 +40,10 @@ impl World {
         let works = is_open(node) && self.nodes.iter().filter(|node| is_open(node)).count() > 1;
         let node = &self.nodes[index];
 
+        let refuses = node.marks.is_read_only && is_open(node);
         let output = match job {
+            HandOverJob::Prove if refuses && !works => "web\tbroken\tworked\nweb\tread-only\n",
+            HandOverJob::Prove if refuses => "web\ton\tworked\nweb\tread-only\n",
             HandOverJob::Prove if self.settings.hands_over && !works => "web\tbroken\tworked\n",
             HandOverJob::Prove if self.settings.hands_over => "web\ton\tworked\n",
             _ => "",
@@ -44,13 +55,24 @@ impl World {
 
     /// The servers whose applications share the visitors of this one.
     pub fn serving_for(&self, node: &Node) -> Vec<usize> {
+        self.route(node, node.marks.passes)
+    }
+
+    /// The server that stores a write to this one's address, if `publish_max` is 1.
+    pub fn storing_for(&self, node: &Node) -> Option<usize> {
+        let server = &self.nodes[self.route(node, node.marks.passes_writes || node.marks.is_read_only)[0]];
+        (server.powered && server.health[0] == Health::Up && !server.marks.is_read_only)
+            .then_some(server.index)
+    }
+
+    fn route(&self, node: &Node, passes: bool) -> Vec<usize> {
         let is_reached = |node: &Node| node.powered && !self.visitors.cut_off.contains(&node.index);
         let accepts =
             |other: &&Node| is_reached(other) && other.health[0] != Health::Down && !other.marks.is_out;
 
         let takers = node.marks.takers.iter().map(|name| self.node(name)).filter(accepts);
         let takers = Vec::from_iter(takers.take(2).map(|other| other.index));
-        let passes = self.settings.hands_over && node.marks.passes && is_reached(node);
+        let passes = self.settings.hands_over && passes && is_reached(node);
         if passes && !takers.is_empty() { takers } else { vec![node.index] }
     }
 }
@@ -110,8 +132,7 @@ fn a_primary_waits_for_its_verdict_and_has_only_the_first_backup() {
         let mut world = at_rest(World::new(seed).nodes(3).with(|settings| {
             *settings = readme::settings(false);
             settings.hands_over = true;
-            settings.backup =
-                Some(Backup { publish_max: 1, prefer: ["n1", "n3", "n2"].map(Into::into).into() });
+            settings.backup = Some(Backup::new(1, ["n1", "n3", "n2"].map(Into::into).into()));
         }));
         world.always("only n3 gets its visitors", |world| world.node("n1").marks.takers == ["n3"]);
         assert_eq!(world.node("n2").marks.takers, ["n1"]);

@@ -21,9 +21,10 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 16] = [
+const TOPICS: [(&str, &str); 17] = [
     ("disk-recovered", "disk-failing"),
     ("hand-over-recovered", "hand-over-failing"),
+    ("standby-recovered", "standby-writable"),
     ("site-recovered", "site-down"),
     ("site-overloaded", "site-down"),
     ("packet-loss-over", "packet-loss"),

@@ -60,6 +60,7 @@ mod site_alarms;
 mod sites;
 mod soak;
 mod splits;
+mod standby;
 mod starts;
 mod status;
 mod steadiness;

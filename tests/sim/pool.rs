@@ -17,7 +17,7 @@ const QUIET_MAX: Duration = mins(3);
 
 fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
     let mut world = World::new(first_seed()).nodes(nodes).app("web").with(|settings| {
-        settings.backup = Some(Backup { publish_max: 3, prefer: Vec::new() });
+        settings.backup = Some(Backup::new(3, Vec::new()));
         (settings.joins, settings.members, settings.old_nodes) = (joins, true, old_nodes);
     });
     world.inspect_every = hours(1);

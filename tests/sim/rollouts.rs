@@ -33,7 +33,7 @@ fn edit(world: &mut World, node: &str, change: fn(&mut Settings)) -> Settings {
     world.node_mut(node).settings.insert(settings).clone()
 }
 
-fn reload(world: &mut World, node: &str, change: fn(&mut Settings)) {
+pub fn reload(world: &mut World, node: &str, change: fn(&mut Settings)) {
     let (index, now) = (world.index(node), world.now);
     let settings = edit(world, node, change);
     let config = settings.config(index, &world.names(), world.node(node).advertised(), &settings.timing);

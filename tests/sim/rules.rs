@@ -16,7 +16,7 @@ use crate::outside::Start;
 use crate::settings::{Protocol, Settings, witness_address};
 use crate::told::{Shown, Told};
 use crate::world::World;
-use crate::{invariants, secs};
+use crate::{invariants, secs, standby};
 
 /// A probe's result is valid for runs that start within this time after the probe ended.
 const FRESH: Duration = secs(10);
@@ -143,13 +143,14 @@ impl Case<'_> {
     }
 
     /// The deadtime rule for a pair: a witness has answered since the suspicion began, and no app of the partner has
-    /// for `deadtime`. The later node by name waits 10 s more.
+    /// for `deadtime`. The primary, or else the later node by name, waits 10 s more.
     fn is_partner_silent(&self, world: &World, name: &str) -> bool {
         let node = &world.nodes[self.index];
         let Some(suspected) = node.last_noted("node-suspect", name).filter(|at| *at >= node.started) else {
             return false;
         };
-        let silence = DEADTIME + secs(if *name < *node.name { 10 } else { 0 });
+        let silence = DEADTIME
+            + secs(if standby::acts_later(world, &self.settings, &node.name, name) { 10 } else { 0 });
         let answered_at = |addr| node.tried.get(&addr).and_then(|tried: &Tried| tried.answered_at);
         let witnesses = (0..self.settings.witnesses).map(witness_address);
         let apps =
@@ -329,9 +330,11 @@ impl Case<'_> {
     }
 
     /// The backup rule. A server that could stay gives way only to those that `prefer` puts before it. Among equals it
-    /// gives way only to one that may be published already. An impaired one gives way to any; `mixes` judges that choice.
+    /// gives way only to one that may be published already, or is back from its turn. An impaired one
+    /// gives way to any; `mixes` judges that choice.
     fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
         let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
+        let prefer = if world.promoted.is_some() { world.promoted.as_slice() } else { prefer };
         let place = |addr| {
             let owner = world.nodes.iter().find(|node| node.had(addr))?;
             Some(prefer.iter().position(|name| **name == *owner.name).unwrap_or(usize::MAX))
@@ -346,7 +349,8 @@ impl Case<'_> {
             None => self.was_published(other) || self.may_be_published(world, other),
         };
         let comes_first = |&other: &IpAddr| {
-            place(other) < place(addr) || (place(other) == place(addr) && is_incumbent(other))
+            place(other) < place(addr)
+                || (place(other) == place(addr) && (is_incumbent(other) || world.kept_place == Some(other)))
         };
         let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
         let is_impaired = world.nodes.iter().any(|node| {

@@ -25,7 +25,7 @@ fn cluster(seed: u64, nodes: usize) -> World {
         world.settings.handlers.push(mailbox::handler(&world, seed));
     }
     if world.rng.chance(0.2) {
-        world.settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] });
+        world.settings.backup = Some(Backup::new(1, vec!["n2".into()]));
     }
     let mut world = at_rest(world);
     world.always("the name is never empty", |world| !world.records("web").is_empty());

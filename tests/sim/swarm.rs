@@ -258,7 +258,7 @@ fn histories_that_once_left_a_false_word() {
 fn swarm_with_backups() {
     for_seeds(40, |seed| {
         let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
-        let backup = Some(Backup { publish_max: 1 + seed as usize % 2, prefer });
+        let backup = Some(Backup::new(1 + seed as usize % 2, prefer));
         story(seed, Recipe { backup, ..Recipe::draw(seed) });
     });
 }
@@ -266,7 +266,7 @@ fn swarm_with_backups() {
 /// A server left and came back with its app down. One message then both opened and closed that alarm.
 #[test]
 fn a_message_has_one_word_about_each_subject() {
-    let backup = Some(Backup { publish_max: 2, prefer: vec!["n2".into()] });
+    let backup = Some(Backup::new(2, vec!["n2".into()]));
     story(289, Recipe { backup, ..Recipe::default() });
 }
 
@@ -278,7 +278,7 @@ fn a_half_does_not_act_when_the_probe_for_an_alarm_has_reached_the_other_half() 
 /// `min_up` kept a dead address while two healthy servers waited out the long hold of a flapping app.
 #[test]
 fn a_long_hold_ends_below_min_up() {
-    let backup = Some(Backup { publish_max: 2, prefer: vec!["n2".into()] });
+    let backup = Some(Backup::new(2, vec!["n2".into()]));
     story(343, Recipe { backup, ..Recipe::draw(343) });
 }
 
@@ -293,7 +293,7 @@ fn a_502_on_all_servers_beside_a_failed_one() {
 #[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {
-        let backup = (seed % 5 == 0).then(|| Backup { publish_max: 1, prefer: Vec::new() });
+        let backup = (seed % 5 == 0).then(|| Backup::new(1, Vec::new()));
         story(seed, Recipe { backup, has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) });
     });
 }

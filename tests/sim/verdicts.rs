@@ -106,7 +106,7 @@ fn a_turn_does_not_publish_a_flaky_server_untested() {
 fn a_flaky_backup_does_not_make_the_site_overloaded_once_the_primary_is_back() {
     let mut world = at_rest(World::new(first_seed()).nodes(2).with(|settings| {
         *settings = readme::settings(false);
-        settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n1".into()] });
+        settings.backup = Some(Backup::new(1, vec!["n1".into()]));
     }));
     let site = |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["site"].clone();
 

@@ -69,6 +69,10 @@ pub struct World {
     pub maint: BTreeSet<(String, String, String)>,
     /// Each node and app that was ever withdrawn.
     pub ever_withdrawn: BTreeSet<(String, String)>,
+    /// The only published server when its turn began.
+    pub kept_place: Option<IpAddr>,
+    /// The primary, although some files name another.
+    pub promoted: Option<Box<str>>,
     /// Each endpoint, and the node whose probes of it have ever failed three times in a row.
     pub failed_thrice: BTreeSet<(SocketAddr, usize)>,
     always: Vec<Always>,
@@ -105,6 +109,8 @@ impl World {
             forgotten: BTreeSet::new(),
             maint: BTreeSet::new(),
             ever_withdrawn: BTreeSet::new(),
+            kept_place: None,
+            promoted: None,
             failed_thrice: BTreeSet::new(),
             always: Vec::new(),
             overheard: None,

@@ -45,6 +45,10 @@ def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
     elif in_use:
         say("The hand-over works: if an application fails, its visitors are served by another server.")
 
+    for notice in unique([site.get("about_writes") for sites in results.values() for site in sites]):
+        if notice:
+            say(notice)
+
     lacking = [name for name, sites in results.items() if any(site["lacks_line"] for site in sites)]
     if lines := unique([line for name in lacking for line in surveys[name]["lines"]]):
         say(f"\nTo lose no request when an application fails, add one line on {', '.join(lacking)}.")

@@ -1,6 +1,7 @@
 //! What the node-wide safety rules remember between passes. `node_rules.rs` applies them.
 
 use core::time::Duration;
+use std::rc::Rc;
 
 use crate::agent::Identity;
 use crate::agent::decisions::witness::Witnesses;
@@ -30,6 +31,8 @@ pub struct NodeRules {
     /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no
     /// loss.
     pub acts_since: Option<Instant>,
+    /// For the deadtime rule.
+    pub primary: Option<Rc<str>>,
     pub config: Config,
     /// `members` of the configuration.
     pub expected: Vec<Box<str>>,
@@ -70,6 +73,7 @@ impl NodeRules {
             has_stalled: false,
             may_act: Err(Reason::Settling),
             acts_since: None,
+            primary: None,
             has_settled: false,
             awaits_checks: true,
             awaits_ping: false,
@@ -145,6 +149,7 @@ impl NodeRules {
             apps,
             may_act: self.may_act.clone(),
             acts_since: self.acts_since,
+            is_half: self.votes.is_half(),
             is_later_half: self.votes.is_half() && self.votes.lowest_name_missing,
             peers_withdraw: self.config.on_no_quorum == OnNoQuorum::WithdrawSelf,
             is_past_settle: self.is_past_settle(),

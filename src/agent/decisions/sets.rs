@@ -53,6 +53,8 @@ impl Inputs<'_> {
             cause: self.identity.cause(own, self.overrides).map(Into::into),
             sites: Vec::new(),
             has_backups: own.policy.backup.is_some(),
+            primary: own.memory.primary.clone(),
+            has_read_only_standby: own.policy.has_read_only_standby(),
         }
     }
 

@@ -35,7 +35,7 @@ impl Agent {
         let mut spans = Vec::with_capacity(app.instances.len() + 1);
 
         if set.is_some() {
-            let observation = self.observe_site(app.site, count);
+            let observation = self.observe_site(app, count);
             spans.push(OpenSpan {
                 node: self.history.site_row.clone(),
                 since,
@@ -99,11 +99,16 @@ impl Agent {
         job.record().published.as_deref()
     }
 
-    fn observe_site(&self, site: SiteState, published_servers: usize) -> Observation {
+    fn observe_site(&self, app: &AppDecision, published_servers: usize) -> Observation {
+        let site = app.site;
         let has_no_server = published_servers == 0;
         let state = match site {
             _ if has_no_server => State::Down,
-            SiteState::Well | SiteState::Degraded | SiteState::Unknown => State::Up,
+            SiteState::Well | SiteState::Degraded | SiteState::Unknown => match app.stand_in() {
+                Some(standby) if standby.is_read_only => State::ReadOnly,
+                Some(_) => State::OnStandby,
+                None => State::Up,
+            },
             SiteState::Overloaded => State::Overloaded,
             SiteState::Down => State::Down,
             SiteState::Maintenance => State::Maintenance,

@@ -75,7 +75,15 @@ impl<'a> Evidence<'a> {
         let rules = self.rules;
         let witnessed_at = rules.probes.pair_witnessed_at(rules.config.witness_min);
         let (me, config) = (self.me, &rules.config);
-        Deadtime { now: self.now, me, config, voters: &rules.voters, votes: &rules.votes, witnessed_at }
+        Deadtime {
+            now: self.now,
+            me,
+            primary: rules.primary.as_deref(),
+            config,
+            voters: &rules.voters,
+            votes: &rules.votes,
+            witnessed_at,
+        }
     }
 
     pub fn watch_of(&self, instance: &Instance) -> Option<&'a Watch> {

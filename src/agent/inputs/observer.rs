@@ -151,7 +151,9 @@ impl Agent {
         }
 
         let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
-        Some((reports.verdict(me), unreachable_text(me, own, &reports, instance)))
+        let is_only_server = own.policy.has_primary() && app.overall.desires(me) && instance.is_up();
+        let verdict = if is_only_server { reports.verdict_on_only_server(me) } else { reports.verdict(me) };
+        Some((verdict, unreachable_text(me, own, &reports, instance)))
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
-use crate::agent::inputs::own_hand_over::OwnHandOver;
+use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
 use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;
@@ -15,6 +15,7 @@ use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
 use crate::safety::ranking::Memory;
+use crate::safety::ranking::primary::Term;
 use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 use crate::safety::ranking::tags::SelfReport;
 use crate::safety::steadiness::LastFailure;
@@ -53,6 +54,8 @@ pub struct OwnApp {
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
     pub hand_over: OwnHandOver,
+    pub standby: OwnStandby,
+    pub term: Term,
 }
 
 impl OwnApp {
@@ -81,6 +84,8 @@ impl OwnApp {
             logged_copy_alarm: false,
             history: AppHistory::default(),
             hand_over: OwnHandOver::default(),
+            standby: OwnStandby::default(),
+            term: Term::default(),
         }
     }
 

@@ -37,6 +37,7 @@ impl Agent {
 
     pub(crate) fn expire_overrides(&mut self, now: Instant) {
         self.dirty |= self.operator.overrides.claim.take_if(|claim| claim.until <= now).is_some();
+        self.dirty |= self.operator.overrides.places.take_if(|places| places.until <= now).is_some();
         self.expire_lease(now);
         let over = self.operator.overrides.expire(now);
         if over.is_empty() {

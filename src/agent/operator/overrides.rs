@@ -7,13 +7,14 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use super::turn_state::{Before, Stage, Turn, Work};
+use super::turn_state::{Before, Places, Stage, Turn, Work};
 use crate::agent::operator::claim::Claim;
 use crate::check::AppState;
 use crate::control::{FOR_MAX_SECS, Lapse};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
 use crate::limits::OVERRIDES_MAX;
+use crate::safety::ranking::tags::KeptPlace;
 use crate::tags::{Entry, Name};
 use crate::time::{Date, Instant, earliest};
 
@@ -115,6 +116,7 @@ pub struct Overrides {
     entries: Vec<Override>,
     pub claim: Option<Claim>,
     pub lease: Option<Lease>,
+    pub places: Option<Places>,
     /// The next process comes from `picored restart`, which is no reboot.
     pub is_restarting: bool,
 }
@@ -157,7 +159,8 @@ impl Overrides {
         let ends = self.entries.iter().map(|entry| entry.until.map(|(at, _)| at));
         let claim = self.claim.as_ref().map(|claim| claim.until);
         let lease = self.lease.as_ref().map(|lease| lease.until);
-        earliest(ends.chain([claim, lease]))
+        let places = self.places.as_ref().map(|places| places.until);
+        earliest(ends.chain([claim, lease, places]))
     }
 
     /// Returns the override that decides the state of this node's `app`.
@@ -224,6 +227,8 @@ impl Overrides {
         Saved {
             entries: self.entries.iter().map(|entry| saved(self.for_next_process(entry))).collect(),
             lease,
+            places: self.places.as_ref().map(|places| places.apps.clone()).unwrap_or_default(),
+            places_until: self.places.as_ref().map(|places| rounded_up(date.unix(places.until))),
         }
     }
 
@@ -266,7 +271,12 @@ impl Overrides {
             until: now + date.left(until),
             lapse,
         });
-        let mut overrides = Self { lease, ..Self::default() };
+        let places = saved.places_until.filter(|&until| !date.left(until).is_zero()).map(|until| Places {
+            apps: saved.places,
+            how: KeptPlace::Returns,
+            until: now + date.left(until),
+        });
+        let mut overrides = Self { lease, places, ..Self::default() };
         for entry in saved.entries.into_iter().filter_map(entry).filter(|entry| !entry.is_over(now)) {
             overrides.insert(entry);
         }
@@ -299,6 +309,10 @@ objects! {
         /// Only for `picored restart`.
         #[serde(skip_serializing_if = "Option::is_none")]
         lease: Option<SavedLease>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        places: Vec<Box<str>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        places_until: Option<u64>,
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize)]

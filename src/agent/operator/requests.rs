@@ -49,7 +49,7 @@ impl Agent {
                 };
                 self.reply_when_stored(now, client, message);
             }
-            Request::TakeTurn { app, for_secs, reason, by, run, skip, force, release } => {
+            Request::TakeTurn { app, for_secs, reason, by, run, skip, force, release, quick } => {
                 let maint = MaintRequest {
                     scope: Scope { node: None, app: app.as_deref() },
                     time: Duration::from_secs(for_secs.unwrap_or(control::MAINT_SECS)),
@@ -59,12 +59,12 @@ impl Agent {
                 self.answer_turn(
                     now,
                     client,
-                    &TurnRequest { maint, run, skip: &skip.unwrap_or_default(), force, release },
+                    &TurnRequest { maint, run, skip: &skip.unwrap_or_default(), force, release, quick },
                 )?;
             }
-            Request::KeepTurn { run, app, secs, lapse } => {
+            Request::KeepTurn { run, app, secs, lapse, serves } => {
                 let until = now + Duration::from_secs(secs.min(control::MAINT_SECS));
-                let kept = self.keep_turn(now, Lease { run, app: app.map(Into::into), until, lapse });
+                let kept = self.keep_turn(now, Lease { run, app: app.map(Into::into), until, lapse }, serves);
                 self.reply(client, reply_line(&kept));
             }
             Request::CancelTurn { app } => {

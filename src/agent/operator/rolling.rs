@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use super::turn_state::{self, Before, Turn, Work};
+use super::turn_state::{self, Before, PLACES_KEPT, Places, Turn, Work};
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
 use crate::agent::operator::claim::Claim;
@@ -21,7 +21,7 @@ use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
 use crate::membership::{Member, State, Target};
 use crate::safety::ranking::Instance;
 use crate::safety::ranking::site::{can_do_without, relieves};
-use crate::safety::ranking::tags::has_reported_strain;
+use crate::safety::ranking::tags::{KeptPlace, has_reported_strain};
 use crate::safety::{MinUp, Reason, copies};
 use crate::tags::Name;
 use crate::text::duration;
@@ -35,11 +35,12 @@ const ASKING: &str = "asking the other servers";
 
 pub struct TurnRequest<'a> {
     pub maint: MaintRequest<'a>,
-    /// These four are as in `Request::TakeTurn`.
+    /// These five are as in `Request::TakeTurn`.
     pub run: Option<u64>,
     pub skip: &'a [String],
     pub force: bool,
     pub release: bool,
+    pub quick: bool,
 }
 
 impl TurnRequest<'_> {
@@ -234,6 +235,8 @@ impl Agent {
             lapse: Lapse::Cancel,
         });
 
+        self.keep_places(now, asked);
+
         for entry in &entries {
             self.emit(event_text::maint_on(now, entry, &self.identity.node));
         }
@@ -242,6 +245,20 @@ impl Agent {
         Ok(format!(
             "it is this server's turn for {time}, or until it is up after a reboot, or until `picored maint off`"
         ))
+    }
+
+    /// Notes the apps whose only published server this is, so that the turn does not move them.
+    fn keep_places(&mut self, now: Instant, asked: &TurnRequest) {
+        let earlier = self.operator.overrides.places.take().map(|places| places.apps).unwrap_or_default();
+        let has_place = |(own, app): &(&OwnApp, &AppDecision)| {
+            let is_published = app.has_jobs && app.overall.desires(&self.identity.node);
+            own.policy.has_primary() && (is_published || earlier.contains(&app.name))
+        };
+        let apps =
+            self.served(asked.maint.scope.app).filter(has_place).map(|(_, app)| app.name.clone()).collect();
+
+        let how = if asked.quick { KeptPlace::Stays } else { KeptPlace::Serves };
+        self.operator.overrides.places = Some(Places { apps, how, until: now + PLACES_KEPT });
     }
 
     /// The apps that this node serves, or only the named one.

@@ -2,11 +2,14 @@
 
 use core::time::Duration;
 
-use super::turn_state::{Before, Stage};
+use super::turn_state::{Before, PLACES_KEPT, Stage};
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::{Lease, Override};
+use crate::check::AppState;
 use crate::control::{Lapse, TurnKept};
+use crate::safety::addresses::has_node;
+use crate::safety::ranking::tags::KeptPlace;
 use crate::time::Instant;
 
 /// `maint run` ignores a result from the first second after its command.
@@ -15,7 +18,7 @@ const CHECK_AFTER: Duration = Duration::from_secs(2);
 const CHECK_SPACING: Duration = Duration::from_millis(150);
 
 impl Agent {
-    pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease) -> TurnKept {
+    pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease, serves: bool) -> TurnKept {
         let overrides = &mut self.operator.overrides;
         if overrides.lease.as_ref().is_some_and(|current| current.run != lease.run) {
             return TurnKept { is_held: false, needed: None };
@@ -25,12 +28,18 @@ impl Agent {
             self.store.note_change();
         }
 
-        // The command has just ended, and the server need not stay out for a whole interval.
-        if lease.lapse == Lapse::Return
-            && overrides.lease.as_ref().is_some_and(|current| current.lapse == Lapse::Fail)
-        {
+        // The command has ended, and the server need not stay out for a whole interval.
+        if lease.lapse == Lapse::Return {
             for (own, count) in self.apps.iter_mut().zip(0..) {
                 own.app.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
+            }
+        }
+
+        if let Some(places) = &mut overrides.places {
+            places.until = lease.until + PLACES_KEPT;
+            if places.how == KeptPlace::Serves && !serves {
+                places.how = KeptPlace::Returns;
+                self.dirty = true;
             }
         }
 
@@ -50,6 +59,7 @@ impl Agent {
 
     pub(super) fn expire_lease(&mut self, now: Instant) {
         let Some(lease) = self.operator.overrides.lease.take_if(|lease| lease.until <= now) else { return };
+        self.dirty |= self.operator.overrides.places.is_some();
         let app = lease.app.as_deref();
         match lease.lapse {
             Lapse::Cancel => self.cancel_turn(now, app),
@@ -71,6 +81,23 @@ impl Agent {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
         }
+    }
+
+    /// Stops keeping the place of each app that has it back, or has a better server.
+    pub(crate) fn release_places(&mut self) {
+        let overrides = &mut self.operator.overrides;
+        let Some(mut places) = overrides.places.take() else { return };
+
+        for (own, app) in self.apps.iter().zip(&self.decisions) {
+            let me = &self.identity.node;
+            let is_published = own
+                .shared_record(&self.delivery)
+                .is_none_or(|record| record.certain && has_node(record.addresses(), me));
+            if own.state() == AppState::Up && (is_published || app.overall.is_backup(me)) {
+                places.apps.retain(|name| *name != app.name);
+            }
+        }
+        overrides.places = Some(places).filter(|places| !places.apps.is_empty());
     }
 
     pub(super) fn end_work(&mut self, now: Instant, app: Option<&str>, failure: Option<&str>) {

@@ -1,5 +1,21 @@
 //! The state of one app's turn.
 
+use core::time::Duration;
+
+use crate::safety::ranking::tags::KeptPlace;
+use crate::time::Instant;
+
+/// For a reboot and the checks. After a longer absence, the standby has the newer data.
+pub const PLACES_KEPT: Duration = Duration::from_secs(600);
+
+/// The apps whose only published server this was when its turn began. They outlast the turn until it is published again.
+#[derive(Clone, Debug)]
+pub struct Places {
+    pub apps: Vec<Box<str>>,
+    pub how: KeptPlace,
+    pub until: Instant,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Turn {
     pub work: Work,

@@ -106,7 +106,8 @@ fn policy(policy: &AppPolicy) -> String {
     let port = verify.map_or(0, |addr| addr.port());
     let backup = policy.backup.as_ref().map(|it| format!("{} {}", it.publish_max, it.prefer.join(" ")));
     let (hold_up, outside) = (policy.hold_up.as_millis() as u64, policy.outside.is_some_and(|it| it.removes));
-    format!("{min_up};{all_down};{port};{hold_up};{outside};{}", backup.unwrap_or_default())
+    let standby = if policy.has_read_only_standby() { ";read-only" } else { "" };
+    format!("{min_up};{all_down};{port};{hold_up};{outside};{}{standby}", backup.unwrap_or_default())
 }
 
 /// Compares the running members. One that lacks a handler, an app or the whole tag is not compared in that.

@@ -6,13 +6,17 @@ use crate::agent::OwnApp;
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
-use crate::safety::hand_over::{Mark, Protection, mark, takers};
+use crate::safety::addresses::has_instance;
+use crate::safety::hand_over::{LAST_VISITORS, Local, Mark, Protection, mark, refuses_writes, takers};
 use crate::text::printable;
 use crate::time::{Instant, earliest};
 
 /// While a site needs watching, the pause begins with the first and doubles up to the second.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// After an app's name, a further line of both jobs: its writes are to be refused, or a test write was.
+pub const READ_ONLY: &str = "\tread-only";
 
 names! {
     /// Both have one line for each app, with tabs between its fields.
@@ -35,6 +39,8 @@ pub struct HandOver {
     written: Option<u32>,
     /// They could not be written.
     are_marks_stale: bool,
+    /// This server has become a read-only standby, which can be tested once the marks say so.
+    tests_next_marks: bool,
 }
 
 impl HandOver {
@@ -46,6 +52,7 @@ impl HandOver {
             running: Vec::new(),
             written: None,
             are_marks_stale: false,
+            tests_next_marks: false,
         }
     }
 
@@ -68,12 +75,16 @@ impl HandOver {
                     self.read_result(now, own, output);
                 }
                 self.has_plan = !output.is_empty();
-                if !self.has_plan {
+                let lacks_proof = apps.iter().any(|own| own.standby.lacks_proof());
+                if !self.has_plan && !lacks_proof {
                     return;
                 }
                 self.written = None;
 
-                if !self.are_marks_stale && !apps.iter().any(|own| own.hand_over.needs_watching()) {
+                if !self.are_marks_stale
+                    && !lacks_proof
+                    && !apps.iter().any(|own| own.hand_over.needs_watching())
+                {
                     self.test_at = earliest([self.test_at, Some(now + PAUSE_MAX)]);
                     self.pause = PAUSE_MIN;
                     return;
@@ -82,6 +93,9 @@ impl HandOver {
             (_, None) => {
                 for own in apps.iter_mut() {
                     own.hand_over.handle_failure(now);
+                    if job == HandOverJob::Prove {
+                        own.standby.handle_test(now, false);
+                    }
                 }
             }
         }
@@ -96,6 +110,12 @@ impl HandOver {
         let found = fields.next().and_then(Protection::parse).unwrap_or_default();
         let protection = if found.works() && self.are_marks_stale { Protection::Broken } else { found };
         own.hand_over.handle_test(now, protection, fields.next().is_some());
+
+        // A web server that is stopped takes no write either, and has an alarm of its own.
+        let has_refused = output.lines().any(|line| line.strip_suffix(READ_ONLY) == Some(own.name()));
+        if has_refused || !(self.tests_next_marks || own.app.has_just_failed()) {
+            own.standby.handle_test(now, has_refused);
+        }
     }
 
     /// Returns the input for [`HandOverJob::Mark`], if that is to start.
@@ -110,8 +130,14 @@ impl HandOver {
 
         for (own, app) in apps.iter_mut().zip(decisions) {
             let Some(local) = app.instance(me) else { continue };
-            let mark = mark(local, own.app.findings(), &app.instances, &own.policy);
+            if app.published.as_ref().is_some_and(|set| has_instance(set, local)) {
+                own.hand_over.visited_until = now + LAST_VISITORS;
+            }
+            let facts = Local { checks: own.app.findings(), has_visitors: now < own.hand_over.visited_until };
+            let mark = mark(local, facts, &app.instances, &own.policy, &app.overall);
             let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
+            self.tests_next_marks |=
+                own.standby.set_role(own.policy.has_read_only_standby() && !local.is_only_writer);
             if !self.has_plan {
                 continue;
             }
@@ -120,7 +146,7 @@ impl HandOver {
                 self.test_soon(now);
             }
 
-            let takers = takers(local, &app.instances, &app.overall);
+            let takers = takers(local, &app.instances, &own.policy, &app.overall);
             if takers.is_empty() || own.app.has_just_failed() || local.fault.is_some() {
                 own.hand_over.excuse();
             }
@@ -131,10 +157,20 @@ impl HandOver {
                 marks.extend(["\t", &printable(node)]);
             }
             marks.push('\n');
+            if refuses_writes(local, &own.policy) {
+                marks.extend([own.name(), READ_ONLY, "\n"]);
+            }
         }
 
         let hash = Some(Fnv::start().write(marks.as_bytes()).hash());
-        if marks.is_empty() || hash == self.written || self.running.contains(&HandOverJob::Mark) {
+        if self.running.contains(&HandOverJob::Mark) {
+            return None;
+        }
+        if marks.is_empty() || hash == self.written {
+            if self.tests_next_marks && self.running.is_empty() {
+                self.tests_next_marks = false;
+                self.test_soon(now);
+            }
             return None;
         }
         self.written = hash;

@@ -67,6 +67,9 @@ objects! {
         /// The number of the last failure of each app that has backups.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub last_failures: Vec<(Rc<str>, u64)>,
+        /// The term of each app whose only writer this server is.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub terms: Vec<(Rc<str>, u64)>,
         /// The strain of each local app that has one.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub strains: Vec<(Box<str>, Box<str>)>,
@@ -111,6 +114,8 @@ struct Saving<'a> {
     out_since: Vec<(Rc<str>, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     last_failures: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    terms: Vec<(Rc<str>, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     strains: Vec<(&'a str, &'static str)>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -190,6 +195,7 @@ impl Saved {
             self.delivery.drop_own();
             self.started_apps = None;
             self.last_failures.clear();
+            self.terms.clear();
             self.strains.clear();
             self.packet_loss = None;
             self.own_addresses.clear();
@@ -269,6 +275,7 @@ impl Agent {
         for own in &mut self.apps {
             let found = saved.last_failures.iter().find(|(app, _)| **app == *own.name());
             own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
+            own.term.0 = saved.terms.iter().find(|(app, _)| **app == *own.name()).map(|&(_, term)| term);
             if let Some((_, copy)) = saved.copies.iter().find(|(app, _)| **app == *own.name()) {
                 own.copy = OwnCopy::restore(copy);
                 own.copy.known_lead =
@@ -346,6 +353,7 @@ impl Agent {
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
             last_failures: self.apps.iter().filter_map(numbered).collect(),
+            terms: self.apps.iter().filter_map(|own| Some((own.name().into(), own.term.0?))).collect(),
             strains: self
                 .apps
                 .iter()

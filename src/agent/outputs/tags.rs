@@ -87,6 +87,11 @@ pub fn own(
     for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
         let number = own.last_failure.number().to_string();
         hints.push(Name::LastFailure(own.name()).with(&number));
+        hints.extend(own.term.0.map(|term| Name::Writer(own.name()).with(&term.to_string())));
+        hints.extend(own.standby.lacks_proof().then(|| Name::Writable(own.name()).with("1")));
+        hints.extend(
+            turn_tag::kept_place(own, overrides).filter(|_| !withdrawn).map(|place| place.entry(own.name())),
+        );
     }
     for own in apps.iter().filter(|_| !withdrawn) {
         own.report().write(own.name(), &mut hints);

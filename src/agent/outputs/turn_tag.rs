@@ -5,6 +5,7 @@ use crate::agent::operator::overrides::{Override, Overrides};
 use crate::agent::operator::turn_state::Work;
 use crate::check::AppState;
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
+use crate::safety::ranking::tags::KeptPlace;
 use crate::tags::Entry;
 
 /// If commands for single apps have left them in different stages, the worst one is announced.
@@ -23,6 +24,22 @@ pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
         return Some(TurnTag { stage, apps }.entry());
     }
     None
+}
+
+/// What this server announces about its place in DNS. Whatever has gone wrong leaves only [`KeptPlace::Returns`].
+pub fn kept_place(own: &OwnApp, overrides: &Overrides) -> Option<KeptPlace> {
+    let places = overrides.places.as_ref().filter(|places| places.apps.contains(&own.app.config().name))?;
+    let turn = overrides.list().find(|entry| entry.is_turn_of(Some(own.name())));
+    let Some(turn) = turn.filter(|turn| overrides.lease.is_some() && !is_also_manual(turn, overrides)) else {
+        return Some(KeptPlace::Returns);
+    };
+
+    let holds = match places.how {
+        KeptPlace::Serves => own.can_serve() && !turn.has_failed(),
+        KeptPlace::Stays => own.can_serve() || own.hand_over.protection.works(),
+        KeptPlace::Returns => true,
+    };
+    Some(if holds { places.how } else { KeptPlace::Returns })
 }
 
 fn stage_of(entry: &Override) -> Option<Stage> {

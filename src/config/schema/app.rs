@@ -10,6 +10,7 @@ use crate::config::setting::{
 use crate::config::units::{hours, millis, secs};
 use crate::encoding::names::names;
 use crate::limits::{CHECKS_MAX, MEMBERS_MAX};
+use crate::safety::ranking::backup::Standby;
 
 pub static INTERVAL: Setting<App, Duration> = duration("interval", millis(100)..=hours(24)).default(secs(10));
 
@@ -53,6 +54,8 @@ pub static PUBLISH_MAX: Setting<App, Option<u64>> = number("publish_max", 1..=ME
 
 pub static PREFER: Setting<App, List> = set("prefer", 0..=MEMBERS_MAX, &texts(1..=300, Format::NodeName));
 
+pub static STANDBY: Setting<App, Standby> = word("standby", Standby::Writable.as_str());
+
 pub static PUBLISH: Setting<App, List> = top::PUBLISH.repeated();
 
 pub struct App;
@@ -78,6 +81,7 @@ impl Object for App {
         &ALL_DOWN.key,
         &PUBLISH_MAX.key,
         &PREFER.key,
+        &STANDBY.key,
         &PUBLISH.key,
     ];
 }

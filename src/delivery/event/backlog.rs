@@ -32,6 +32,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::NameRecovered,
     EventKind::CopyRecovered,
     EventKind::HandOverRecovered,
+    EventKind::StandbyRecovered,
 ];
 
 #[derive(Default)]

@@ -55,10 +55,13 @@ fn subscribes_to(config: &Config, kind: EventKind) -> bool {
 /// unasked. A handler with `group` gets each together with the event that this function returns.
 fn implied_by(kind: EventKind) -> Option<EventKind> {
     match kind {
-        EventKind::SiteDown | EventKind::SiteOverloaded | EventKind::HandOverFailing => {
-            Some(EventKind::AppDown)
+        EventKind::SiteDown
+        | EventKind::SiteOverloaded
+        | EventKind::HandOverFailing
+        | EventKind::StandbyWritable => Some(EventKind::AppDown),
+        EventKind::SiteRecovered | EventKind::HandOverRecovered | EventKind::StandbyRecovered => {
+            Some(EventKind::AppUp)
         }
-        EventKind::SiteRecovered | EventKind::HandOverRecovered => Some(EventKind::AppUp),
         EventKind::PacketLoss | EventKind::DiskFailing => Some(EventKind::NodeFailed),
         EventKind::PacketLossOver | EventKind::DiskRecovered => Some(EventKind::NodeJoined),
         _ => None,

@@ -4,7 +4,7 @@ use core::fmt;
 
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::delivery::inputs::server_status::{Contact, ServerStatus};
+use crate::delivery::inputs::server_status::{Contact, ServerStatus, StandIn};
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
 use crate::membership::State;
@@ -98,6 +98,11 @@ impl<'a> Server<'a> {
     /// Whether only `publish_max` keeps it out.
     pub fn is_backup(&self) -> bool {
         self.app.overall.is_backup(&self.instance.node)
+    }
+
+    /// The standby that DNS has instead, if this is the primary.
+    pub fn stand_in(&self) -> Option<StandIn<'a>> {
+        self.app.stand_in().filter(|standby| *standby.primary == *self.instance.node && self.is_removed())
     }
 
     /// Whether its site answers although its picored has failed.

@@ -42,6 +42,9 @@ names! {
         /// This node's hand-over of an app has worked and stays broken, or that is over.
         HandOverFailing = "hand-over-failing",
         HandOverRecovered = "hand-over-recovered",
+        /// This node is a read-only standby that does not refuse a test write, or that is over.
+        StandbyWritable = "standby-writable",
+        StandbyRecovered = "standby-recovered",
         /// A node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
@@ -98,6 +101,8 @@ impl EventKind {
             Self::CopyRecovered => (OwnApp, Up, Recovery(Self::CopyDiffers)),
             Self::HandOverFailing => (OwnApp, Up, Alarm(self)),
             Self::HandOverRecovered => (OwnApp, Up, Recovery(Self::HandOverFailing)),
+            Self::StandbyWritable => (OwnApp, Up, Alarm(self)),
+            Self::StandbyRecovered => (OwnApp, Up, Recovery(Self::StandbyWritable)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -177,6 +182,8 @@ impl EventKind {
             | Self::CopyRecovered
             | Self::HandOverFailing
             | Self::HandOverRecovered
+            | Self::StandbyWritable
+            | Self::StandbyRecovered
             | Self::PacketLoss
             | Self::PacketLossOver
             | Self::DiskFailing

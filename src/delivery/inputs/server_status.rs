@@ -3,10 +3,13 @@
 //! It is made after the choice, so it knows the holds. Unlike [`Instance::verdict`], which the safety rules read, it is
 //! not damped.
 
+use core::fmt;
+
 use super::world::AppDecision;
 use crate::check::Strain;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
+use crate::safety::hand_over::{is_out, takes_writes};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
 use crate::safety::ranking::{Instance, Rank, Verdict};
@@ -70,7 +73,36 @@ pub enum Placement {
     Out,
 }
 
+/// A standby that serves in place of the primary.
+pub struct StandIn<'a> {
+    pub node: &'a str,
+    pub primary: &'a str,
+    /// No server takes writes.
+    pub is_read_only: bool,
+}
+
+impl fmt::Display for StandIn<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let writes = if self.is_read_only { ", and refuses writes" } else { "" };
+        write!(f, "the standby {} serves instead of {}{writes}", self.node, self.primary)
+    }
+}
+
 impl AppDecision {
+    /// DNS has it, or the primary hands its visitors over to it.
+    pub fn stand_in(&self) -> Option<StandIn<'_>> {
+        let primary = self.primary.as_deref().filter(|_| self.has_jobs)?;
+        let hands_over = self.instance(primary).is_some_and(is_out);
+
+        let desired = self.overall.desired.as_deref()?.iter();
+        let backups = self.overall.backups.iter().map(|(address, _)| address).filter(|_| hands_over);
+        let mut servers = desired.chain(backups).filter_map(|address| self.instance(&address.node));
+        let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
+
+        let is_read_only = self.has_read_only_standby && !self.instances.iter().any(takes_writes);
+        Some(StandIn { node: &standby.node, primary, is_read_only })
+    }
+
     pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
         let hold = self.holds.iter().find(|(node, _)| *node == instance.node).map(|(_, hold)| *hold);
         let placement = if hold.is_some() {

@@ -24,7 +24,9 @@ pub struct World<'a> {
     pub may_act: Result<(), Reason>,
     /// When this node last got the right to act, after it was off, faulty or without quorum.
     pub acts_since: Option<Instant>,
-    /// Exactly half of the voters are alive, and the first by name is in the other half.
+    /// Exactly half of the voters are alive.
+    pub is_half: bool,
+    /// That, and the first by name is in the other half.
     pub is_later_half: bool,
     /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
     pub peers_withdraw: bool,
@@ -68,6 +70,9 @@ pub struct AppDecision {
     pub sites: Vec<(Rc<str>, bool)>,
     /// `publish_max` is set.
     pub has_backups: bool,
+    /// Only with `publish_max` 1.
+    pub primary: Option<Rc<str>>,
+    pub has_read_only_standby: bool,
     /// The result of the fence rule. The door stays open if this is empty.
     pub substitutes: Vec<Address>,
     /// Its ports on this node, unless it answers wrongly there.

@@ -27,6 +27,8 @@ pub struct Audit {
     /// Since when the answers have differed from that set.
     differs_since: Option<Instant>,
     runs: u32,
+    /// The last question followed no run, so its answer says nothing about the handler.
+    is_only_look: bool,
     pub fault: Option<Box<str>>,
 }
 
@@ -47,26 +49,31 @@ objects! {
     pub struct Finding {
         pub handler: Box<str>,
         pub difference: Option<Box<str>>,
+        /// No name has a published address any more, so no other node is half-way through its run.
+        pub is_displaced: bool,
         /// How long this provider may take, if it is known to be slow.
         pub patience_secs: u64,
     }
 }
 
 impl Audit {
-    /// The runner asks once after each run. So does a node that has found a fault, until that is over.
+    /// The runner asks once after each run. So does a node that has found a fault, until that is over. With
+    /// `looks`, the Resync rule wants an answer too.
     pub fn poll(
         &mut self,
         config: &Config,
         app: &AppDecision,
         record: &Record,
         is_runner: bool,
+        looks: bool,
     ) -> Option<Question> {
         if !is_audited(config) || !(is_runner || self.fault.is_some()) {
             *self = Self::default();
             return None;
         }
         let published = record.published.as_ref()?;
-        if !record.certain || record.generation == self.generation {
+        self.is_only_look = record.generation == self.generation;
+        if !record.certain || (self.is_only_look && !looks) {
             return None;
         }
 
@@ -92,6 +99,10 @@ impl Audit {
             self.runs = 0;
             return self.fault.take().is_some();
         };
+
+        if self.is_only_look {
+            return false;
+        }
 
         self.runs += 1;
         let lag = now.since(*self.differs_since.get_or_insert(now));

@@ -343,9 +343,29 @@ impl Job {
         if app.instances.iter().all(|it| !is_kept_out(it, &plan.desired)) {
             self.resync.handle_none_out();
         }
-        let due_at =
-            self.resync.due_at(config, pass.world, &self.state.key, self.replica.changed_at, &desired);
-        !config.resync.is_zero() && due_at.is_some_and(|at| pass.has_reached(at))
+        let due_at = self.resync.due_at(
+            config,
+            pass.world,
+            &self.state.key,
+            self.replica.changed_at,
+            &desired,
+            app.primary.as_deref(),
+        );
+        let is_displaced = self.is_displaced(pass, config, app, &desired);
+        !config.resync.is_zero() && (is_displaced || due_at.is_some_and(|at| pass.has_reached(at)))
+    }
+
+    fn is_displaced(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        desired: &[&Instance],
+    ) -> bool {
+        let has_primary =
+            desired.iter().any(|server| app.primary.as_ref() == Some(&server.node) && server.is_good());
+        let can_repair = self.is_runner && pass.world.may_act.is_ok() && audit::is_audited(config);
+        self.resync.watch(pass.now, pass.world.is_half && has_primary && can_repair)
     }
 
     /// Why this node must not make the run that is due.
@@ -449,6 +469,7 @@ impl Job {
         let current = Current { desired: plan.desired.clone(), call, has_change, removes, on_success };
         self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
+        self.resync.handle_run();
         self.due_since = None;
         self.verify.reset();
         if let Some(manual) = &mut self.manual {
@@ -517,8 +538,18 @@ impl Job {
 
     // Commands and queries.
 
-    pub(super) fn poll_audit(&mut self, config: &Config, world: &World<'_>) -> Option<Question> {
-        self.audit.poll(config, world.app(&self.app)?, &self.replica.record, self.is_runner)
+    pub(super) fn poll_audit(&mut self, pass: &mut Pass<'_>, config: &Config) -> Option<Question> {
+        let looks = self.resync.next_look().is_some_and(|at| pass.has_reached(at));
+        if looks {
+            self.resync.handle_look(pass.now);
+        }
+        self.audit.poll(config, pass.world.app(&self.app)?, &self.replica.record, self.is_runner, looks)
+    }
+
+    /// Returns whether a fault of the Audit rule has begun or ended.
+    pub(super) fn handle_finding(&mut self, now: Instant, finding: &audit::Finding) -> bool {
+        self.resync.handle_answer(finding.is_displaced);
+        self.audit.handle_finding(now, finding)
     }
 
     /// `picored sync`: runs here and now, whichever node is the runner. `force` also lifts `max_remove`.

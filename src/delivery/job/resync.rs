@@ -5,6 +5,9 @@
 //! after this node got the right to act. Once all members are back, their records show what they wrote.
 //!
 //! The same schedule follows the removal of a server, because a push of the whole zone would bring it back.
+//!
+//! In a cut, the standby keeps publishing itself, because the primary may be dead. So the primary watches DNS, and takes
+//! its name back at once. It does that only once between two scheduled runs, in case both sides think they have the primary.
 
 use core::time::Duration;
 
@@ -20,9 +23,15 @@ const PAUSE: Duration = Duration::from_secs(60);
 const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
+/// How often a primary looks at DNS while the runs are frequent, and afterwards.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+const LOOK_LATER_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub struct Resync {
+    lookout: Lookout,
+    /// The last answer of the name servers lacked the published set. They may only lag.
+    was_displaced: bool,
     /// Set while a server is missing or out.
     planned: Option<Planned>,
     /// When the published set last lost an address, while a server is out.
@@ -37,7 +46,53 @@ struct Planned {
     is_frequent: bool,
 }
 
+/// The primary's watch over its name.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Lookout {
+    #[default]
+    Off,
+    Watching {
+        next_look: Instant,
+    },
+    /// A run is due.
+    Displaced,
+    /// That run has begun.
+    Spent,
+}
+
 impl Resync {
+    /// When the name servers are to be asked next.
+    pub fn next_look(&self) -> Option<Instant> {
+        if let Lookout::Watching { next_look } = self.lookout { Some(next_look) } else { None }
+    }
+
+    pub fn handle_look(&mut self, now: Instant) {
+        let pause = if self.is_repair() { LOOK_EVERY } else { LOOK_LATER_EVERY };
+        self.lookout = Lookout::Watching { next_look: now + pause };
+    }
+
+    pub fn handle_answer(&mut self, is_displaced: bool) {
+        if is_displaced && !self.was_displaced && self.next_look().is_some() {
+            self.lookout = Lookout::Displaced;
+        }
+        self.was_displaced = is_displaced;
+    }
+
+    pub fn handle_run(&mut self) {
+        self.lookout = if self.lookout == Lookout::Displaced { Lookout::Spent } else { Lookout::Off };
+    }
+
+    /// Returns whether a run is due, because the other half has taken the primary's name.
+    pub fn watch(&mut self, now: Instant, is_primary_in_half: bool) -> bool {
+        if !is_primary_in_half {
+            self.lookout = Lookout::Off;
+            self.was_displaced = false;
+        } else if self.lookout == Lookout::Off {
+            self.lookout = Lookout::Watching { next_look: now };
+        }
+        self.lookout == Lookout::Displaced
+    }
+
     pub fn handle_removal(&mut self, now: Instant) {
         self.removed_at = Some(now);
     }
@@ -55,6 +110,7 @@ impl Resync {
         key: &str,
         last: Instant,
         desired: &[&Instance],
+        primary: Option<&str>,
     ) -> Option<Instant> {
         let planned = self.planned.take().filter(|planned| planned.after == last).map(|planned| planned.at);
         // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
@@ -66,10 +122,11 @@ impl Resync {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
         };
-        let longest = if world.is_later_half { config.later_half_resync } else { config.resync };
+        let is_later_half = is_later_half(world, primary);
+        let longest = if is_later_half { config.later_half_resync } else { config.resync };
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // A further loss restarts the schedule, but must not postpone its next run.
-        let at = earliest([at_once, planned, Some(scheduled(since, last, longest, world.is_later_half))])?;
+        let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;
         self.planned = Some(Planned { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
         // Broken servers must not replace the healthy ones that the other side may have published.
         (doubted.is_none() || desired.iter().any(|it| it.is_good())).then_some(at)
@@ -78,6 +135,14 @@ impl Resync {
     /// Whether the run that [`Resync::due_at`] has planned is one of the frequent ones.
     pub fn is_repair(&self) -> bool {
         self.planned.is_some_and(|planned| planned.is_frequent)
+    }
+}
+
+/// The later half runs less often, so that is the standby's. A third server that has failed says nothing about the halves.
+fn is_later_half(world: &World<'_>, primary: Option<&str>) -> bool {
+    match primary {
+        Some(primary) if world.is_half && world.members.len() == 2 => primary != world.node,
+        _ => world.is_later_half,
     }
 }
 

@@ -59,6 +59,7 @@ impl<'a> OutageLists<'a> {
             insert(&mut self.outages, outage);
         }
 
+        site_incidents.extend(rows.first().into_iter().flat_map(|site| times_on_standby(site, from, now)));
         for incident in site_incidents {
             insert(&mut self.incidents, incident);
         }
@@ -115,6 +116,7 @@ impl<'a> Outage<'a> {
         self.began.abs_diff(other.began) <= margin
             && self.node == other.node
             && self.state.fails() == other.state.fails()
+            && self.state.is_standby() == other.state.is_standby()
             && !self.apps.contains(&other.apps[0])
     }
 
@@ -157,6 +159,21 @@ fn outages_of(row: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     runs.map(|run| Outage::new(row, run, now)).filter(|outage| !outage.is_rounding()).collect()
 }
 
+/// Each is listed as read-only for as long as it was that, if at all.
+fn times_on_standby(site: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
+    let spans =
+        Vec::from_iter(site.spans_between(from, now).filter(|span| span.observation.state.is_standby()));
+    let mut times = Vec::new();
+
+    for run in spans.chunk_by(|a, b| a.to == b.from) {
+        let worst = run.iter().map(|span| span.observation.state).max().unwrap_or(State::OnStandby);
+        let parts = run.split(|span| span.observation.state != worst).filter(|part| !part.is_empty());
+        times.extend(parts.map(|part| Outage { state: worst, ..Outage::new(site, part, now) }));
+    }
+    times.retain(|time| !time.is_rounding());
+    times
+}
+
 /// A lasting fault in the middle of partial failures is an outage of its own.
 fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
     if !has_lasting_strain(run) {
@@ -187,7 +204,11 @@ fn has_lasting_strain(spans: &[Span]) -> bool {
 
 /// A reboot in maintenance counts only if it has cost visitors.
 fn is_trouble(row: &Row, span: Span) -> bool {
-    if span.observation.state.is_planned() { lost_ms(row, span) > 0 } else { !span.observation.is_healthy() }
+    if span.observation.state.is_planned() {
+        lost_ms(row, span) > 0
+    } else {
+        !span.observation.is_healthy() && !span.observation.state.is_standby()
+    }
 }
 
 fn is_worth_listing(spans: &[Span]) -> bool {

@@ -56,7 +56,7 @@ struct Bar<'a> {
     app: &'a str,
     node: &'a str,
     state: &'static str,
-    /// The same, but it tells "overloaded" and "flaky" from "partly down".
+    /// The same, but it also has "overloaded", "flaky", "read-only" and "on its standby".
     condition: &'static str,
     uptime: [Option<f64>; PERIODS.len()],
     days: Vec<BarSum>,
@@ -138,7 +138,7 @@ fn current_state(row: &Row, servers: &[Row], now: u32) -> Option<State> {
 
     Some(match row.observation_before(now)?.state {
         State::Up if has_published_fault => State::PartlyDown,
-        state @ (State::Overloaded | State::Flaky) => state,
+        state @ (State::Overloaded | State::Flaky | State::OnStandby | State::ReadOnly) => state,
         state => drawn_state(state),
     })
 }
@@ -149,9 +149,9 @@ fn is_fault(state: State) -> bool {
 
 fn drawn_state(state: State) -> State {
     match state {
-        State::Recovered => State::Up,
+        State::Recovered | State::OnStandby => State::Up,
         State::Off => State::Maintenance,
-        State::Overloaded | State::Flaky => State::PartlyDown,
+        State::Overloaded | State::Flaky | State::ReadOnly => State::PartlyDown,
         state => state,
     }
 }

@@ -361,3 +361,18 @@ proptest! {
         prop_assert!(serde_json::to_string(&page::PageData::new(&history, now, 0)).is_ok());
     }
 }
+
+#[test]
+fn a_time_on_the_standby_is_stored_as_up_and_survives_an_older_peer() {
+    let line = "web\t\t0\t\t10 20 2 0 0 0 20 30 2 0 0 0 \t10 20 2 0 0 1 0 20 30 2 0 0 2 0 \n";
+    let from_version_0_7 = "web\t\t0\t\t10 20 2 0 0 1 20 30 2 0 0 2 \t10 20 2 0 0 1 0 20 30 2 0 0 2 0 \n";
+
+    for text in [line, from_version_0_7] {
+        let row = Row::parse(text).unwrap();
+        assert_eq!(
+            Vec::from_iter(row.spans.iter().map(|span| span.observation.state)),
+            [State::OnStandby, State::ReadOnly]
+        );
+        assert_eq!(row.to_string(), line);
+    }
+}

@@ -4,14 +4,24 @@ use std::rc::Rc;
 
 use super::instance::Instance;
 use super::verdict::Rank;
+use crate::encoding::names::names;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::{Decision, Reason, steadiness};
 
-/// An app's `publish_max` and `prefer`.
+/// An app's `publish_max`, `prefer` and `standby`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
     pub publish_max: usize,
     pub prefer: Vec<Box<str>>,
+    pub standby: Standby,
+}
+
+names! {
+    /// Whether other servers than the primary take writes.
+    pub enum Standby {
+        Writable = "writable",
+        ReadOnly = "read-only",
+    }
 }
 
 /// A server's claim to a place. The fields are compared in this order, and the smallest claim wins.
@@ -22,13 +32,25 @@ struct Precedence {
     /// Case `backup-broken`: among the broken servers that the choice has left, a published one keeps its place.
     is_useless_switch: bool,
     is_impaired: bool,
+    /// Case `promoted`: a promoted server comes first, even if this node's file is from before that.
+    is_read_only: bool,
     place_in_prefer: usize,
+    /// Case `turn-returns`: the only published server gets its place back after its turn.
+    has_no_kept_place: bool,
     is_newcomer: bool,
     last_failure: u32,
     node: Rc<str>,
 }
 
 impl Backup {
+    pub fn new(publish_max: usize, prefer: Vec<Box<str>>) -> Self {
+        Self { publish_max, prefer, standby: Standby::Writable }
+    }
+
+    pub fn named_primary(&self) -> Option<&str> {
+        self.prefer.first().filter(|_| self.publish_max == 1).map(|name| &**name)
+    }
+
     /// Moves the surplus servers from the desired set to `decision.backups`, the best first.
     ///
     /// `usable` are the addresses that the rules before min_up would publish.
@@ -52,6 +74,8 @@ impl Backup {
                 is_broken: !is_usable,
                 is_useless_switch: !is_usable && !is_incumbent,
                 is_impaired,
+                is_read_only: !server.is_some_and(|server| server.is_only_writer),
+                has_no_kept_place: server.is_none_or(|server| server.place.is_none()),
                 place_in_prefer: self
                     .prefer
                     .iter()

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::instance::{Instance, Probe};
 use super::site::can_do_without;
+use super::tags::KeptPlace;
 use crate::check::AppState;
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
@@ -109,6 +110,10 @@ impl Chooser<'_> {
             }
             (State::Alive | State::Suspect, AppState::Unknown) => {
                 Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
+            }
+            // Case `quick-turn`: the only published server stays in a quick turn, and hands its visitors over.
+            (_, AppState::Maint) if instance.keeps_place(KeptPlace::Stays) => {
+                Choice::Hold(Reason::QuickTurn { node: instance.node.clone() }, None)
             }
             (State::Dead, AppState::Up | AppState::Unknown) => self.choose_failed(instance),
             _ => Choice::Remove,

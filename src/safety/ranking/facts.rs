@@ -39,6 +39,11 @@ impl Ranking<'_> {
             announced.retain(|server| !server.has_dropped);
         }
 
+        let writer = self.only_writer();
+        for server in &mut announced {
+            server.is_only_writer = writer == Some(&*server.node);
+        }
+
         let versions = announced.iter().map(|server| self.version_of(server));
         let newest = versions.fold(Version::default(), Version::newest);
         announced.into_iter().map(|server| self.with_evidence(server, newest, memory)).collect()

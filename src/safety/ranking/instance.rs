@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
-use super::tags::{Latest, SelfReport};
+use super::tags::{KeptPlace, Latest, SelfReport};
 use super::verdict::{Rank, Verdict};
 use crate::check::{AppState, Strain};
 use crate::membership::{Absences, Knowledge, Member, State};
@@ -28,6 +28,7 @@ pub struct Instance {
     pub withdrawn_by: Option<Box<str>>,
     /// Its server has the turn for a release or a reboot.
     pub has_turn: bool,
+    pub(in crate::safety) place: Option<KeptPlace>,
     /// When the member entered its state.
     pub since: Instant,
     pub absences: Absences,
@@ -41,6 +42,8 @@ pub struct Instance {
 
     // The rest is this node's evidence, from `facts.rs`.
     pub fault: Option<Fault>,
+    /// It is the primary, and the standbys are read-only.
+    pub is_only_writer: bool,
     /// Another server has a newer copy of the site.
     pub(in crate::safety) is_behind: bool,
     /// Any handler may have published it.
@@ -148,13 +151,23 @@ impl Instance {
             && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Failing | Latest::Busy))
     }
 
+    /// Whether it counts as up, but its last check has failed or its node is suspected.
+    pub(in crate::safety) fn may_have_failed(&self) -> bool {
+        self.member == State::Suspect || self.report.latest == Some(Latest::JustFailed)
+    }
+
+    /// Maintenance that another node has set ends what a turn has kept.
+    pub(in crate::safety) fn keeps_place(&self, place: KeptPlace) -> bool {
+        self.place == Some(place) && self.withdrawn_by.is_none()
+    }
+
     /// Whether it has no verdict yet, as during `grace`, and its last check has failed.
     pub fn fails_to_start(&self) -> bool {
         self.awaits_check() && !self.in_maintenance() && self.report.latest == Some(Latest::JustFailed)
     }
 
     /// Whether it counts as down, but its checks pass again.
-    pub(super) fn is_recovering(&self) -> bool {
+    pub(in crate::safety) fn is_recovering(&self) -> bool {
         match self.verdict() {
             Verdict::Recovered | Verdict::Flapping => true,
             Verdict::Failing | Verdict::Down => self.report.latest == Some(Latest::Passing),
@@ -296,6 +309,7 @@ impl Instance {
         Some(Self {
             forced,
             has_turn: tags.has(Name::Until),
+            place: KeptPlace::read(member, app),
             untried: word == view::UNTRIED && member.heard,
             last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
             old_address: has_moved.then_some(gossip),
@@ -319,6 +333,8 @@ impl Instance {
             has_dropped: false,
             withdrawn_by: None,
             has_turn: false,
+            place: None,
+            is_only_writer: false,
             since: member.since,
             absences: member.absences,
             last_failure: None,

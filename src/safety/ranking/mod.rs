@@ -7,6 +7,7 @@ pub(super) mod choice;
 mod facts;
 mod instance;
 mod outage;
+pub mod primary;
 mod publish;
 pub mod site;
 pub mod standing;
@@ -71,6 +72,7 @@ pub struct Memory {
     /// The site was overloaded in the last pass.
     pub is_overloaded: bool,
     outage: outage::LastOutage,
+    pub primary: Option<Rc<str>>,
     /// For max_remove, by handler.
     removals: Vec<(Box<str>, History)>,
 }
@@ -98,6 +100,7 @@ impl Ranking<'_> {
         differing.shrink_to_fit();
         let drop_at = memory.drop_is_intended_at.filter(|at| *at > self.now);
         overall.until = earliest([overall.until, drop_at, memory.outage.deadline()]);
+        memory.primary = self.primary(&servers, &overall, memory);
 
         Ranked { need, site, servers, overall, differing }
     }

@@ -82,6 +82,28 @@ fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> 
 }
 
 names! {
+    /// `w.t.APP`: the server was the only published one when its turn began, and keeps that place.
+    pub enum KeptPlace {
+        /// It has left DNS, and takes the standby's visitors until its command begins.
+        Serves = "serves",
+        /// The turn is quick, so it stays in DNS.
+        Stays = "stays",
+        /// It is published again as soon as it is up.
+        Returns = "returns",
+    }
+}
+
+impl KeptPlace {
+    pub(super) fn read(member: &Member, app: &str) -> Option<Self> {
+        Self::parse(member.tags().get(Name::Place(app)).filter(|_| member.state.is_running())?)
+    }
+
+    pub fn entry(self, app: &str) -> Entry {
+        Name::Place(app).with(self.as_str())
+    }
+}
+
+names! {
     /// `w.o.NODE`: why the runner holds that server out. A node does not see its own absences, so its reports and its
     /// copy rule need to be told.
     pub enum HeldOut {

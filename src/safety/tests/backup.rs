@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::tags::KeptPlace;
 use AppState::{Down, Unknown, Up};
 
 fn at_most(publish_max: usize, prefer: &[&str]) -> AppPolicy {
     let prefer = prefer.iter().map(|&name| name.into()).collect();
-    AppPolicy { backup: Some(Backup { publish_max, prefer }), ..keep_one() }
+    AppPolicy { backup: Some(Backup::new(publish_max, prefer)), ..keep_one() }
 }
 
 fn alive(states: &[AppState]) -> Vec<Instance> {
@@ -81,5 +82,28 @@ fn the_name_decides_while_an_older_version_runs() {
         instances[0].last_failure = Some(1);
         instances[1].last_failure = Some(0);
         assert_eq!(decide(&instances, Some(&set(&[3])), &at_most(1, &[])).desired, Some(set(&[expected])));
+    }
+}
+
+#[test]
+fn a_promoted_server_comes_before_the_one_that_the_file_prefers() {
+    let mut servers = alive(&[Up, Up]);
+    servers[1].is_only_writer = true;
+    assert_eq!(decide(&servers, Some(&set(&[1])), &at_most(1, &["n1"])).desired, Some(set(&[2])));
+}
+
+#[test]
+fn a_turn_keeps_the_place_of_the_only_published_server() {
+    for (state, place, published, expected) in [
+        (AppState::Maint, KeptPlace::Stays, 2, 2),
+        (AppState::Maint, KeptPlace::Stays, 1, 1),
+        (AppState::Maint, KeptPlace::Serves, 2, 1),
+        (Up, KeptPlace::Returns, 1, 2),
+        (Down, KeptPlace::Returns, 1, 1),
+    ] {
+        let mut servers = alive(&[Up, state]);
+        servers[1].place = Some(place);
+        let decision = decide(&servers, Some(&set(&[published])), &at_most(1, &[]));
+        assert_eq!(decision.desired, Some(set(&[expected])), "{state} {place}");
     }
 }

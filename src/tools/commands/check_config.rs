@@ -169,9 +169,12 @@ fn summary(path: &Path, config: &Config) -> String {
             count => format!("{count} checks"),
         };
         out += &format!("  app       {name}: {checks}\n");
-        if let Some(Backup { publish_max, prefer }) = &app.policy.backup {
+        if let Some(Backup { publish_max, prefer, .. }) = &app.policy.backup {
             let order = if prefer.is_empty() { "none".into() } else { prefer.join(", ") };
             out += &format!("            publishes at most {publish_max}; preferred: {order}\n");
+        }
+        if app.policy.has_read_only_standby() {
+            out += "            only the first of those takes writes\n";
         }
         if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
             out += &format!("            {hint}\n");
@@ -265,7 +268,7 @@ mod tests {
         "members": ["fra1"], "forget_after": "5h", "state": "/s/state.json", "control": "/c.sock",
         "apps": {
           "db": { "checks": [], "all_down": ["203.0.113.9"], "min_up": "50%", "grace": "1s", "hold_up": "2s",
-            "verify": "tcp://{addr}:1", "outside": "warn", "publish_max": 2,
+            "verify": "tcp://{addr}:1", "outside": "warn", "publish_max": 1, "standby": "read-only",
             "untested_names": ["mail.a.test"], "prefer": ["fra1"] },
           "web": { "interval": "9s", "timeout": "4s", "rise": 3, "fall": 4, "checks": [
             { "http": "http://[::1]:81/x?y", "host": "h", "status": [204], "body_equals": "" },

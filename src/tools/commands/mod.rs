@@ -70,6 +70,10 @@ pub enum Command {
     Holds {
         app: String,
     },
+    /// The same for being its primary.
+    IsPrimary {
+        app: String,
+    },
     /// Shows the uptime, or writes the data of a private page.
     Uptime {
         page: Option<String>,
@@ -120,6 +124,7 @@ pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) 
         Command::Keygen { from_raw } => {
             print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
         }
+        Command::IsPrimary { app } => requests::is_primary(&common.control_socket(), app),
         Command::Holds { app } => requests::holds(&common.control_socket(), app),
         Command::Prometheus => requests::prometheus(&common.control_socket(), config),
         Command::Uptime { page: None } => {

@@ -44,6 +44,9 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
         labelled(out, "  DNS", answer);
     }
     optional(out, "  safety", app.guard.as_ref());
+    if let Some(primary) = &app.primary {
+        labelled(out, "  primary", primary);
+    }
     if let Some(holds) = app.holds {
         labelled(out, "  holds", if holds { "yes, on this server" } else { "not on this server" });
     }
@@ -168,6 +171,7 @@ mod tests {
             site: Word::other("degraded"),
             not_served: false,
             holds: None,
+            primary: None,
             name: "web".into(),
             guard: Some("only 1 of at least 2 up: nothing is removed".into()),
             addresses: vec![address],

@@ -104,6 +104,18 @@ pub fn holds(socket: &Path, app: String) -> u8 {
     exit::REFUSED
 }
 
+/// Only a known standby gets [`exit::REFUSED`], because a script may overwrite that server's data.
+pub fn is_primary(socket: &Path, app: String) -> u8 {
+    match reply_to(socket, &Request::Why { app: Some(app) }).and_then(|reply| reply.parse::<Why>()) {
+        Ok(why) => match why.apps.first().and_then(|app| app.primary.as_ref()) {
+            Some(primary) => return exit::done_if(*primary == why.node),
+            None => complain("no primary is known: picored has just started, or \"publish_max\" is not 1"),
+        },
+        Err(failure) => complain(&failure.text),
+    }
+    exit::NO_DAEMON
+}
+
 /// Succeeds whatever the status is, so that a cron line can move the output into place with `&&`.
 pub fn prometheus(socket: &Path, config: &Path) -> u8 {
     let reply = reply_to(socket, &Request::Status { verbose: true });

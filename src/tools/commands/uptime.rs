@@ -89,7 +89,10 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
             apps => format!("{} apps", apps.len()),
         };
         let length = secs(outage.secs.into()) + if outage.ongoing { " so far" } else { "" };
-        let lost = secs(outage.lost_ms.div_ceil(1000).into());
+        let lost = match outage.state {
+            State::ReadOnly => "the standby refused writes".into(),
+            _ => secs(outage.lost_ms.div_ceil(1000).into()),
+        };
         // The history has one state for both.
         let partial = [Verdict::Slow, Verdict::Flaky].map(Verdict::words).join(" or ");
         let state = if outage.state == State::Flaky { &partial } else { outage.state.as_str() };

@@ -14,6 +14,8 @@ pub struct Comparison {
     /// How many types that are.
     kinds: usize,
     pub agreement: Agreement,
+    /// The answer has addresses, and none is a server's.
+    pub is_proxied: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,6 +44,7 @@ impl Client {
 
         let mut comparison = Comparison {
             name: name.name.clone(),
+            is_proxied: !has_ours && !answer.addresses.is_empty(),
             answer,
             published,
             kinds: name.kinds().numbers().count(),
@@ -51,7 +54,7 @@ impl Client {
 
         comparison.agreement = if comparison.wrong_hosts().is_empty() {
             if is_same(answer, published) { Agreement::Same } else { Agreement::Subset }
-        } else if (!has_ours && !answer.addresses.is_empty()) || self.is_other_view(name, published) {
+        } else if comparison.is_proxied || self.is_other_view(name, published) {
             Agreement::Hidden
         } else {
             Agreement::Differs
@@ -68,6 +71,10 @@ impl Client {
 }
 
 impl Comparison {
+    pub fn lacks_all_published(&self) -> bool {
+        !self.published.iter().any(|addr| self.answer.addresses.contains(addr))
+    }
+
     /// Such as `DNS still has 192.0.2.1 for example.com (at ns.example.net)`.
     pub fn difference(&self) -> String {
         let extra = without(&self.answer.addresses, &self.published);
@@ -152,8 +159,15 @@ mod tests {
         }
 
         let published = vec!["192.0.2.1".into(), "192.0.2.2".into()];
-        Comparison { name: String::new(), answer, published, kinds: 1, agreement: Agreement::Same }
-            .wrong_hosts()
+        Comparison {
+            name: String::new(),
+            answer,
+            published,
+            kinds: 1,
+            agreement: Agreement::Same,
+            is_proxied: false,
+        }
+        .wrong_hosts()
     }
 
     #[test]

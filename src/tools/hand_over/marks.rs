@@ -11,12 +11,19 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::plan::{Plan, Site};
+use crate::agent::READ_ONLY;
 use crate::safety::hand_over::Mark;
 
 /// This server takes no visitors from the others.
 const OUT: &str = "out";
-/// It passes its own on. Any other mark is the address of a peer that may get them.
+/// It passes the writes of its own visitors on.
+const WRITES: &str = "writes";
+/// It passes all their requests on. Any other mark is the address of a peer that may get them.
 const PASS: &str = "pass";
+/// A folder beside the apps'. It has each name whose writes are refused, without links, so that no test can lift that.
+pub const READ_ONLY_FOLDER: &str = ".read-only";
+/// In that folder: all sites refuse writes, so the names that picored does not know do too.
+pub const ANY_NAME: &str = "_any";
 
 /// One site's marks.
 struct SiteMarks<'a> {
@@ -27,7 +34,8 @@ struct SiteMarks<'a> {
 
 /// `input` is that of [`crate::agent::HandOverJob::Mark`].
 pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
-    let sites = Vec::from_iter(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
+    let mut sites = vec![SiteMarks::read_only(plan, input)];
+    sites.extend(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
 
     // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
     for site in &sites {
@@ -57,6 +65,24 @@ impl<'a> SiteMarks<'a> {
             possible: entries(peers.iter().map(|(_, peer)| peer.addr), Mark::Out),
             wanted: entries(chosen, Mark::parse(mark)?),
         })
+    }
+
+    fn read_only(plan: &Plan, input: &str) -> Self {
+        let refuses = |site: &Site| input.lines().any(|line| line.strip_suffix(READ_ONLY) == Some(&site.app));
+        let names = |counts: &dyn Fn(&Site) -> bool| {
+            let sites = plan.sites.iter().filter(|site| counts(site));
+            let mut names =
+                Vec::from_iter(sites.flat_map(|site| site.names.iter().chain(&site.aliases)).cloned());
+            if !names.is_empty() && plan.sites.iter().all(counts) {
+                names.push(ANY_NAME.into());
+            }
+            names
+        };
+        Self {
+            app: READ_ONLY_FOLDER,
+            possible: names(&|site| site.only_writer.is_some()),
+            wanted: names(&refuses),
+        }
     }
 
     fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
@@ -129,6 +155,10 @@ pub fn unlink_unknown_names(plan: &Plan) -> io::Result<()> {
     keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
 }
 
+pub fn is_read_only(plan: &Plan, site: &Site) -> bool {
+    site.names.iter().any(|name| plan.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
+}
+
 pub fn had_line(plan: &Plan, name: &str) -> bool {
     folder_of(plan, name).join(OUT).is_symlink()
 }
@@ -149,7 +179,10 @@ fn folder_of(plan: &Plan, name: &str) -> PathBuf {
 fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
     let mut entries = Vec::from_iter(peers.map(|addr| addr.to_string()));
     if mark != Mark::In && !entries.is_empty() {
-        entries.push(PASS.into());
+        entries.push(WRITES.into());
+        if mark != Mark::Standby {
+            entries.push(PASS.into());
+        }
     }
     if mark == Mark::Out {
         entries.push(OUT.into());

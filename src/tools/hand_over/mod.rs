@@ -8,6 +8,8 @@ mod flaw;
 pub mod marks;
 pub mod plan;
 pub mod proof;
+mod request;
+pub mod standby;
 mod survey;
 mod trust;
 mod web_servers;
@@ -16,7 +18,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::agent::HandOverJob;
+use crate::agent::{HandOverJob, READ_ONLY};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
@@ -66,6 +68,9 @@ fn prove(plan: &Plan) -> io::Result<String> {
         }
         let past = if marks::has_ever_worked(plan, site, proof.protection.works()) { "\tworked" } else { "" };
         output += &format!("{}\t{}{past}\n", site.app, proof.protection);
+        if proof.writes == Some(standby::Writes::Refused) {
+            output += &format!("{}{READ_ONLY}\n", site.app);
+        }
     }
     Ok(output)
 }

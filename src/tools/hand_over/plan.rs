@@ -44,6 +44,11 @@ pub struct Site {
     pub aliases: Vec<String>,
     /// Positions in [`Plan::peers`].
     pub peers: Vec<usize>,
+    /// `publish_max` is 1.
+    #[serde(default)]
+    pub has_primary: bool,
+    /// The primary that the file names, if the standbys are read-only.
+    pub only_writer: Option<String>,
 }
 
 /// The operator's settings that our file hides or needs, and therefore repeats.

@@ -10,14 +10,15 @@ use super::comparison::difference;
 use super::flaw::Flaw;
 use super::marks;
 use super::plan::{Peer, Plan, Site, answer_of};
+use super::request::{TIMEOUT, request, test_path};
+use super::standby::{self, Writes};
 use super::web_servers::WebServers;
-use crate::check::attempt::{HttpTarget, Tls};
+use crate::check::attempt::HttpTarget;
 use crate::safety::hand_over::Protection;
 use crate::tools::page::Page;
 
 /// With these headers, a request from this server counts as a visitor's who comes through a tunnel.
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// A web server gives up on a dead peer after 2 s.
 const SILENCE: Duration = Duration::from_millis(1_900);
 
@@ -31,6 +32,10 @@ pub struct Proof {
     pub needs_mark: bool,
     /// nginx makes a new connection for each request.
     pub lacks_pools: bool,
+    #[serde(skip)]
+    pub writes: Option<Writes>,
+    /// What install and deploy say about that.
+    pub about_writes: Option<String>,
     /// For [`marks::link`]. A name is left out if nothing new is known about it.
     #[serde(skip)]
     pub links: Vec<(String, Option<Vec<IpAddr>>)>,
@@ -117,6 +122,8 @@ impl<'a> Tester<'a> {
             (true, true) if proof.faults.is_empty() => Protection::On,
             (true, true) => Protection::Partly,
         };
+        proof.writes = standby::test(self.plan, site);
+        proof.about_writes = proof.writes.as_ref().map(|writes| writes.notice(&self.plan.node));
         proof
     }
 
@@ -244,23 +251,6 @@ impl Proof {
             Finding::Line { ways, .. } => self.links.push((name.into(), Some(ways.clone()))),
         }
     }
-}
-
-/// To this server's web server. The checks judge its certificate, and it judges the peer's.
-fn request(site: &Site, name: &str, path: &str, headers: &str) -> HttpTarget {
-    let mut request = HttpTarget {
-        is_published: true,
-        is_redirected: true,
-        tls: Some(Tls { any_certificate: true, ..Tls::default() }.into()),
-        ..HttpTarget::new((site.addr, 443).into(), name, path)
-    };
-    request.extras.headers = headers.into();
-    request
-}
-
-/// `number` is that of a peer, or 0 for whichever server would serve the request.
-fn test_path(number: usize) -> String {
-    format!("/.picored-web/test/{number}")
 }
 
 fn is_from(page: &Page, node: &str) -> bool {

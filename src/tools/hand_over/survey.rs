@@ -17,6 +17,7 @@ use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::driver::net::advertise;
 use crate::encoding::json;
+use crate::safety::AppPolicy;
 use crate::tools::dns;
 use crate::view::is_private;
 
@@ -117,7 +118,19 @@ fn plan(config: &Config, own: &Server, web_servers: &WebServers) -> Plan {
 
         if !names.is_empty() && !peers.is_empty() {
             let peers = peers.into_iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
-            plan.sites.push(Site { app: app.to_string(), addr, names, aliases: Vec::new(), peers });
+            let policy = policy_of(config, app);
+            plan.sites.push(Site {
+                app: app.to_string(),
+                addr,
+                names,
+                aliases: Vec::new(),
+                peers,
+                has_primary: policy.is_some_and(AppPolicy::has_primary),
+                only_writer: policy
+                    .filter(|policy| policy.has_read_only_standby())
+                    .and_then(AppPolicy::named_primary)
+                    .map(Into::into),
+            });
         }
     }
 
@@ -150,14 +163,17 @@ fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
     let mut peers = Vec::from_iter(ring.skip(1).take(config.servers.len() - 1).filter_map(peer));
 
-    let settings = config.agent.apps.iter().find(|other| *other.check.name == *app);
-    if let Some(backup) = settings.and_then(|settings| settings.policy.backup.as_ref()) {
+    if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
         peers.sort_by_key(|peer| {
             backup.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
         });
     }
     peers.truncate(PEERS_MAX);
     peers
+}
+
+fn policy_of<'a>(config: &'a Config, app: &str) -> Option<&'a AppPolicy> {
+    config.agent.apps.iter().find(|other| *other.check.name == *app).map(|settings| &settings.policy)
 }
 
 fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {

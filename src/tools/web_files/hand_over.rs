@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use super::learned::Learned;
 use super::relay::{Relay, TIMEOUT_SECS, captures, in_url};
 use super::template::{self, indented, merged, only_if, rows};
+use crate::tools::hand_over::marks::{ANY_NAME, READ_ONLY_FOLDER};
+use crate::tools::hand_over::plan::Site;
 use crate::tools::hand_over::{HASHED_FOLDER, Survey};
 
 /// nginx connects to itself from this address. A tunnel on the same machine brings visitors from 127.0.0.1.
@@ -25,6 +27,7 @@ const VISITOR_PATTERN: &str = r"on\s443\sNONE\s(?!(?:SERVERS)\s\|)[^|]*\|(?!pico
 const KEPT_MAX: usize = 32;
 const ALL_KEPT_MAX: usize = 256;
 const IDLE_SECS: usize = 10;
+const RETRY_AFTER_SECS: usize = 30;
 /// Caddy needs rules for each name to keep its connections, and every site has them all.
 const CADDY_KEPT_NAMES_MAX: usize = 2;
 
@@ -67,6 +70,12 @@ impl HandOver<'_> {
             "folder": folder,
             "marks": own.plan.marks,
             "answer": own.answer,
+            "primaries": only_if(own.plan.sites.iter().any(|site| site.has_primary)),
+            "standbys": only_if(own.plan.sites.iter().any(|site| site.only_writer.is_some())),
+            "read_only": format!("apps/{READ_ONLY_FOLDER}"),
+            "any_name": ANY_NAME,
+            "retry_after": RETRY_AFTER_SECS,
+            "read_only_text": "This site is read-only for now, so nothing was saved. Please try again later.",
             "ca_file": private.as_ref().unwrap_or(&own.trust.bundle),
             "senders": self.senders().join(" "),
             "servers": self.servers().join(" "),
@@ -106,7 +115,7 @@ impl HandOver<'_> {
 
     fn nginx_values(&self) -> Value {
         let copied = &self.own.plan.nginx;
-        let pools = self.nginx_pools();
+        let pools = self.nginx_pools(&keeps_connections);
         let numbered = self.hosts().into_iter().zip(1..).map(|(host, number)| format!("{number}={host} "));
         let trusted = [HOP.into()].into_iter().chain(self.senders()).chain(copied.trusted.clone());
         let pages = copied.pages.iter();
@@ -114,6 +123,7 @@ impl HandOver<'_> {
 
         let mut values = json!({
             "pools": pools,
+            "unkept_pools": self.nginx_pools(&|site| !keeps_connections(site)),
             "kept": (ALL_KEPT_MAX / pools.len().max(1)).clamp(1, KEPT_MAX),
             "idle": IDLE_SECS,
             "all_peers": String::from_iter(numbered),
@@ -141,10 +151,10 @@ impl HandOver<'_> {
     }
 
     /// One for each name and peer.
-    fn nginx_pools(&self) -> Vec<Value> {
+    fn nginx_pools(&self, counts: &dyn Fn(&Site) -> bool) -> Vec<Value> {
         let peers = self.peers();
         let mut pools = Vec::new();
-        for site in &self.own.plan.sites {
+        for site in self.own.plan.sites.iter().filter(|site| counts(site)) {
             for name in site.names.iter().chain(&site.aliases) {
                 let of_site = site.peers.iter().filter_map(|&position| peers.get(position));
                 pools.extend(of_site.map(|peer| merged(peer, json!({ "name": name }))));
@@ -166,7 +176,14 @@ impl HandOver<'_> {
     fn caddy_values(&self) -> Value {
         let relay = indented(&self.relay.text("caddy-relay.conf", "picored"), "\t\t");
         let tokens = if self.relay.is_in_line { "|[.]well-known/acme-challenge/[A-Za-z0-9_-]+$" } else { "" };
-        let names = Vec::from_iter(self.own.plan.sites.iter().flat_map(|site| site.names.clone()));
+        let names = Vec::from_iter(
+            self.own
+                .plan
+                .sites
+                .iter()
+                .filter(|site| keeps_connections(site))
+                .flat_map(|site| site.names.clone()),
+        );
         json!({
             "relays": rows("relay", self.relay.is_in_line.then_some(relay.trim())),
             "own_paths": format!("[.]picored-web/{tokens}"),
@@ -174,7 +191,21 @@ impl HandOver<'_> {
             "caddy_2_10": only_if(self.own.caddy_version >= vec![2, 10]),
             "transports": caddy_transports(if names.len() <= CADDY_KEPT_NAMES_MAX { &names } else { &[] }),
             "kept": KEPT_MAX,
+            "spellings": self.caddy_spellings(),
         })
+    }
+
+    /// The lines of a `map` from a read-only site's names to its first. Caddy's `{host}` is as the visitor has written it.
+    fn caddy_spellings(&self) -> String {
+        let sites = self.own.plan.sites.iter().filter(|site| site.only_writer.is_some());
+        let line = |site: &Site| {
+            Some(format!(
+                "~(?i)^({})[.]?$ {}",
+                one_of(site.names.iter().chain(&site.aliases)),
+                site.names.first()?
+            ))
+        };
+        Vec::from_iter(sites.filter_map(line)).join("\n\t")
     }
 
     /// Caddy 2.7 has changed the spelling of an import's arguments.
@@ -186,6 +217,11 @@ impl HandOver<'_> {
         }
         text
     }
+}
+
+/// A standby hands over while it is well. On a kept connection, its visitors would hang when the primary dies.
+fn keeps_connections(site: &Site) -> bool {
+    !site.has_primary
 }
 
 /// The order in which the peers are tried. Half of the visitors begin with the second.

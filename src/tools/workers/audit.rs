@@ -37,15 +37,21 @@ fn examine(client: &mut Client, config: &Config, question: &Question) -> Option<
     });
 
     let patience_secs = providers::patience(names.first()?.handler).as_secs();
-    let finding = |difference| Some(Finding { handler: question.handler.clone(), difference, patience_secs });
-
-    let mut has_answer = false;
+    let mut comparisons = Vec::new();
     for name in &names {
-        let Some(comparison) = client.compare(name, &question.published, &question.known) else { continue };
-        if comparison.agreement == Agreement::Differs {
-            return finding(Some(comparison.difference().into()));
-        }
-        has_answer = true;
+        comparisons.extend(client.compare(name, &question.published, &question.known));
     }
-    if has_answer { finding(None) } else { None }
+    if comparisons.is_empty() {
+        return None;
+    }
+
+    let telling = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
+    let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
+    Some(Finding {
+        handler: question.handler.clone(),
+        difference: differing.map(|comparison| comparison.difference().into()),
+        is_displaced: !telling.is_empty()
+            && telling.iter().all(|comparison| comparison.lacks_all_published()),
+        patience_secs,
+    })
 }

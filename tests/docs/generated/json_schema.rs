@@ -121,7 +121,14 @@ fn object(object: &Object, durations: &mut Durations) -> Members {
 fn together(object: &Object) -> Members {
     match object.kind {
         ObjectKind::Top => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
-        ObjectKind::App => members([("dependentRequired", json!({ "prefer": ["publish_max"] }))]),
+        ObjectKind::App => members([
+            ("dependentRequired", json!({ "prefer": ["publish_max"] })),
+            ("if", json!({ "properties": { "standby": is_word(&["read-only"]) }, "required": ["standby"] })),
+            (
+                "then",
+                json!({ "properties": { "publish_max": { "const": 1 }, "prefer": { "minItems": 1 } }, "required": ["prefer"] }),
+            ),
+        ]),
         ObjectKind::Check => {
             let each =
                 |kinds: Vec<&str>| Value::from_iter(kinds.iter().map(|kind| json!({ "required": [kind] })));

@@ -16,8 +16,13 @@ use stage::{FRA1, PASSWORD, SERVERS, TOKEN};
 use terminal::converse;
 
 const README: &str = include_str!("../../../README.md");
-const SITE_AND_SERVERS: [(&str, &str); 4] =
-    [("Site [", ""), ("Text, or none", ""), ("This server", ""), ("The other servers", "par1=198.51.100.7")];
+const SITE_AND_SERVERS: [(&str, &str); 5] = [
+    ("Site [", ""),
+    ("Text, or none", ""),
+    ("This server", ""),
+    ("The other servers", "par1=198.51.100.7"),
+    ("Primary, or none", ""),
+];
 const CLOUDFLARE_AND_CHAT: [(&str, &str); 3] =
     [("DNS provider", ""), ("(not shown)", TOKEN), ("Alerts, or none", "https://ntfy.sh/my-secret-topic")];
 
@@ -42,6 +47,8 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
         ("The other servers", FRA1),
         ("This server", ""),
         ("The other servers", "par1=198.51.100.7"),
+        ("Primary, or none", "nyc1"),
+        ("Primary, or none", ""),
         ("DNS provider", "nobody"),
         ("DNS provider", "BIND"),
         ("name server [192.0.2.53]", ""),
@@ -54,7 +61,7 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
     ];
 
     let screen = install_on_both(&net, Login::Root, &dialogue);
-    assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 6);
+    assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 7);
     fail_over(&net, &SERVERS, "/var/mail/root");
     add_the_line_and_renew(&net);
 }

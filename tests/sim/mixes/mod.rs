@@ -5,6 +5,7 @@
 
 mod judge;
 mod plot;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -62,6 +63,17 @@ fn mixes() {
 
     say(&format!("points lost more than with round-robin, at worst: {means:.1?}"));
     assert!(means.iter().all(|(mean, _)| *mean <= EXCESS_MAX), "{means:.1?}");
+}
+
+/// Older versions do not know the setting.
+#[test]
+fn mixes_with_standbys() {
+    for_seeds(pairs().len() as u64, |seed| {
+        let (world, mut features) = draw(seed);
+        features.retain(|feature| *feature != Feature::OldNode);
+        features.push(Feature::Standby);
+        play(world, &features);
+    });
 }
 
 /// `make test-rest` has only this part of the search.
@@ -171,6 +183,7 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
     let backlog = secs([1, 8, 30][world.rng.below(3)]);
     let mut traffic = Traffic::new(&world, secs(60), backlog);
     let mut judge = Judge::new(&world);
+    let mut writes = features.contains(&Feature::Standby).then(writes::Writes::default);
 
     let mut run = |world: &mut World, plot: &mut Plot, time: std::time::Duration| {
         for _ in 0..time.as_secs() {
@@ -178,6 +191,9 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
             traffic.plain = plot.chosen(world);
             traffic.run(world, plot.load, secs(1));
             judge.look(world, plot);
+            if let Some(writes) = &mut writes {
+                writes.count(world, plot);
+            }
         }
     };
 
@@ -207,7 +223,11 @@ fn start(mut world: World, features: &[Feature]) -> World {
         settings.old_nodes = usize::from(features.contains(&Feature::OldNode));
         if features.contains(&Feature::Prefer) {
             let prefer = (1..=servers).map(|number| format!("n{number}").into()).collect();
-            settings.backup = Some(Backup { publish_max: servers - 1, prefer });
+            settings.backup = Some(Backup::new(servers - 1, prefer));
+        }
+        if features.contains(&Feature::Standby) {
+            settings.hands_over = true;
+            settings.backup = crate::standby::read_only("n1");
         }
     }))
 }

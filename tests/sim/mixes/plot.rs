@@ -25,6 +25,8 @@ pub enum Feature {
     OldNode,
     /// All servers fail within seconds, and are well again at the same moment.
     Database,
+    /// A primary with read-only standbys. It is not in [`FEATURES`], because it meets each pair of those.
+    Standby,
 }
 
 pub const FEATURES: [Feature; 11] = {
@@ -241,7 +243,7 @@ fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Chang
         }
         Feature::Split => ([Change::Cut, Change::Cut, Change::BlockGossip][choice], Change::Heal),
         Feature::Version => return Some((Change::Release, None)),
-        Feature::Prefer | Feature::OldNode | Feature::Database => return None,
+        Feature::Prefer | Feature::OldNode | Feature::Database | Feature::Standby => return None,
     };
     Some((fault, Some(repair)))
 }

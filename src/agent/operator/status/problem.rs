@@ -10,6 +10,7 @@ use crate::agent::outputs::fingerprint::{Difference, Part};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
+use crate::delivery::inputs::server_status::StandIn;
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
 use crate::safety::ranking::Verdict;
@@ -30,6 +31,10 @@ pub enum Severity {
 pub enum Problem<'a> {
     /// The apps whose sites are in this state.
     Sites { state: SiteState, apps: Vec<String> },
+    /// The primary is out.
+    StandIn { app: &'a str, standby: StandIn<'a> },
+    /// A read-only standby has no proof that it refuses writes.
+    Writable { app: &'a str, node: &'a str },
     /// It is as severe as its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// Settle, self-check, witness or quorum keeps this node from making changes.
@@ -133,6 +138,10 @@ impl fmt::Display for Problem<'_> {
                 let (noun, verb) = if apps.len() == 1 { ("site", "is") } else { ("sites", "are") };
                 write!(f, "the {noun} {} {verb} {}", alike::few(apps), site_text::describe(*state))
             }
+            Self::StandIn { app, standby } => write!(f, "{app}: {standby}"),
+            Self::Writable { app, node } => {
+                write!(f, "{app}: the standby {node} may take writes; run `picored doctor` there")
+            }
             Self::Mismatch(mismatch, _) => mismatch.fmt(f),
             Self::MayNotAct(reason) => {
                 f.write_str("this node makes no changes: ")?;
@@ -221,7 +230,7 @@ impl fmt::Display for Problem<'_> {
                     Part::Handler => ("handler", "program, mode or apps"),
                     Part::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),
                     Part::Policy => {
-                        ("app", "min_up, all_down, verify, hold_up, outside, publish_max or prefer")
+                        ("app", "min_up, all_down, verify, hold_up, outside, publish_max, prefer or standby")
                     }
                 };
                 let nodes = first_few(nodes.iter().map(ToString::to_string).collect(), ", ");

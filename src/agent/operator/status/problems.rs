@@ -61,7 +61,12 @@ impl<'a> View<'a> {
     }
 
     /// What visitors notice comes first. For a degraded site, the problem of its server usually says more.
-    fn of_sites(&self, problems: &mut Vec<Problem<'a>>) {
+    fn of_sites(&'a self, problems: &mut Vec<Problem<'a>>) {
+        for app in self.decisions.iter().rev() {
+            if let Some(standby) = app.stand_in() {
+                problems.insert(0, Problem::StandIn { app: &app.name, standby });
+            }
+        }
         for state in [SiteState::Overloaded, SiteState::Down] {
             if let Some(problem) = self.sites_in(state) {
                 problems.insert(0, problem);
@@ -131,6 +136,9 @@ impl<'a> View<'a> {
         for member in self.membership.members().filter(|member| member.state.is_running()) {
             self.of_network(member, problems);
             self.of_copies(member, problems);
+            for (app, _) in member.tags().each(Name::Writable) {
+                problems.push(Problem::Writable { app, node: &member.name });
+            }
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
             // The mismatch reports the servers that answer but cannot be joined.

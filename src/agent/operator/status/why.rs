@@ -55,6 +55,7 @@ impl View<'_> {
             addresses: self.why_addresses(own, decision),
             not_served: !own.app.has_instance(),
             holds: Some(self.holds(own, decision)),
+            primary: decision.primary.as_deref().filter(|_| self.rules.has_settled).map(Into::into),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }

@@ -165,8 +165,8 @@ impl<'a> Message<'a> {
             }
             if self.is_all_well() {
                 ending += "; all is well";
-            } else if headlines.is_empty() && self.leaves_one_server() {
-                ending += "; 1 server left";
+            } else if headlines.is_empty() {
+                ending += self.consequence();
             }
 
             let room = SUMMARY_MAX - ending.len();
@@ -187,6 +187,19 @@ impl<'a> Message<'a> {
             names.and_then(|(_, names)| names.split_ascii_whitespace().find(|name| name.contains('.')));
         let domain = first.map(|name| name.trim_start_matches("www.").trim_end_matches('.'));
         visible(&domain.map_or(app.into(), |domain| shortened(domain, DOMAIN_MAX))).into()
+    }
+
+    /// The end of a subject about failed servers.
+    fn consequence(&self) -> &'static str {
+        let alarms = self.latest.iter().filter(|item| item.is_firing());
+        let mut servers = alarms.flat_map(|item| self.publication.servers(self.config, &item.event));
+
+        match servers.find_map(|server| server.stand_in()) {
+            Some(standby) if standby.is_read_only => "; standby serves, read-only",
+            Some(_) => "; standby serves",
+            None if self.leaves_one_server() => "; 1 server left",
+            None => "",
+        }
     }
 
     /// Whether the message tells of a failure after which a site has no spare server.

@@ -123,6 +123,7 @@ impl Message<'_> {
             EventKind::CertificateExpiring => self.expiry(event, detail),
             EventKind::CopyDiffers => event.why().into(),
             EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
+            EventKind::StandbyWritable => format!("the standby {node} may take writes{because}"),
             EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
             }
@@ -145,6 +146,7 @@ impl Message<'_> {
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
             EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
+            EventKind::StandbyRecovered => format!("standby alarm ends on {node}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
@@ -238,7 +240,11 @@ fn removal(server: &Server<'_>, detail: Detail) -> String {
     }
 
     let outcome = if server.app.has_backups { " and is not published" } else { " and was removed" };
-    if detail == Detail::All { format!("{outcome}; {}", server.pool()) } else { outcome.into() }
+    match server.stand_in() {
+        _ if detail != Detail::All => outcome.into(),
+        Some(standby) => format!("{outcome}; {standby}"),
+        None => format!("{outcome}; {}", server.pool()),
+    }
 }
 
 fn addition(server: &Server<'_>, detail: Detail) -> String {

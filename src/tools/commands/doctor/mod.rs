@@ -8,6 +8,7 @@ mod host;
 mod names;
 pub mod pages;
 mod ports;
+mod promotion;
 mod protections;
 pub mod renewals;
 mod report;
@@ -68,6 +69,9 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
     {
         host::rights(&mut report, &config, &user);
         address::own(&mut report, path, &config, options.is_staged);
+        if options.is_staged {
+            promotion::test(&mut report, &config);
+        }
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
@@ -80,7 +84,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         verify::others(&mut report, &config);
         if let Some(renewals) = &renewals {
             renewals::test(&mut report, &config, renewals);
-            hand_over::test(&mut report, path);
+            hand_over::test(&mut report, path, &config);
             protections::missing(&mut report, path, &config);
         }
     }

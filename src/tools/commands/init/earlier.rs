@@ -76,7 +76,9 @@ impl Earlier {
 
     fn lost_by(&self, new: &Value) -> Vec<String> {
         let stamp = self.0[STAMP].as_str().and_then(|stamp| stamp.split_once(' '));
-        if stamp.is_some_and(|(settings, _)| settings == settings_hash(&self.0)) {
+        let is_unedited = stamp.is_some_and(|(settings, _)| settings == settings_hash(&self.0));
+        // A forgotten `--primary` would let the standbys take writes.
+        if is_unedited && (has_standby(new) || !has_standby(&self.0)) {
             return Vec::new();
         }
 
@@ -91,6 +93,10 @@ impl Earlier {
         compare("", &old, new, &mut lost);
         lost
     }
+}
+
+fn has_standby(file: &Value) -> bool {
+    file["apps"].as_object().is_some_and(|apps| apps.values().any(|app| app.get("standby").is_some()))
 }
 
 /// Adds the stamp as the file's first key.

@@ -51,6 +51,8 @@ pub struct Options {
     pub chat: Option<String>,
     /// For the check. Only `install` sets it, which can see the page.
     pub body_contains: Option<String>,
+    /// The other servers are its read-only standbys.
+    pub primary: Option<String>,
     pub refuse: bool,
     pub each: bool,
     /// The folder for the page.
@@ -239,7 +241,7 @@ fn finished(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(Strin
 }}
 "#,
         entries(&options.nodes),
-        app(&checked, options.body_contains.as_deref()),
+        app(&checked, options.body_contains.as_deref()) + &standby(options)?,
         handlers.join(",\n    "),
         families::witnesses(&options.nodes, name_server),
     );
@@ -309,6 +311,20 @@ fn app(site: &Site, body_contains: Option<&str>) -> String {
     let body = body_contains.map(|text| format!(r#", "body_contains": {}"#, quote(text))).unwrap_or_default();
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
     format!(r#""checks": [{{ {check}{body} }}]{verify}, "outside": "auto""#)
+}
+
+/// The further settings of an app with a primary.
+fn standby(options: &Options) -> Result<String, String> {
+    let Some(primary) = &options.primary else { return Ok(String::new()) };
+    let names = Vec::from_iter(options.nodes.iter().map(|node| &*node.name));
+    if !names.contains(&&**primary) {
+        return Err(format!(
+            "the primary {} is not one of the servers: {}",
+            typed(primary),
+            names.join(", ")
+        ));
+    }
+    Ok(format!(",\n      \"publish_max\": 1, \"prefer\": [{}], \"standby\": \"read-only\"", quote(primary)))
 }
 
 fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {

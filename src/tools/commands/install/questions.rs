@@ -41,8 +41,14 @@ pub fn run(server: &mut Server) -> Result<String, String> {
     let options = init::Options { nodes, dns: Some("cloudflare".into()), ..init::Options::default() };
     let mut interview = Interview { server, options, dns_secrets: String::new(), zone: Zone::default() };
 
-    for question in [Interview::site, Interview::text, Interview::servers, Interview::dns, Interview::alerts]
-    {
+    for question in [
+        Interview::site,
+        Interview::text,
+        Interview::servers,
+        Interview::primary,
+        Interview::dns,
+        Interview::alerts,
+    ] {
         while let Err(why) = question(&mut interview)? {
             say(&format!("  FAIL  {why}"));
         }
@@ -119,6 +125,16 @@ impl Interview<'_> {
             test_copy(&config, other);
         }
         Ok(())
+    }
+
+    fn primary(&mut self) -> Tested {
+        let own = &self.options.nodes[0].name;
+        say(&format!(
+            "\nIf one server has the database or the uploads, name it, such as {own}. The others then only stand by, and refuse writes."
+        ));
+        let answer = ask("Primary, or none", NONE)?;
+        self.options.primary = (!answer.eq_ignore_ascii_case(NONE)).then_some(answer);
+        Ok(self.config().map(drop))
     }
 
     fn dns(&mut self) -> Tested {

@@ -1,6 +1,7 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -128,6 +129,10 @@ impl WebUpdate {
         warn("not every visitor of a failed application would be handed over. See hand-over.md.", &faults);
         if faults.is_empty() && !in_use.is_empty() {
             say("The hand-over works: a test request was served by another server.");
+        }
+
+        for notice in BTreeSet::from_iter(proofs.iter().filter_map(|proof| proof.about_writes.as_ref())) {
+            say(notice);
         }
 
         if proofs.iter().any(|proof| proof.lacks_line) && !lines.is_empty() {

@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use super::options::QUICK_DRAIN;
 use crate::control::Lapse;
 use crate::text::duration;
 use crate::time::Instant;
@@ -112,6 +113,14 @@ impl Machine {
 
     pub fn time_in_state(&self, now: Instant) -> Duration {
         now.since(self.entered)
+    }
+
+    /// Whether a primary may still take its standby's visitors. The end of the drain is for their running requests.
+    pub fn may_serve(&self, now: Instant, times: Times) -> bool {
+        match self.state {
+            State::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
+            state => state < State::Running,
+        }
     }
 
     /// What the daemon is to do if this process dies now.
@@ -323,6 +332,18 @@ mod tests {
         assert_eq!(needed_during(62..64), "back");
         assert_eq!(needed_during(62..100), "off");
         assert_eq!(needed_during(63..100), "back");
+    }
+
+    #[test]
+    fn a_primary_stops_serving_five_seconds_before_its_command() {
+        let serves = |second| {
+            STATES.map(|state| {
+                Machine { state, ..Machine::new(Instant::ZERO, false, false) }
+                    .may_serve(Instant::ZERO + Duration::from_secs(second), TIMES)
+            })
+        };
+        assert_eq!(serves(54), [true, true, true, true, false, false, false]);
+        assert_eq!(serves(55), [true, true, true, false, false, false, false]);
     }
 
     #[test]

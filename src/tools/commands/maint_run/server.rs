@@ -26,8 +26,9 @@ impl Server<'_> {
         Ok(reply_to(self.socket, request)?.value["waiting"].as_str().map(Into::into))
     }
 
-    pub fn keep_turn(&self, time: Duration, lapse: Lapse) -> Result<Hold, Failure> {
-        let request = Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse };
+    pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Hold, Failure> {
+        let request =
+            Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
         let kept = match reply_to(self.socket, &request) {
             // A daemon of version 0.4 has no leases.
             Err(failure) if failure.code == exit::REFUSED => {

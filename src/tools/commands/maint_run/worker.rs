@@ -154,7 +154,7 @@ impl Worker<'_> {
         };
         // The daemon knows only the checks.
         let lapse = if self.comparison.has_fault { Lapse::Fail } else { self.machine.lapse() };
-        Ok(match self.server.keep_turn(time, lapse)? {
+        Ok(match self.server.keep_turn(time, lapse, self.machine.may_serve(clock::now(), self.times()))? {
             Hold::Needed(_) if self.options.force => Hold::Held,
             hold => hold,
         })
@@ -373,7 +373,7 @@ impl Worker<'_> {
         };
 
         if self.has_lease {
-            let _ = self.server.keep_turn(Duration::ZERO, Lapse::Nothing);
+            let _ = self.server.keep_turn(Duration::ZERO, Lapse::Nothing, false);
         }
         result
     }

@@ -1,0 +1,64 @@
+//! Tests that a read-only standby refuses writes, with an empty POST to a path that no application has.
+
+use super::marks;
+use super::plan::{Plan, Site};
+use super::request::{TIMEOUT, request, test_path};
+use crate::check::attempt::HttpTarget;
+use crate::tools::page::Page;
+
+/// What a standby does with writes.
+#[derive(PartialEq)]
+pub enum Writes {
+    /// The file allows them.
+    Taken,
+    Refused,
+    /// It should refuse them, but this has happened.
+    Unproven(String),
+}
+
+impl Writes {
+    /// It names no site, so that many sites share one notice.
+    pub fn notice(&self, node: &str) -> String {
+        match self {
+            Self::Taken => "Note: with \"publish_max\": 1, a backup takes writes, also while the primary only restarts. If you copy\n      \
+                 the data one way, they are lost: set \"standby\": \"read-only\". See standby.md."
+                .into(),
+            Self::Refused => format!("The standby {node} refuses writes."),
+            Self::Unproven(why) => {
+                format!("WARNING: the standby {node} may take writes, which the next copy would overwrite: {why}.")
+            }
+        }
+    }
+}
+
+/// `None` for a site without a primary, and on the primary of read-only standbys.
+pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
+    let Some(writer) = &site.only_writer else { return site.has_primary.then_some(Writes::Taken) };
+    if *writer == plan.node && !marks::is_read_only(plan, site) {
+        return None;
+    }
+
+    let mut writes = Writes::Unproven("it redirects a test write, so it lacks picored's line".into());
+    for name in &site.names {
+        match post(site, name) {
+            Ok(page) if page.status == 503 && page.header("picored-read-only").is_some() => {
+                writes = Writes::Refused
+            }
+            // The name has no application of its own.
+            Ok(page) if page.status / 100 == 3 => {}
+            Ok(page) => {
+                return Some(Writes::Unproven(format!("{name} answers a test write with {}", page.status)));
+            }
+            Err(why) => return Some(Writes::Unproven(format!("{name} does not answer a test write: {why}"))),
+        }
+    }
+    Some(writes)
+}
+
+/// A site without TLS has the line at port 80.
+fn post(site: &Site, name: &str) -> Result<Page, String> {
+    let mut secure = request(site, name, &test_path(0), "Content-Length: 0\r\n");
+    secure.extras.is_post = true;
+    let plain = HttpTarget { addr: (site.addr, 80).into(), tls: None, ..secure.clone() };
+    Page::fetch(&secure, TIMEOUT).or_else(|why| Page::fetch(&plain, TIMEOUT).map_err(|_| why))
+}
