@@ -150,7 +150,7 @@ failover: ## measure how soon addresses leave DNS, and count false removals (QUI
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/failover
 
-visitors: ## measure which requests of real clients fail (QUICK=1: short; PARTS=rush, flaky, table, hour, application or costs)
+visitors: ## measure which requests of real clients fail (QUICK=1: short; PARTS=rush, flaky, table, hour, application, costs or standby)
 	@scripts/dev/setup visitors
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/visitors $(PARTS)

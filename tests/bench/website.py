@@ -68,6 +68,8 @@ class Website:
         self.log_file = (internet.logs / f"{self.label}.log").open("a", buffering=1)
         self.processes: dict[tuple[str, int], subprocess.Popen[bytes]] = {}
         self.more_handlers: dict[str, object] = {}
+        # The name of the primary, if the others are read-only standbys.
+        self.only_writer: str | None = None
 
     def __enter__(self) -> "Website":
         has_gdnsd = self.setup.failover == "gdnsd"
@@ -136,7 +138,7 @@ class Website:
         began = time.monotonic()
         self.log(f"FAULT on n{i}: {fault.value}")
         if fault == Fault.RELEASE:
-            return self._release(i)
+            return self.release(i, is_quick=bool(self.setup.hand_over))
         if fault == Fault.ERRORS:
             (self.folder / f"n{i}/application/broken").touch()
             return began
@@ -150,7 +152,7 @@ class Website:
         self._kill("application" if fault == Fault.APPLICATION else "web", i)
         return began
 
-    def _release(self, i: int) -> float:
+    def release(self, i: int, is_quick: bool) -> float:
         """Restarts the application, with picored in a turn. Returns when it was stopped."""
         if self.setup.failover != "picored":
             return self._restart_application(i)
@@ -158,7 +160,7 @@ class Website:
         running = self.folder / f"n{i}/running"
         command = ["sh", "-c", f"touch {running}; while [ -e {running} ]; do sleep 0.1; done"]
         maint_run = [self.internet.program, "-c", f"{self.folder}/n{i}/picored.json", "maint", "run"]
-        self.spawn("turn", i, [*maint_run, *(["--quick"] if self.setup.hand_over else []), "--", *command])
+        self.spawn("turn", i, [*maint_run, *(["--quick"] if is_quick else []), "--", *command])
         while not running.exists():
             self.check_running()
             time.sleep(0.1)
@@ -225,12 +227,13 @@ class Website:
         folder, marks = self.folder / f"n{i}/picored-web", self.folder / f"n{i}/marks"
         others = [{"node": f"n{j}", "addr": self.wire.address(j)} for j in [*self.servers[i:], *self.servers[: i - 1]]]
         site = {"app": "web", "addr": self.wire.address(i), "names": [self.name], "aliases": self.aliases}
+        roles = {"has_primary": bool(self.only_writer), "only_writer": self.only_writer}
         plan = {
             "node": f"n{i}",
             "marks": str(marks),
             "has_real_tests": True,
             "peers": others,
-            "sites": [site | {"peers": list(range(len(others)))}],
+            "sites": [site | roles | {"peers": list(range(len(others)))}],
             "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}, "resets": []},
             "apache_header": None,
         }
@@ -324,9 +327,11 @@ class Website:
 
     def _picored(self, i: int) -> list[str]:
         folder = self.folder / f"n{i}"
-        web = {"checks": [{"https": f"https://{self.name}/health", "ca_file": self.internet.ca}]}
+        web: dict[str, object] = {"checks": [{"https": f"https://{self.name}/health", "ca_file": self.internet.ca}]}
         if not self.setup.tls_check:
             web["checks"] = [{"http": "http://127.0.0.1/health"}]
+        if self.only_writer:
+            web |= {"publish_max": 1, "prefer": [self.only_writer], "standby": "read-only"}
         env = dict(self.internet.env, DNS_NAME=" ".join([self.name, *self.aliases]), DNS_TTL=str(self.setup.ttl))
         handlers: dict[str, object] = {"dns": {"run": [self.internet.handler], "mode": "sync", "env": env}}
         if self.setup.refuse:
