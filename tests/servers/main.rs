@@ -23,5 +23,6 @@ mod providers;
 mod recipes;
 mod reworded;
 mod site;
+mod standby;
 mod three_servers;
 mod wordpress;
