@@ -82,7 +82,11 @@ pub fn is_private(ip: IpAddr) -> bool {
 /// Parses comma-separated addresses and skips invalid ones.
 fn parse_addresses(value: &str) -> Vec<IpAddr> {
     let parsed = value.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok());
-    sorted_set(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect())
+    let mut addrs =
+        sorted_set(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect());
+    // Each server of each app keeps such a list.
+    addrs.shrink_to_fit();
+    addrs
 }
 
 /// Returns the value of a `p` or `p.APP` tag, or `None` if the default makes it redundant. Private addresses

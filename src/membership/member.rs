@@ -70,7 +70,7 @@ pub struct Member {
     pub(super) long_tags: Option<Box<LongTags>>,
     pub vsn: [u8; 6],
     pub link: Link,
-    pub(super) previous_owner: Option<PreviousOwner>,
+    pub(super) previous_owner: Option<Box<PreviousOwner>>,
     /// Set while it is suspect.
     pub(super) suspicion: Option<Box<Suspicion>>,
     /// Serf's Lamport time of the last intent about it.
@@ -207,7 +207,7 @@ impl Member {
         claim: &Claim<'_>,
         dead_time: Duration,
     ) -> bool {
-        let Some(former) = self.previous_owner else { return false };
+        let Some(former) = &self.previous_owner else { return false };
         let is_recent = now.since(former.since) <= dead_time;
         let is_successors_goodbye = claim.from == claim.node && claim.incarnation <= former.successor;
         is_recent && claim.incarnation <= former.incarnation && !is_successors_goodbye

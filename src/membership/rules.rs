@@ -161,7 +161,7 @@ impl Membership {
         self.apply_alive(now, alive, addr, true);
         if let Some(member) = self.table.get_mut(alive.node) {
             member.previous_owner =
-                Some(PreviousOwner { since: now, incarnation, successor: alive.incarnation });
+                Some(Box::new(PreviousOwner { since: now, incarnation, successor: alive.incarnation }));
         }
     }
 

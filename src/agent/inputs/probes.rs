@@ -144,7 +144,7 @@ impl Prober<'_> {
     }
 
     fn old_address(self, instance: &Instance) -> Option<Wanted> {
-        let old = instance.old_address?;
+        let old = *instance.old_address.as_deref()?;
         let key = Key::node(&self.app.name, &instance.node, Purpose::OldAddress);
         self.probe(key, instance.since, &mut core::iter::once(old))
     }

@@ -76,7 +76,7 @@ impl Ranking<'_> {
         let mut addrs = self.assumed_addresses(server).unwrap_or(tagged);
         // Case `old-address`: an answer at a server's other addresses does not keep one that it has left.
         if probed.has_moved {
-            addrs.retain(|&addr| Some(addr) != server.old_address);
+            addrs.retain(|addr| Some(addr) != server.old_address.as_deref());
         }
         addrs
     }

@@ -36,8 +36,8 @@ pub struct Instance {
     pub last_failure: Option<u32>,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
-    /// The one of several that a failed server seems to have left; see [`view::new_address`].
-    pub old_address: Option<IpAddr>,
+    /// The one of several that a failed server seems to have left; see [`view::new_address`]. It is rare, so it is boxed.
+    pub old_address: Option<Box<IpAddr>>,
     pub(in crate::safety) report: SelfReport,
 
     // The rest is this node's evidence, from `facts.rs`.
@@ -222,7 +222,7 @@ impl Instance {
 
     /// Whether the verify rule has taken its old address out of `addrs`.
     pub fn has_moved(&self) -> bool {
-        self.old_address.is_some_and(|old| !self.addrs.contains(&old))
+        self.old_address.as_ref().is_some_and(|old| !self.addrs.contains(old))
     }
 
     pub fn is_silent(&self) -> bool {
@@ -312,7 +312,7 @@ impl Instance {
             place: KeptPlace::read(member, app),
             untried: word == view::UNTRIED && member.heard,
             last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
-            old_address: has_moved.then_some(gossip),
+            old_address: has_moved.then(|| gossip.into()),
             report: SelfReport::read(member, app),
             ..Self::plain(member, if is_stale { AppState::Unknown } else { state }, addrs)
         })
