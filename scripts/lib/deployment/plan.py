@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from . import Failure
 from .facts import Facts
-from .release import Release
+from .package import Package
 from .sites import dns_names
 from .wanted import CONFIG, Entry, Files, Wanted, entries_in, expanded, gossip_keys, settings
 
@@ -59,10 +59,10 @@ class Work:
     lines: list[str]
 
     @staticmethod
-    def of(facts: Facts, files: Files, release: Release, digest: str) -> Work:
-        supervisor = choose_supervisor(facts, release.no_cron)
-        moves = release.prefix and facts.program != f"{release.prefix.rstrip('/')}/bin/picored"
-        installs = bool(facts.release != digest or moves or release.user not in (None, facts.user))
+    def of(facts: Facts, files: Files, package: Package, digest: str) -> Work:
+        supervisor = choose_supervisor(facts, package.no_cron)
+        moves = package.prefix and facts.program != f"{package.prefix.rstrip('/')}/bin/picored"
+        installs = bool(facts.release != digest or moves or package.user not in (None, facts.user))
         changed = [path for path, content in files.items() if facts.files.get(path) != content]
         lines = {
             "upgrade picored" if facts.program else "install picored": installs,

@@ -8,7 +8,7 @@ from typing import Any
 from . import Failure, say
 from .cluster import at_once
 from .json_edit import with_strings
-from .release import Archive
+from .package import Archive
 from .server import Server
 from .wanted import CONFIG, Files, parsed
 

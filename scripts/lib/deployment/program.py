@@ -14,7 +14,7 @@ import tarfile
 from dataclasses import dataclass
 
 from . import Failure, printable
-from .release import Release, archive_of
+from .package import Package, archive_of
 from .server import Server
 from .shell import MARK, Lost
 from .ssh import Ssh
@@ -38,13 +38,13 @@ class Result:
 
 @dataclass
 class Program:
-    release: Release
+    package: Package
     ssh: Ssh
 
     def list_file(self, file: pathlib.Path, skipped: set[str], is_installed: bool) -> str:
         """Has picored check the configuration, and list its servers and its files of secrets.
 
-        A release does not install the file, and so needs no build of picored.
+        A package does not install the file, and so needs no build of picored.
         """
         result = self.run_here(["__list", str(file)])
         if not result and not is_installed:
@@ -87,7 +87,7 @@ class Program:
         return result
 
     def run_here(self, words: list[str], text: str = "") -> Result | None:
-        for program in self.release.local_programs():
+        for program in self.package.local_programs():
             with contextlib.suppress(OSError):
                 done = subprocess.run(
                     [program, *words], input=text, capture_output=True, encoding="utf-8", errors="replace"
@@ -97,7 +97,7 @@ class Program:
 
     def run_there(self, entries: list[Entry], words: list[str], file: pathlib.Path | None) -> Result:
         server = self.first_server(entries)
-        files = {"picored": self.release.program_for(server.call("uname", "-m"))}
+        files = {"picored": self.package.program_for(server.call("uname", "-m"))}
         if file and file.exists():
             files[COPY] = file
 

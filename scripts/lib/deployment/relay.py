@@ -15,7 +15,7 @@ from .cluster import Cluster, at_once
 from .plan import unique
 from .preflight import Line, has_failed
 from .program import Program
-from .release import Release
+from .package import Package
 from .server import Server
 from .wanted import CONFIG, Files
 
@@ -112,7 +112,7 @@ class Relay:
 
         code, said = server.attempt("web_files", data=request.encode())
         # A server that leaves may run an old version, and --program may name one.
-        if code == UNKNOWN_COMMAND and (here := Program(Release(), self.cluster.ssh).run_here([RENDER], request)):
+        if code == UNKNOWN_COMMAND and (here := Program(Package(), self.cluster.ssh).run_here([RENDER], request)):
             code, said = here.code, (here.output + here.errors).encode()
         if code == UNKNOWN_COMMAND:
             say(f"Note: {server.name} keeps its files for the web server, because its picored cannot make them.")

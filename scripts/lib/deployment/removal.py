@@ -6,7 +6,7 @@ from typing import Any
 
 from . import Failure, Options, confirm, plan, say, verdict, wait_for_none
 from .cluster import Cluster, at_once
-from .release import Release
+from .package import Package
 from .server import Server
 from .shell import MARK
 from .wanted import CONFIG
@@ -15,7 +15,7 @@ from .wanted import CONFIG
 SETTLE_SECS = 60
 
 
-def uninstall(cluster: Cluster, release: Release, options: Options, purges: bool) -> None:
+def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool) -> None:
     servers = cluster.servers
     cluster.check_skipped(set())
     running = [server for server in servers if server.ask("status")]
@@ -33,7 +33,7 @@ def uninstall(cluster: Cluster, release: Release, options: Options, purges: bool
 
     def unpack(server: Server) -> None:
         server.call("begin", MARK, server.name, "take-over")
-        server.call("unpack", data=release.archive(server.call("uname", "-m")).content)
+        server.call("unpack", data=package.archive(server.call("uname", "-m")).content)
 
     at_once(unpack, servers)
     if running:

@@ -25,7 +25,7 @@ from .cluster import Cluster, at_once, unreachable
 from .departures import Departures
 from .facts import Facts
 from .relay import Relay
-from .release import Release
+from .package import Package
 from .server import Server
 from .shell import MARK
 from .sites import apps_of
@@ -37,8 +37,8 @@ PATIENCE_SECS = 150
 POSTPONED_SECS = 60
 
 
-def deploy(cluster: Cluster, release: Release, options: Options) -> None:
-    deployment = Deployment(cluster, release, options)
+def deploy(cluster: Cluster, package: Package, options: Options) -> None:
+    deployment = Deployment(cluster, package, options)
     reports = deployment.test()
     relay = deployment.relay
     is_growing = any(not deployment.facts[server.name].members for server in cluster.servers)
@@ -76,8 +76,8 @@ def send_test_mail(server: Server, handler: str) -> Any:
 
 
 class Deployment:
-    def __init__(self, cluster: Cluster, release: Release, options: Options) -> None:
-        self.cluster, self.release, self.options = cluster, release, options
+    def __init__(self, cluster: Cluster, package: Package, options: Options) -> None:
+        self.cluster, self.package, self.options = cluster, package, options
         self.servers, self.wanted = cluster.servers, cluster.wanted
         self.addresses = {entry.address for entry in self.wanted.entries} - {""}
         self.facts = dict(at_once(self.survey, self.servers))
@@ -87,7 +87,7 @@ class Deployment:
         self.leaving, self.unreached = self.reach_former()
         found = [self.facts[server.name] for server in self.servers + self.leaving]
         self.rotation = plan.rotation(self.wanted, found, is_complete=not cluster.skipped)
-        self.archives = {server.name: release.archive(self.facts[server.name].arch) for server in self.servers}
+        self.archives = {server.name: package.archive(self.facts[server.name].arch) for server in self.servers}
         self.kept_out = plan.to_keep_out(self.wanted, self.facts, self.unreached)
         self.work: dict[str, plan.Work] = {}
         self.relay = Relay(cluster)
@@ -149,7 +149,7 @@ class Deployment:
 
     def examine(self, excused: set[str]) -> dict[str, list[preflight.Line]]:
         silent, before = preflight.listen(self.servers), self.broken_apps()
-        known = preflight.Circumstances(self.release.prefix or "", excused, self.unseen())
+        known = preflight.Circumstances(self.package.prefix or "", excused, self.unseen())
         reports = preflight.examine(self.servers, silent, known, before)
 
         # A site may have broken so recently that its daemon has not noticed.
@@ -183,7 +183,7 @@ class Deployment:
         facts, archive = self.facts[server.name], self.archives[server.name]
         files = with_keys(self.wanted.copy_for(server.name, facts.host_name, self.kept_out), self.rotation.final)
         try:
-            work = self.work[server.name] = plan.Work.of(facts, files, self.release, archive.digest)
+            work = self.work[server.name] = plan.Work.of(facts, files, self.package, archive.digest)
         except Failure as error:
             return server.name, [preflight.Line("fail", str(error), "supervisor")]
         if folder := page_folder(files):
@@ -193,7 +193,7 @@ class Deployment:
         if work.installs:
             files = preflight.unpack(server, archive, files)
             # The tests need the user. Without a configuration, an installed picored does nothing.
-            if self.release.user and not facts.files.get(CONFIG) and not self.options.is_dry_run:
+            if self.package.user and not facts.files.get(CONFIG) and not self.options.is_dry_run:
                 say(self.install(server))
         server.stage(with_keys(files, self.rotation.keys))
         return server.name, []
@@ -261,7 +261,7 @@ class Deployment:
         # The running servers come first, so that they expect the new ones.
         busy = [server for server in self.servers if self.work[server.name].lines or self.rotation.keys]
         busy.sort(key=lambda server: not self.facts[server.name].members)
-        newcomers, release = self.without_release()
+        newcomers, package = self.without_release()
         for server in busy:
             server.call("mark", "unfinished", "yes")
             if self.work[server.name].installs:
@@ -278,8 +278,8 @@ class Deployment:
             files = with_keys(work.files, self.rotation.during)
             say(f"{server.name}: {server.apply(files, facts.files, work.supervisor)}")
             facts.files = files
-            if release and server.name in newcomers:
-                server.attempt("ask", "__release", str(release))
+            if package and server.name in newcomers:
+                server.attempt("ask", "__release", str(package))
         # Until the dead are forgotten, the others may have no quorum. The running ones stay until the new ones serve.
         running = {server.name for server in self.leaving if self.facts[server.name].members}
         self.retire({entry.name for entry in self.former} - running)
@@ -306,7 +306,7 @@ class Deployment:
 
     def install(self, server: Server) -> str:
         supervisor, digest = self.work[server.name].supervisor, self.archives[server.name].digest
-        said = server.call("install_release", digest, supervisor, *self.release.options())
+        said = server.call("install_release", digest, supervisor, *self.package.options())
         return said.replace(f"{self.facts[server.name].host_name}: ", f"{server.name}: ")
 
     def accept_keys(self, server: Server) -> None:

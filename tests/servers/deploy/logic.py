@@ -17,7 +17,7 @@ from deployment.facts import Facts
 from deployment.journal import Job, Journal, in_few_turns
 from deployment.preflight import Line
 from deployment.relay import Relay
-from deployment.release import Release
+from deployment.package import Package
 from deployment.rolling import Rolling, is_out
 from deployment.second_site import with_templates
 from deployment.shell import Shell
@@ -115,11 +115,11 @@ class Plans(unittest.TestCase):
 
     def test_only_a_difference_is_work(self):
         facts = server("a", "a", "a")
-        self.assertEqual(plan.Work.of(facts, wanted("a").copy_for("a", "a", []), Release(), "digest").lines, [])
-        work = plan.Work.of(facts, wanted("a", keys=["secret"]).copy_for("a", "debian", []), Release(), "digest")
+        self.assertEqual(plan.Work.of(facts, wanted("a").copy_for("a", "a", []), Package(), "digest").lines, [])
+        work = plan.Work.of(facts, wanted("a", keys=["secret"]).copy_for("a", "debian", []), Package(), "digest")
         self.assertEqual(work.lines, [f"write {CONFIG} (node, keys)"])
-        for release, digest in (Release(), "other"), (Release(user="u"), "digest"), (Release(prefix="/o"), "digest"):
-            self.assertTrue(plan.Work.of(facts, facts.files, release, digest).installs)
+        for package, digest in (Package(), "other"), (Package(user="u"), "digest"), (Package(prefix="/o"), "digest"):
+            self.assertTrue(plan.Work.of(facts, facts.files, package, digest).installs)
 
     def test_there_is_always_a_supervisor(self):
         both = Facts(offered="cron systemd")

@@ -36,7 +36,7 @@ class Archive:
 
 
 @dataclass
-class Release:
+class Package:
     program: str | None = None
     user: str | None = None
     prefix: str | None = None
