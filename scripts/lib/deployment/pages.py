@@ -1,4 +1,4 @@
-"""Compares start pages, which `picored __visit` grades on each server. `maint run` does that itself within a turn."""
+"""Compares home pages, which `picored __visit` grades on each server. `maint run` does that itself within a turn."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def worse(pages: Pages, others: list[Pages]) -> dict[str, str]:
     for app, page in pages.items():
         best = max((other[app] for other in others if app in other), key=lambda one: int(one["grade"]), default=page)
         if page["grade"] < best["grade"]:
-            faults[app] = f"{page['text']} at the start page of {app}, instead of {best['text']}"
+            faults[app] = f"{page['text']} at the home page of {app}, instead of {best['text']}"
     return faults
 
 

@@ -280,7 +280,7 @@ class Publication:
         self.save_ledger()
 
         if failing := ", ".join(name for name, page in visits if page["fails"]):
-            say(f"WARNING: the start page or a check fails on {failing}.")
+            say(f"WARNING: the home page or a check fails on {failing}.")
         elif not all(page["proves_release"] for _, page in visits) and self.has_application():
             say(publish_notes.UNPROVED)
         if any(page["is_cached"] for _, page in visits):

@@ -24,7 +24,7 @@ UNPROVED = (
     "an application that was not restarted, may keep the old. Let that page print the file .version; see releases.md."
 )
 CACHED = (
-    "Note: a cache answers the start page even with a new query, so deploy cannot see a release break that page. Let "
+    "Note: a cache answers the home page even with a new query, so deploy cannot see a release break that page. Let "
     "requests with a query pass the cache."
 )
 

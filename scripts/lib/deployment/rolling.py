@@ -66,7 +66,7 @@ class Rolling:
         self.absentees.warn_of_unlisted()
         if old := ", ".join(one.name for one, can in zip(servers, at_once(pages.can_visit, servers)) if not can):
             say(
-                f"Note: picored on {old} is too old to judge the start page, or to go back. A plain deploy upgrades it."
+                f"Note: picored on {old} is too old to judge the home page, or to go back. A plain deploy upgrades it."
             )
 
     def run(self, command: str, reboots: bool, is_release: bool, replays: bool) -> None:
@@ -241,7 +241,7 @@ class Rolling:
         if faults or not before:
             return faults
         faults = wait_for_none(REPAIR_SECS, lambda: list(pages.worse(pages.visit(server), [before]).values()))
-        if faults and not server.attempt("ask", "maint", "on", "--reason", "its start page fails since the reboot")[0]:
+        if faults and not server.attempt("ask", "maint", "on", "--reason", "its home page fails since the reboot")[0]:
             faults.append("it is in maintenance for a day, or until you run `picored maint off` there")
         return faults
 

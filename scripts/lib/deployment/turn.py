@@ -87,7 +87,7 @@ class Turn:
         elif not stage:
             self.failure = "the result of the command is unknown; see /var/lib/picored/maint-run-* there"
         elif stage == "waiting":
-            self.failure = "the turn was called off, and the command was not run"
+            self.failure = "the turn was cancelled, and the command was not run"
         elif not has_succeeded:
             self.failure = (
                 "the command has failed or was cut short; if it reboots the server, repeat it with --run and --reboot"

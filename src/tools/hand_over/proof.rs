@@ -1,4 +1,4 @@
-//! Sends requests the whole way: through this server's web server to each peer's. Only the start page reaches an application.
+//! Sends requests the whole way: through this server's web server to each peer's. Only the home page reaches an application.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -46,7 +46,7 @@ pub struct Tester<'a> {
     web_servers: WebServers,
     /// The peers that have cost their timeout.
     silent: Vec<IpAddr>,
-    /// The servers whose start page has done that.
+    /// The servers whose home page has done that.
     hanging: Vec<IpAddr>,
 }
 
@@ -208,30 +208,30 @@ impl<'a> Tester<'a> {
         }
     }
 
-    /// Describes what the hand-over to this peer changes in the start page.
+    /// Describes what the hand-over to this peer changes in the home page.
     fn compare(&mut self, site: &Site, name: &str, number: usize) -> Option<String> {
         let peer = self.plan.peers.get(number - 1).filter(|_| self.plan.has_real_tests)?;
         let here = request(site, name, "/", "");
         let there = HttpTarget { addr: (peer.addr, 443).into(), is_published: false, ..here.clone() };
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
 
-        let mut direct = vec![self.start_page(&there)?];
-        let mut handed = vec![self.start_page(&through)?];
+        let mut direct = vec![self.home_page(&there)?];
+        let mut handed = vec![self.home_page(&through)?];
         difference(&direct, &handed)?;
 
         // In this order, two workers that take turns do not look like a difference.
-        handed.push(self.start_page(&through)?);
-        direct.push(self.start_page(&there)?);
+        handed.push(self.home_page(&through)?);
+        direct.push(self.home_page(&there)?);
         difference(&direct, &handed)?;
 
         // A header may name the server.
-        direct.push(self.start_page(&here)?);
+        direct.push(self.home_page(&here)?);
         let fault = difference(&direct, &handed)?;
-        Some(format!("when it is handed over to {}, the start page {fault}; see hand-over.md", peer.node))
+        Some(format!("when it is handed over to {}, the home page {fault}; see hand-over.md", peer.node))
     }
 
     /// `None` if the application is in trouble, which is for the checks to find.
-    fn start_page(&mut self, request: &HttpTarget) -> Option<Page> {
+    fn home_page(&mut self, request: &HttpTarget) -> Option<Page> {
         if self.hanging.contains(&request.addr.ip()) {
             return None;
         }

@@ -1,9 +1,9 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
 
 pub mod cache;
+pub mod home_page;
 pub mod release;
 pub mod site;
-pub mod start_page;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,9 +17,9 @@ use crate::driver::disk::files;
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
+use home_page::{Grade, HomePage};
 use release::{Folder, Running};
 use site::Site;
-use start_page::{Grade, StartPage};
 
 /// The internal command for `scripts/deploy`. `FOLDER` limits it to the sites that are published there.
 ///
@@ -33,7 +33,7 @@ struct Line<'a> {
     app: &'a str,
     /// A higher one is better.
     grade: u8,
-    /// The start page is an error, or a check fails.
+    /// The home page is an error, or a check fails.
     fails: bool,
     text: &'a str,
     is_cached: bool,
@@ -60,7 +60,7 @@ fn pages(config: &Config, folder: Option<&Folder>) -> String {
     let mut lines = String::new();
     for app in config.agent.apps.iter().filter(|app| folder.is_none_or(|folder| folder.has(&app.check))) {
         let Some(site) = Site::of(config, app) else { continue };
-        let page = StartPage::visit(&site);
+        let page = HomePage::visit(&site);
         lines += &json::text(&Line {
             app: &app.check.name,
             grade: page.grade as u8,

@@ -1,6 +1,7 @@
 //! `scripts/deploy` after the first day, and on servers that are not ideal.
 
 mod changing_sites;
+mod home_pages;
 mod interruptions;
 mod laptop;
 mod life;
@@ -11,7 +12,6 @@ mod publishing;
 mod rolling;
 mod sites;
 mod ssh_config;
-mod start_pages;
 mod times;
 mod turns;
 

@@ -47,7 +47,7 @@ fn a_bad_release_stops_at_one_server(net: &Net) {
     let desk = net.at("desk");
     for (spoil, why) in [
         ("chmod 600 ~/site/page; echo key >~/site/.env", "download private files: .env, page"),
-        ("rm ~/site/.env; chmod 644 ~/site/page; : >~/site/page", "an empty page at the start page"),
+        ("rm ~/site/.env; chmod 644 ~/site/page; : >~/site/page", "an empty page at the home page"),
         ("rm ~/site/page", "http 500"),
     ] {
         desk.run(spoil);

@@ -166,7 +166,7 @@ fn a_doubled_header_is_found(sites: &Sites) {
 
     rename("X-Frame-Options", "Access-Control-Allow-Origin");
     let said = sites.at("fra1").code("picored doctor").1;
-    assert!(said.contains("the start page has another or a second access-control-allow-origin"), "{said}");
+    assert!(said.contains("the home page has another or a second access-control-allow-origin"), "{said}");
     rename("Access-Control-Allow-Origin", "X-Frame-Options");
 }
 

@@ -33,7 +33,7 @@ fn an_author_loses_nothing_in_a_release_a_fatal_plugin_a_failed_migration_and_a_
         &format!("{PLUGINS}/fatal.php"),
         "<?php add_action('template_redirect', fn() => no_such_function());",
     );
-    is_taken_back(&net, "http 500 at the start page");
+    is_taken_back(&net, "http 500 at the home page");
     desk.run(&format!("rm {PLUGINS}/fatal.php"));
 
     build(desk, "three", "ALTER TABLE missing ADD price INT");

@@ -160,7 +160,7 @@ fn visit(request: &HttpTarget, name: &str) -> Result<(), Fault> {
         return Ok(());
     }
 
-    match blocking::attempt(&start_page(request, name), names::TIMEOUT) {
+    match blocking::attempt(&home_page(request, name), names::TIMEOUT) {
         outcome if outcome.passed() => Ok(()),
         Outcome::Wrong(why) | Outcome::ServerError(why) | Outcome::NoStatus(why) => {
             Err(Fault::Page(why.into()))
@@ -170,7 +170,7 @@ fn visit(request: &HttpTarget, name: &str) -> Result<(), Fault> {
 }
 
 /// A visitor's request, without the check's secrets. A redirect, a login and a rate limit pass.
-fn start_page(request: &HttpTarget, name: &str) -> Target {
+fn home_page(request: &HttpTarget, name: &str) -> Target {
     let port = request.host.find(':').map_or("", |at| &request.host[at..]);
     let mut page = HttpTarget {
         host: format!("{name}{port}").into(),

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 
 use crate::agent::AppConfig;
 use crate::config::Config;
+use crate::tools::visit::home_page::HomePage;
 use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
 use crate::tools::visit::site::Site;
-use crate::tools::visit::start_page::StartPage;
 
 pub struct Comparison<'a> {
     config: &'a Config,
@@ -27,7 +27,7 @@ pub struct Comparison<'a> {
 
 struct Baseline<'a> {
     site: Site<'a>,
-    page: StartPage,
+    page: HomePage,
 }
 
 enum Claim {
@@ -53,7 +53,7 @@ impl<'a> Comparison<'a> {
     /// Makes the next visit before the command. Returns false if none was left.
     pub fn visit_before(&mut self) -> bool {
         if let (Some(other), Some(baseline)) = (self.others.pop(), self.baselines.last_mut()) {
-            let page = StartPage::visit(&other);
+            let page = HomePage::visit(&other);
             if page.grade > baseline.page.grade {
                 baseline.page = page;
             }
@@ -65,7 +65,7 @@ impl<'a> Comparison<'a> {
             if self.asks_others {
                 self.others = site.elsewhere(self.config);
             }
-            self.baselines.push(Baseline { page: StartPage::visit(&site), site });
+            self.baselines.push(Baseline { page: HomePage::visit(&site), site });
         }
         true
     }
@@ -100,7 +100,7 @@ impl Baseline<'_> {
         let app = &self.site.app.name;
         match claim {
             Claim::NoWorse => Some(format!(
-                "{} at the start page of {app}, instead of {}. If that is intended, add --any-page",
+                "{} at the home page of {app}, instead of {}. If that is intended, add --any-page",
                 self.page.worsened(&self.site)?.text,
                 self.page.text
             )),

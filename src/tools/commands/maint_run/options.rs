@@ -21,7 +21,7 @@ pub struct Options {
     pub reboots: bool,
     /// The command runs even if this server has to stay published.
     pub force: bool,
-    /// The start page may be worse after the command.
+    /// The home page may be worse after the command.
     pub any_page: bool,
 }
 

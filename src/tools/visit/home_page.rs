@@ -1,4 +1,4 @@
-//! Grades a site's start page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
+//! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
 
 use super::cache;
 use super::site::{Caches, Site};
@@ -17,7 +17,7 @@ pub enum Grade {
     Page,
 }
 
-pub struct StartPage {
+pub struct HomePage {
     pub grade: Grade,
     /// Such as `http 500`.
     pub text: String,
@@ -25,7 +25,7 @@ pub struct StartPage {
     caches: Caches,
 }
 
-impl StartPage {
+impl HomePage {
     /// Asks past the caches, unless the site refuses a query that it does not know.
     pub fn visit(site: &Site<'_>) -> Self {
         let fresh = Self::of(site.get("/", Caches::Bypass), Caches::Bypass);

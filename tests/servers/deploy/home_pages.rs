@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::machines::Machine;
 use crate::site::{ADDRESSES, DEPLOY, deploy, dns, edit, init, with_bind};
 
-/// A page cache, and behind it an application whose start page redirects to one that /run/broken breaks.
+/// A page cache, and behind it an application whose home page redirects to one that /run/broken breaks.
 const NGINX: &str = "events { } pid /run/nginx.pid;
 http { access_log off; proxy_cache_path /var/lib/nginx/pages keys_zone=pages:1m;
     server { listen 8080; server_name www.example.com;
@@ -16,7 +16,7 @@ http { access_log off; proxy_cache_path /var/lib/nginx/pages keys_zone=pages:1m;
         location /health { return 200 OK; } } }";
 
 #[test]
-fn neither_a_new_server_nor_a_command_brings_a_broken_start_page_into_dns() {
+fn neither_a_new_server_nor_a_command_brings_a_broken_home_page_into_dns() {
     let Some(net) = with_bind("203.0.113.10 fra1\n198.51.100.7 par1", "") else { return };
     let [desk, fra1, par1] = ["desk", "fra1", "par1"].map(|name| net.at(name));
     for server in [fra1, par1] {
@@ -50,7 +50,7 @@ fn neither_a_new_server_nor_a_command_brings_a_broken_start_page_into_dns() {
 fn is_stopped(desk: &Machine, options: &str, server: &str) -> String {
     let (code, said) = desk.code(&format!("{DEPLOY} {options} 2>&1"));
     let is_named =
-        said.lines().any(|line| line.contains(server) && line.contains("http 500 at the start page"));
+        said.lines().any(|line| line.contains(server) && line.contains("http 500 at the home page"));
     assert!(code == 1 && is_named, "{said}");
     said
 }
