@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from dataclasses import dataclass, fields
 from typing import Any
 
 from . import say, wait_for_none
@@ -17,7 +18,23 @@ FAULTS_SHOWN_MAX = 6
 WORKING = ("on", "partly")
 
 
-def test_all(servers: list[Server], surveys: dict[str, Any]) -> dict[str, list[Any]]:
+@dataclass
+class Proof:
+    """As in src/tools/hand_over/proof.rs. Older versions lack the fields that have a default."""
+
+    app: str
+    protection: str
+    faults: list[str]
+    lacks_line: bool
+    needs_mark: bool = False
+    about_writes: str | None = None
+
+    @staticmethod
+    def of(line: dict[str, Any]) -> Proof:
+        return Proof(**{field.name: line[field.name] for field in fields(Proof) if field.name in line})
+
+
+def test_all(servers: list[Server], surveys: dict[str, Any]) -> dict[str, list[Proof]]:
     servers = [server for server in servers if server.name in surveys]
     at_once(lambda server: make_marks(server, surveys[server.name]["plan"]), servers)
     return dict(at_once(lambda server: (server.name, test(server, surveys[server.name]["plan"])), servers))
@@ -27,29 +44,28 @@ def make_marks(server: Server, plan: Any) -> None:
     server.call("make_marks", *(plan[key] for key in ("marks", "marks_in_memory") if key in plan))
 
 
-def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
-    in_use = {site["app"] for sites in results.values() for site in sites if site["protection"] != "off"}
+def report(results: dict[str, list[Proof]], surveys: dict[str, Any]) -> None:
+    in_use = {site.app for sites in results.values() for site in sites if site.protection != "off"}
     faults = [
         f"{name}: {fault}"
         for name, sites in results.items()
         for site in sites
-        for fault in site["faults"]
-        if site["app"] in in_use
+        for fault in site.faults
+        if site.app in in_use
     ]
     if faults:
         say("\nWARNING: not every visitor of a failed application would be handed over. See hand-over.md.")
         for fault in unique(faults)[:FAULTS_SHOWN_MAX]:
             say(f"  {fault}")
-    elif in_use and any(site.get("needs_mark") for sites in results.values() for site in sites):
+    elif in_use and any(site.needs_mark for sites in results.values() for site in sites):
         say("The hand-over works once picored has noticed a failure. Until then, Apache's visitors get errors.")
     elif in_use:
         say("The hand-over works: if an application fails, its visitors are served by another server.")
 
-    for notice in unique([site.get("about_writes") for sites in results.values() for site in sites]):
-        if notice:
-            say(notice)
+    for notice in unique([site.about_writes for sites in results.values() for site in sites if site.about_writes]):
+        say(notice)
 
-    lacking = [name for name, sites in results.items() if any(site["lacks_line"] for site in sites)]
+    lacking = [name for name, sites in results.items() if any(site.lacks_line for site in sites)]
     if lines := unique([line for name in lacking for line in surveys[name]["lines"]]):
         say(f"\nTo lose no request when an application fails, add one line on {', '.join(lacking)}.")
         say("Then reload the web server, and deploy again.")
@@ -57,20 +73,20 @@ def report(results: dict[str, list[Any]], surveys: dict[str, Any]) -> None:
             say(f"  {line}")
 
 
-def test(server: Server, plan: Any) -> list[Any]:
+def test(server: Server, plan: Any) -> list[Proof]:
     """Only the daemon's own test has an effect. Without a reload, that may be ten minutes away."""
     known: dict[str, Any] = {}
 
     def disputed() -> list[str]:
         known.update({app["name"]: app.get("hand_over") for app in server.ask("status").get("apps", [])})
-        return [site["app"] for site in sites if known.get(site["app"]) != site["protection"]]
+        return [site.app for site in sites if known.get(site.app) != site.protection]
 
     began = time.monotonic()
-    sites = server.objects("hand_over", "test", CONFIG)
+    sites = [Proof.of(line) for line in server.objects("hand_over", "test", CONFIG)]
     patience = TEST_SECS + int(3 * (time.monotonic() - began))
 
     # The operator is told about these now, so a line that he has removed is no alarm.
-    off = [site["app"] for site in sites if site["protection"] == "off"]
+    off = [site.app for site in sites if site.protection == "off"]
     forgotten = off and server.call("forget_hand_over", plan["marks"], *off)
     if not forgotten and len(off) == len(sites) and not disputed():
         return sites
@@ -78,9 +94,9 @@ def test(server: Server, plan: Any) -> list[Any]:
     server.attempt("ask", "reload")
     apps = wait_for_none(patience, disputed, pause=0.3)
     for site in sites:
-        if site["app"] in apps and not site["faults"]:
-            found = known.get(site["app"]) or "nothing"
-            site["faults"].append(f"{site['app']}: picored itself reports `{found}`; see `picored doctor` and its log")
+        if site.app in apps and not site.faults:
+            found = known.get(site.app) or "nothing"
+            site.faults.append(f"{site.app}: picored itself reports `{found}`; see `picored doctor` and its log")
     return sites
 
 

@@ -2,16 +2,29 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import NamedTuple
 
 from .cluster import at_once
 from .preflight import Line
 from .server import Server
 from .wanted import CONFIG
 
+# The grade of a 5xx, which nobody intends.
+ERROR = 0
+
+
+class Page(NamedTuple):
+    """`Line` in src/tools/visit/mod.rs."""
+
+    grade: int
+    fails: bool
+    text: str
+    is_cached: bool
+    proves_release: bool
+
+
 # By app.
-Pages = dict[str, Any]
-ADVICE = "If that is intended, add --any-page"
+Pages = dict[str, Page]
 
 
 def can_visit(server: Server) -> bool:
@@ -20,16 +33,17 @@ def can_visit(server: Server) -> bool:
 
 
 def visit(server: Server, config: str = CONFIG, *folder: str) -> Pages:
-    return {page["app"]: page for page in server.objects("visit", config, *folder)}
+    lines = server.objects("visit", config, *folder)
+    return {line["app"]: Page(*(line[name] for name in Page._fields)) for line in lines}
 
 
 def worse(pages: Pages, others: list[Pages]) -> dict[str, str]:
     """Describes each page that is worse than the best of the `others`."""
     faults = {}
     for app, page in pages.items():
-        best = max((other[app] for other in others if app in other), key=lambda one: int(one["grade"]), default=page)
-        if page["grade"] < best["grade"]:
-            faults[app] = f"{page['text']} at the home page of {app}, instead of {best['text']}"
+        best = max((other[app] for other in others if app in other), key=lambda one: one.grade, default=page)
+        if page.grade < best.grade:
+            faults[app] = f"{page.text} at the home page of {app}, instead of {best.text}"
     return faults
 
 
@@ -46,7 +60,12 @@ def of_newcomers(servers: list[Server], leaving: list[Server], new_apps: dict[st
     for server, pages in zip(servers, everywhere):
         # The first visit may have met an application that was still starting.
         if apps := new_apps[server.name] & set(worse(pages, everywhere)):
-            faults = worse(with_its_file(server), everywhere)
-            advice = f"Another server does better, so repair the site here. {ADVICE}."
-            reports[server.name] = [Line("fail", faults[app], "page", advice=advice) for app in apps & set(faults)]
+            again = with_its_file(server)
+            faults = worse(again, everywhere)
+            reports[server.name] = [Line("fail", faults[app], "page", advice=advice(again[app])) for app in apps & set(faults)]
     return reports
+
+
+def advice(page: Page) -> str:
+    way_out = "" if page.grade == ERROR else " If that is intended, add --any-page."
+    return f"Another server does better, so repair the site here.{way_out}"

@@ -8,7 +8,6 @@ import pathlib
 import shlex
 import time
 from dataclasses import dataclass
-from typing import Any
 
 from . import Failure, Options, pages, publish_notes, say
 from .cluster import Cluster, at_once
@@ -279,11 +278,11 @@ class Publication:
         self.ledger.way_back = ""
         self.save_ledger()
 
-        if failing := ", ".join(name for name, page in visits if page["fails"]):
+        if failing := ", ".join(name for name, page in visits if page.fails):
             say(f"WARNING: the home page or a check fails on {failing}.")
-        elif not all(page["proves_release"] for _, page in visits) and self.has_application():
+        elif not all(page.proves_release for _, page in visits) and self.has_application():
             say(publish_notes.UNPROVED)
-        if any(page["is_cached"] for _, page in visits):
+        if any(page.is_cached for _, page in visits):
             say(publish_notes.CACHED)
         if behind := ", ".join(self.rolling.journal.behind()):
             say(f"Note: {behind} has also missed a command of --run. Use --catch-up.")
@@ -296,12 +295,12 @@ class Publication:
         items = self.source.items if self.source else []
         return bool(self.command) or any(item.path.endswith((".php", ".py", ".rb", "package.json")) for item in items)
 
-    def visit(self) -> list[tuple[str, Any]]:
+    def visit(self) -> list[tuple[str, pages.Page]]:
         found = at_once(lambda folder: pages.visit(folder.server, CONFIG, self.root), self.testers)
         return [(folder.name, page) for folder, its in zip(self.testers, found) for page in its.values()]
 
-    def result(self, visits: list[tuple[str, Any]]) -> str:
-        failing = [page["fails"] for _, page in visits]
+    def result(self, visits: list[tuple[str, pages.Page]]) -> str:
+        failing = [page.fails for _, page in visits]
         if failing and all(failing):
             return FAILING
         return PARTLY if any(failing) or self.rolling.absentees.running else WORKED

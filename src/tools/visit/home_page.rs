@@ -1,13 +1,16 @@
 //! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
 
+use super::assets::Assets;
 use super::cache;
-use super::site::{Caches, Site};
+use super::site::{Browser, Caches, Site};
+use crate::text::shortened;
 use crate::tools::page::Page;
 
 /// The worst comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Grade {
     /// A 5xx, or no complete answer.
+    #[default]
     Error,
     /// A 4xx.
     Refusal,
@@ -17,43 +20,77 @@ pub enum Grade {
     Page,
 }
 
+#[derive(Default)]
 pub struct HomePage {
     pub grade: Grade,
     /// Such as `http 500`.
     pub text: String,
     pub is_cached: bool,
+    status: Option<u16>,
     caches: Caches,
+    /// Whether it has `</html>`. `None` for a redirect, and for a page that is too long to tell.
+    has_end: Option<bool>,
+    has_fatal_error: bool,
+    /// The site's own style sheets and scripts that do not load. Their names may change with each release.
+    missing: Vec<String>,
+    /// How many more there was no time or no answer for.
+    untested: usize,
+}
+
+/// How a page has got worse.
+pub struct Loss {
+    pub text: String,
+    pub may_be_intended: bool,
 }
 
 impl HomePage {
     /// Asks past the caches, unless the site refuses a query that it does not know.
     pub fn visit(site: &Site<'_>) -> Self {
-        let fresh = Self::of(site.get("/", Caches::Bypass), Caches::Bypass);
-        if fresh.grade == Grade::Refusal {
-            Self::of(site.get("/", Caches::Allow), Caches::Allow)
-        } else {
-            fresh
-        }
+        let fresh = Self::load(site, Caches::Bypass);
+        if fresh.grade == Grade::Refusal { Self::load(site, Caches::Allow) } else { fresh }
     }
 
-    /// Asks in the same way again. Returns the page if it is worse now.
-    pub fn worsened(&self, site: &Site<'_>) -> Option<Self> {
+    /// Asks in the same way again.
+    pub fn worsened(&self, site: &Site<'_>) -> Option<Loss> {
         if self.grade == Grade::Error {
             return None;
         }
-
-        let answer = site.get("/", self.caches);
-        // A limit for each client hits our requests, while visitors get their pages.
-        if answer.as_ref().is_ok_and(|page| page.status == 429) {
-            return None;
-        }
-        Some(Self::of(answer, self.caches)).filter(|now| now.grade < self.grade)
+        Self::load(site, self.caches).loss_since(self, &site.app.name)
     }
 
-    fn of(answer: Result<Page, String>, caches: Caches) -> Self {
-        let page = match answer {
+    pub fn loss_since(&self, before: &Self, app: &str) -> Option<Loss> {
+        let loss = |text, may_be_intended| Some(Loss { text, may_be_intended });
+
+        // A limit for each client hits our requests, while visitors get their pages.
+        if self.status == Some(429) || self.grade > before.grade {
+            None
+        } else if self.grade < before.grade {
+            loss(
+                format!("{} at the home page of {app}, instead of {}", self.text, before.text),
+                self.grade != Grade::Error,
+            )
+        } else if self.has_fatal_error && !before.has_fatal_error {
+            loss(format!("the home page of {app} shows a fatal error of PHP"), false)
+        } else if self.has_end == Some(false) && before.has_end == Some(true) {
+            loss(format!("the home page of {app} ends before its </html>"), true)
+        } else if self.missing.len() > before.missing.len() + before.untested {
+            loss(
+                format!(
+                    "the home page of {app} cannot load {}",
+                    shortened(&self.missing.join(", "), NAMES_WIDTH_MAX)
+                ),
+                true,
+            )
+        } else {
+            None
+        }
+    }
+
+    fn load(site: &Site<'_>, caches: Caches) -> Self {
+        let mut browser = site.browser(caches);
+        let page = match browser.open("/") {
             Ok(page) => page,
-            Err(text) => return Self { grade: Grade::Error, text, is_cached: false, caches },
+            Err(text) => return Self { text, caches, ..Self::default() },
         };
 
         let grade = match page.status {
@@ -64,6 +101,44 @@ impl HomePage {
         };
         let text =
             if grade == Grade::Blank { "an empty page".into() } else { format!("http {}", page.status) };
-        Self { grade, text, is_cached: cache::hit(&page).is_some(), caches }
+        let is_cached = cache::hit(&page).is_some();
+
+        let mut home = Self { grade, text, is_cached, status: Some(page.status), caches, ..Self::default() };
+        if page.status == 200 {
+            let html = String::from_utf8_lossy(&page.body);
+            home.has_end =
+                (page.body.len() < WHOLE_MAX).then(|| html.to_ascii_lowercase().contains("</html>"));
+            home.has_fatal_error = FATAL_ERRORS.iter().any(|text| html.contains(text));
+            home.load_assets(&browser, Assets::of(&html));
+        }
+        home
+    }
+
+    fn load_assets(&mut self, browser: &Browser<'_>, assets: Assets) {
+        let Some(base) = browser.at(&assets.base.unwrap_or_default()) else { return };
+        let own = assets.urls.into_iter().filter_map(|url| Some((base.at(&url)?, url)));
+
+        for (mut asset, url) in own.take(ASSETS_MAX) {
+            match asset.has_time().then(|| asset.load("*/*")) {
+                // nginx's `limit_req` answers 503.
+                None | Some(Err(_) | Ok(Page { status: 429 | 503, .. })) => self.untested += 1,
+                Some(Ok(answer)) if is_missing(&answer) => self.missing.push(url),
+                Some(Ok(_)) => {}
+            }
+        }
     }
 }
+
+/// A front controller answers for a missing file with one of its pages.
+fn is_missing(answer: &Page) -> bool {
+    let is_page = answer.header("content-type").is_some_and(|kind| kind.starts_with("text/html"))
+        && answer.body.trim_ascii().starts_with(b"<");
+    answer.status >= 400 || (answer.status == 200 && is_page)
+}
+
+const ASSETS_MAX: usize = 40;
+const NAMES_WIDTH_MAX: usize = 120;
+/// Only the first 256 KiB of an answer are kept, with its headers and framing.
+const WHOLE_MAX: usize = 200 << 10;
+/// As `php_error_cb` prints them with `display_errors`.
+const FATAL_ERRORS: [&str; 2] = ["<b>Fatal error</b>:  ", "<b>Parse error</b>:  "];

@@ -1,5 +1,6 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
 
+mod assets;
 pub mod cache;
 pub mod home_page;
 pub mod release;

@@ -27,6 +27,8 @@ const ID_LENGTH: usize = 12;
 const SAMPLE_MAX: u64 = 64 << 10;
 /// No request for a private file begins after this time, so that a turn's lease does not lapse.
 const PRIVATE_TIME: Duration = Duration::from_secs(10);
+/// CrowdSec's scenario `http-sensitive-files` bans an address at the fifth such path.
+const PUBLIC_REQUESTS_MAX: usize = 4;
 
 /// The one with `current` and `releases` in it.
 #[derive(PartialEq)]
@@ -88,7 +90,8 @@ impl Folder {
         let record = self.0.join(".picored").join(self.current().unwrap_or_default());
         let list = fs::read(record.join("private")).unwrap_or_default();
         let apps = config.agent.apps.iter().filter(|app| self.has(&app.check));
-        let sites = Vec::from_iter(apps.filter_map(|app| Site::of(config, app)));
+        let sites = apps.filter(|_| !list.is_empty()).filter_map(|app| Site::of(config, app));
+        let mut searches = Vec::from_iter(sites.map(Search::new));
         let mut prefixes = WebServers::read().aliases();
         prefixes.extend(PREFIXES.map(String::from));
         let until = Instant::now() + PRIVATE_TIME;
@@ -100,7 +103,7 @@ impl Folder {
             };
             let name = visible(&String::from_utf8_lossy(path)).into_owned();
             let urls = urls_of(path, &prefixes);
-            match sites.iter().map(|site| exposure(site, &urls, &content, until)).max() {
+            match searches.iter_mut().map(|search| search.exposure(&urls, &content, until)).max() {
                 Some(Exposure::Hidden) => {}
                 Some(Exposure::Served) => served.push(name),
                 Some(Exposure::Untested) | None => untested.push(name),
@@ -145,19 +148,50 @@ fn urls_of(path: &[u8], prefixes: &BTreeSet<String>) -> Vec<String> {
     urls
 }
 
-fn exposure(site: &Site<'_>, urls: &[String], content: &[u8], until: Instant) -> Exposure {
-    let mut exposure = Exposure::Hidden;
-    for url in urls {
-        if Instant::now() > until {
-            return Exposure::Untested;
-        }
-        match site.get(url, Caches::Bypass) {
-            Ok(page) if page.body.starts_with(content) => return Exposure::Served,
-            Ok(Page { status: 429 | 502..=504, .. }) | Err(_) => exposure = Exposure::Untested,
-            Ok(_) => {}
-        }
+/// Asks one site for private files. That is what a scanner does, so it uses the loopback address, which no blocker bans.
+struct Search<'a> {
+    public: Site<'a>,
+    loopback: Option<Site<'a>>,
+    public_requests: usize,
+}
+
+impl<'a> Search<'a> {
+    fn new(public: Site<'a>) -> Self {
+        Self { loopback: public.at_loopback(), public, public_requests: 0 }
     }
-    exposure
+
+    fn exposure(&mut self, urls: &[String], content: &[u8], until: Instant) -> Exposure {
+        let mut exposure = Exposure::Hidden;
+        for url in urls {
+            if Instant::now() > until {
+                return Exposure::Untested;
+            }
+            exposure = exposure.max(self.exposure_at(url, content));
+            if exposure == Exposure::Served {
+                break;
+            }
+        }
+        exposure
+    }
+
+    /// A rule may allow only the loopback address, so a file that is served there is asked for again.
+    fn exposure_at(&mut self, url: &str, content: &[u8]) -> Exposure {
+        let at_loopback = self.loopback.as_ref().map(|site| ask(site, url, content));
+        if matches!(at_loopback, None | Some(Exposure::Served)) && self.public_requests < PUBLIC_REQUESTS_MAX
+        {
+            self.public_requests += 1;
+            return ask(&self.public, url, content);
+        }
+        at_loopback.unwrap_or(Exposure::Untested)
+    }
+}
+
+fn ask(site: &Site<'_>, url: &str, content: &[u8]) -> Exposure {
+    match site.browser(Caches::Bypass).open(url) {
+        Ok(page) if page.body.starts_with(content) => Exposure::Served,
+        Ok(Page { status: 429 | 502..=504, .. }) | Err(_) => Exposure::Untested,
+        Ok(_) => Exposure::Hidden,
+    }
 }
 
 fn in_url(name: &[u8]) -> String {

@@ -1,6 +1,8 @@
 //! Where a site's visitors arrive on this server, and how a browser gets from there to a page.
 
+use core::net::{Ipv4Addr, Ipv6Addr};
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::agent::AppConfig;
@@ -10,7 +12,7 @@ use crate::config::Config;
 use crate::driver::os::clock;
 use crate::tools::page::Page;
 
-/// For a page and its redirects together.
+/// For a page, its redirects and its assets together.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 const REDIRECTS_MAX: usize = 8;
 /// How many other servers a page is compared with.
@@ -21,8 +23,9 @@ pub struct Site<'a> {
     request: HttpTarget,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub enum Caches {
+    #[default]
     Bypass,
     Allow,
 }
@@ -51,25 +54,106 @@ impl<'a> Site<'a> {
         sites
     }
 
-    /// Follows the redirects that stay on the site, always at the same address.
-    pub fn get(&self, path: &str, mut caches: Caches) -> Result<Page, String> {
-        let began = Instant::now();
-        let mut request = HttpTarget { path: path.into(), ..self.request.clone() };
+    /// The same site at the loopback address, if the web server has it there.
+    pub fn at_loopback(&self) -> Option<Self> {
+        let mut request = HttpTarget { is_published: false, ..self.request.clone() };
+        request.addr.set_ip(if request.addr.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
 
+        let status = |request| Page::fetch(request, TIMEOUT / 4).ok().map(|page| page.status);
+        let is_same = status(&request)? == status(&self.request)?;
+        is_same.then_some(Self { app: self.app, request })
+    }
+
+    pub fn browser(&self, caches: Caches) -> Browser<'_> {
+        Browser {
+            names: &self.app.names.published,
+            place: self.request.clone(),
+            caches,
+            cookies: BTreeMap::new(),
+            until: Instant::now() + TIMEOUT,
+        }
+    }
+}
+
+/// One visit. It keeps cookies, and follows the redirects that stay on the site, always at the same address.
+#[derive(Clone)]
+pub struct Browser<'a> {
+    names: &'a [Box<str>],
+    /// What relative URLs start from.
+    place: HttpTarget,
+    caches: Caches,
+    cookies: BTreeMap<String, String>,
+    until: Instant,
+}
+
+impl Browser<'_> {
+    /// `None` if `url` is another site's.
+    pub fn at(&self, url: &str) -> Option<Self> {
+        Some(Self { place: redirected(&self.place, url, self.names)?, ..self.clone() })
+    }
+
+    pub fn has_time(&self) -> bool {
+        Instant::now() < self.until
+    }
+
+    pub fn open(&mut self, path: &str) -> Result<Page, String> {
+        self.place.path = path.into();
+        self.load("text/html,*/*;q=0.8")
+    }
+
+    pub fn load(&mut self, accept: &str) -> Result<Page, String> {
         for _ in 0..=REDIRECTS_MAX {
-            let sent = if caches == Caches::Bypass { past_caches(&request) } else { request.clone() };
-            let page =
-                Page::fetch(&sent, TIMEOUT.saturating_sub(Duration::from_secs(began.elapsed().as_secs())))?;
+            let secs_left = self.until.saturating_duration_since(Instant::now()).as_secs() + 1;
+            let page = Page::fetch(&self.request(accept), Duration::from_secs(secs_left))?;
+            let known_cookies = self.cookies.len();
+            self.keep_cookies(&page);
 
             let location = page.header("location").filter(|_| page.status / 100 == 3);
-            match location.and_then(|location| redirected(&request, location, &self.app.names.published)) {
+            match location.and_then(|location| redirected(&self.place, location, self.names)) {
                 // The site removes a query that it does not know.
-                Some(next) if next == request => caches = Caches::Allow,
-                Some(next) => request = next,
+                Some(next) if next == self.place && self.cookies.len() == known_cookies => {
+                    self.caches = Caches::Allow
+                }
+                Some(next) => self.place = next,
                 None => return Ok(page),
             }
         }
         Err("endless redirects".into())
+    }
+
+    fn request(&self, accept: &str) -> HttpTarget {
+        let mut request =
+            if self.caches == Caches::Bypass { past_caches(&self.place) } else { self.place.clone() };
+        let mut cookies = Vec::from_iter(self.cookies.iter().map(|(name, value)| format!("{name}={value}")));
+        let mut headers = format!("Accept: {accept}\r\n");
+
+        // RFC 6265, 5.4: all cookies go into one line.
+        for (name, value) in request.extras.headers.lines().filter_map(|line| line.split_once(':')) {
+            match &*name.to_ascii_lowercase() {
+                "cookie" => cookies.push(value.trim().into()),
+                "accept" => {}
+                _ => headers += &format!("{name}:{value}\r\n"),
+            }
+        }
+        if !cookies.is_empty() {
+            headers += &format!("Cookie: {}\r\n", cookies.join("; "));
+        }
+        request.extras.headers = headers.into();
+        request
+    }
+
+    fn keep_cookies(&mut self, page: &Page) {
+        for (_, line) in page.headers.iter().filter(|(name, _)| name == "set-cookie") {
+            if let Some((name, value)) =
+                line.split([';', '\r', '\n']).next().and_then(|pair| pair.split_once('='))
+            {
+                self.cookies.insert(name.trim().into(), value.trim().into());
+            }
+        }
     }
 }
 
@@ -118,9 +202,7 @@ fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> Optio
 
     let Some(url) = ["https://", "http://", "//"].iter().find_map(|scheme| location.strip_prefix(scheme))
     else {
-        let (folder, _) = request.path.split('?').next()?.rsplit_once('/')?;
-        next.path =
-            if location.starts_with('/') { location.into() } else { format!("{folder}/{location}").into() };
+        next.path = resolved(&request.path, location)?.into();
         return Some(next);
     };
 
@@ -135,6 +217,26 @@ fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> Optio
     (is_own || names.contains(&next.host)).then_some(next)
 }
 
+/// RFC 3986, 5.2, for a reference without a host. `None` if it has a scheme, such as `data:`.
+fn resolved(base: &str, mut reference: &str) -> Option<String> {
+    let path = base.split('?').next()?;
+    match reference.split(['/', '?']).next()? {
+        "" if reference.starts_with('/') => return Some(reference.into()),
+        "" => return Some(format!("{path}{reference}")),
+        first if first.contains(':') => return None,
+        _ => {}
+    }
+
+    let (mut folder, _) = path.rsplit_once('/')?;
+    while let Some((dots @ ("." | ".."), rest)) = reference.split_once('/') {
+        if dots == ".." {
+            folder = folder.rsplit_once('/').map_or("", |(parent, _)| parent);
+        }
+        reference = rest;
+    }
+    Some(format!("{folder}/{reference}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -144,6 +246,9 @@ mod tests {
         let request = HttpTarget::new(([127, 0, 0, 1], 80).into(), "a.test", "/en/x?to=/y");
         for (location, expected) in [
             ("/app#top", Some("a.test:80/app")),
+            ("./../../a.css", Some("a.test:80/a.css")),
+            ("?b", Some("a.test:80/en/x?b")),
+            ("data:text/css,a", None),
             ("home", Some("a.test:80/en/home")),
             ("https://WWW.a.test?x", Some("www.a.test:443/?x")),
             ("//shop.test/", Some("shop.test:80/")),

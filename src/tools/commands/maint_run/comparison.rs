@@ -10,6 +10,8 @@ use crate::tools::visit::home_page::HomePage;
 use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
 use crate::tools::visit::site::Site;
 
+const IF_INTENDED: &str = ". If that is intended, add --any-page";
+
 pub struct Comparison<'a> {
     config: &'a Config,
     /// The apps that have no baseline yet.
@@ -28,6 +30,8 @@ pub struct Comparison<'a> {
 struct Baseline<'a> {
     site: Site<'a>,
     page: HomePage,
+    /// Its health page has named a release.
+    names_release: bool,
 }
 
 enum Claim {
@@ -54,7 +58,7 @@ impl<'a> Comparison<'a> {
     pub fn visit_before(&mut self) -> bool {
         if let (Some(other), Some(baseline)) = (self.others.pop(), self.baselines.last_mut()) {
             let page = HomePage::visit(&other);
-            if page.grade > baseline.page.grade {
+            if baseline.page.loss_since(&page, &other.app.name).is_some() {
                 baseline.page = page;
             }
             return true;
@@ -65,7 +69,9 @@ impl<'a> Comparison<'a> {
             if self.asks_others {
                 self.others = site.elsewhere(self.config);
             }
-            self.baselines.push(Baseline { page: HomePage::visit(&site), site });
+            let names_release =
+                Folder::of(site.app).is_some_and(|folder| folder.running(site.app) != Running::Unknown);
+            self.baselines.push(Baseline { page: HomePage::visit(&site), site, names_release });
         }
         true
     }
@@ -99,13 +105,15 @@ impl Baseline<'_> {
     fn fault(&self, claim: &Claim) -> Option<String> {
         let app = &self.site.app.name;
         match claim {
-            Claim::NoWorse => Some(format!(
-                "{} at the home page of {app}, instead of {}. If that is intended, add --any-page",
-                self.page.worsened(&self.site)?.text,
-                self.page.text
-            )),
+            Claim::NoWorse => {
+                let loss = self.page.worsened(&self.site)?;
+                Some(if loss.may_be_intended { loss.text + IF_INTENDED } else { loss.text })
+            }
             Claim::RunsRelease(folder) => match folder.running(self.site.app) {
                 Running::Other(id) => Some(format!("{app} still runs release {id}. {STALE_ADVICE}")),
+                Running::Unknown if self.names_release => Some(format!(
+                    "the health page of {app} no longer names its release, as after a fatal error{IF_INTENDED}"
+                )),
                 Running::Current | Running::Unknown => None,
             },
         }
