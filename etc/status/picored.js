@@ -30,7 +30,7 @@ const LOOKS = {
   up: "up", brief: "brief fault", partial: "partial outage", outage: "outage", planned: "maintenance", unknown: "not seen",
 };
 
-// The states of a site or a server: the look, and the words in the list of outages.
+// The states of a site or a server: the look, the words for now unless they are its name, and those in the list of outages.
 const STATES = {
   up: { look: "up" },
   "on its standby": { look: "partial", now: "served by a standby", past: "was served by a standby" },
@@ -39,7 +39,7 @@ const STATES = {
   flaky: { look: "partial", past: "failed some requests" },
   "partly down": { look: "partial", past: "was partly down" },
   down: { look: "outage", past: "was down" },
-  failed: { look: "outage", past: "did not answer" },
+  failed: { look: "outage", now: "down", past: "was down" },
   unreachable: { look: "outage", past: "was unreachable" },
   maintenance: { look: "planned", past: "was in maintenance" },
   off: { look: "planned", past: "was off in maintenance" },
@@ -287,7 +287,7 @@ function uptimeTable(app, now) {
 function heading(tag, name, state, uptime) {
   return element("span", { className: "head" },
     element(tag, {}, name),
-    state && element("span", { className: `state ${lookOf(state)}` }, state),
+    state && element("span", { className: `state ${lookOf(state)}` }, STATES[state]?.now ?? state),
     element("span", { className: "share" }, percent(uptime)));
 }
 

@@ -17,6 +17,7 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 # sshd drops connections while more than 10 are logging in (MaxStartups), and all may pass through one jump host.
 LOGINS = threading.Semaphore(10)
+SILENCE_SECS = 8
 
 
 class Cluster:
@@ -43,12 +44,17 @@ def log_in(entries: list[Entry], ssh: Ssh) -> tuple[list[Server], dict[str, Lost
     lost = {}
 
     def attempt(entry: Entry) -> Server | None:
+        notice = threading.Timer(SILENCE_SECS, say, [f"{entry.name}: still trying to log in"])
+        notice.daemon = True
         try:
             with LOGINS:
+                notice.start()
                 return Server(entry, ssh)
         except Lost as error:
             lost[entry.name] = error
             return None
+        finally:
+            notice.cancel()
 
     servers = at_once(attempt, entries)
     return [server for server in servers if server], dict(sorted(lost.items()))

@@ -222,6 +222,9 @@ class Rolling:
             say(f"{server.name}: {said}")
 
     def wait_for_way(self, server: Server) -> list[str]:
+        if not (faults := self.obstacles(server.ask("status"))):
+            return []
+        say(f"{server.name}: waiting for up to {REPAIR_SECS} s: {faults[0]}")
         return wait_for_none(REPAIR_SECS, lambda: self.obstacles(server.ask("status")))
 
     def take_turn(self, server: Server, job: Job) -> list[str]:

@@ -352,7 +352,10 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
 /// `own` is this node's name.
 pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
-    let time = entry.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
+    let time = entry
+        .until
+        .filter(|_| !entry.has_failed())
+        .map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
     let reason = if entry.reason.is_empty() { String::new() } else { format!(": {}", entry.reason) };
     let what = apps_of(node, entry.app.as_deref());
     let text = format!("{what} in maintenance{time}, set by {}{reason}", operator(&entry.by));

@@ -414,7 +414,11 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
         let set_by = [by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat();
         table.row(&[entry.app.as_deref().unwrap_or("all apps"), &entry.node]);
         table.word(&entry.state);
-        table.row(&[&entry.for_secs.map_or("never".into(), secs), &set_by, &entry.reason]);
+        table.row(&[
+            &entry.for_secs.filter(|_| !entry.failed).map_or("never".into(), secs),
+            &set_by,
+            &entry.reason,
+        ]);
     }
     if !status.overrides.is_empty() {
         add(out, &table, colour);

@@ -95,7 +95,11 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
         };
         // The history has one state for both.
         let partial = [Verdict::Slow, Verdict::Flaky].map(Verdict::words).join(" or ");
-        let state = if outage.state == State::Flaky { &partial } else { outage.state.as_str() };
+        let state = match outage.state {
+            State::Flaky => &partial,
+            State::Failed => Verdict::Dead.words(),
+            state => state.as_str(),
+        };
         table.row(&[&began, server, &apps, state, &length, &lost]);
     }
     table.render(false)

@@ -274,8 +274,17 @@ fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Res
 }
 
 fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override) -> fmt::Result {
+    let what = entry.app.as_deref().unwrap_or("all apps");
+    if entry.failed {
+        return write!(
+            f,
+            "{what} at {}: its turn has failed: {}; release again, or run `picored maint off`",
+            entry.node, entry.reason
+        );
+    }
+
     let state = if entry.state == AppState::Maint { "in maintenance" } else { "forced up (checks ignored)" };
-    write!(f, "{} at {}: {state}", entry.app.as_deref().unwrap_or("all apps"), entry.node)?;
+    write!(f, "{what} at {}: {state}", entry.node)?;
     optional(f, " for another ", entry.for_secs.map(|secs| duration(Duration::from_secs(secs))).as_deref())?;
     optional(f, ", set by ", control::by::name(&entry.by))?;
     optional(f, ": ", Some(&*entry.reason).filter(|reason| !reason.is_empty()))

@@ -37,6 +37,7 @@ pub struct Machine {
     needed_since: Option<Instant>,
     reboots: bool,
     can_undo: bool,
+    has_alarmed: bool,
 }
 
 /// How long each state may last.
@@ -85,6 +86,8 @@ pub enum Caller {
 pub enum Step {
     Stay,
     Enter(State),
+    /// It stays, but the command has run for [`COMMAND_ALARM`].
+    Alarm,
     /// Enters `Running` again, because of this failure.
     Undo(String),
     End(Outcome),
@@ -104,7 +107,15 @@ pub enum Outcome {
 
 impl Machine {
     pub fn new(now: Instant, reboots: bool, can_undo: bool) -> Self {
-        Self { state: State::Waiting, entered: now, started: now, needed_since: None, reboots, can_undo }
+        Self {
+            state: State::Waiting,
+            entered: now,
+            started: now,
+            needed_since: None,
+            reboots,
+            can_undo,
+            has_alarmed: false,
+        }
     }
 
     pub fn state(&self) -> State {
@@ -142,6 +153,7 @@ impl Machine {
         let step = match &seen.progress {
             Progress::Done => self.advance(now, times, &seen),
             Progress::Failed(why) => self.fail(why.clone()),
+            Progress::Pending(_) if self.may_hang(now) => Step::Alarm,
             Progress::Pending(_) if !self.is_overdue(now, times) => Step::Stay,
             Progress::Pending(why) if self.state == State::Waiting => {
                 self.fail(format!("gave up after {}: {why}", duration(times.wait)))
@@ -151,6 +163,10 @@ impl Machine {
 
         match step {
             Step::Stay | Step::End(_) => return step,
+            Step::Alarm => {
+                self.has_alarmed = true;
+                return step;
+            }
             Step::Enter(state) => self.state = state,
             Step::Undo(_) => {
                 self.state = State::Running;
@@ -214,6 +230,10 @@ impl Machine {
         })
     }
 
+    fn may_hang(&self, now: Instant) -> bool {
+        self.state == State::Running && !self.has_alarmed && self.time_in_state(now) >= COMMAND_ALARM
+    }
+
     fn is_overdue(&self, now: Instant, times: Times) -> bool {
         let spent = self.time_in_state(now);
         match self.state {
@@ -227,6 +247,8 @@ impl Machine {
     }
 }
 
+/// The command is not stopped, because it may be a long migration.
+pub const COMMAND_ALARM: Duration = Duration::from_secs(600);
 /// A peer refutes a false suspicion within this time.
 const NEEDED_MAX: Duration = Duration::from_secs(3);
 /// The handlers get this long even if `--wait` is used up.
@@ -344,6 +366,20 @@ mod tests {
         };
         assert_eq!(serves(54), [true, true, true, true, false, false, false]);
         assert_eq!(serves(55), [true, true, true, false, false, false, false]);
+    }
+
+    #[test]
+    fn a_command_that_hangs_is_one_alarm_and_may_still_succeed() {
+        let mut machine = Machine { state: State::Running, ..Machine::new(Instant::ZERO, false, true) };
+        let steps = [9, 10, 11, 60].map(|minute| {
+            let progress = if minute < 60 { Progress::Pending("".into()) } else { Progress::Done };
+            machine.handle_observation(
+                Instant::ZERO + MINUTE * minute,
+                TIMES,
+                Observation { progress, ..well() },
+            )
+        });
+        assert_eq!(steps, [Step::Stay, Step::Alarm, Step::Stay, Step::Enter(State::Checking)]);
     }
 
     #[test]

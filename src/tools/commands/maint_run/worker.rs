@@ -7,7 +7,9 @@ use super::caller::{CallerWatch, release_number, switched_folder, tests_private_
 use super::command::Running;
 use super::comparison::Comparison;
 use super::log::LOG_PATH;
-use super::machine::{Drain, Hold, Machine, Observation, Outcome, Progress, State, Step, Times};
+use super::machine::{
+    COMMAND_ALARM, Drain, Hold, Machine, Observation, Outcome, Progress, State, Step, Times,
+};
 use super::options::Options;
 use super::quick::Quick;
 use super::server::{Obstacle, Server};
@@ -86,7 +88,7 @@ struct Worker<'a> {
     has_failed_before: bool,
     is_undoing: bool,
     has_lease: bool,
-    /// The last one that was printed.
+    /// The last one that was printed in this state.
     last_obstacle: String,
     /// For a turn that is called off.
     exit_code: u8,
@@ -96,9 +98,18 @@ impl Worker<'_> {
     fn take_turn(&mut self) -> Outcome {
         loop {
             let seen = self.observe();
+            self.break_silence(&seen.progress);
             match self.machine.handle_observation(clock::now(), self.times(), seen) {
                 Step::Stay => std::thread::sleep(self.pause()),
-                Step::Enter(state) => self.announce(state),
+                Step::Enter(state) => {
+                    self.last_obstacle.clear();
+                    self.announce(state);
+                }
+                Step::Alarm => {
+                    let _ = self
+                        .server
+                        .end_turn(Some(format!("its command still runs after {}", duration(COMMAND_ALARM))));
+                }
                 Step::Undo(why) => self.undo(why),
                 Step::End(outcome) => return outcome,
             }
@@ -340,6 +351,18 @@ impl Worker<'_> {
         }
     }
 
+    /// A wait that has said nothing yet names its cause once.
+    fn break_silence(&mut self, progress: &Progress) {
+        let is_silent =
+            self.last_obstacle.is_empty() && self.machine.time_in_state(clock::now()) >= SILENCE_MAX;
+        if let Progress::Pending(why) = progress
+            && is_silent
+            && self.machine.state() != State::Running
+        {
+            self.show(&Some(why.clone()));
+        }
+    }
+
     fn show(&mut self, obstacle: &Option<String>) {
         if let Some(text) = obstacle.as_ref().filter(|text| **text != self.last_obstacle) {
             say(&format!("waiting: {text}"));
@@ -451,5 +474,6 @@ const REBOOT_WAIT: Duration = Duration::from_secs(120);
 /// The longest rest of the daemon between two passes.
 const DECISION_TIME: Duration = Duration::from_secs(2);
 const HAND_OVER_MAX: Duration = Duration::from_secs(15);
+const SILENCE_MAX: Duration = Duration::from_secs(7);
 const SLOW_COMMAND: Duration = Duration::from_secs(30);
 const REPAIR: &str = "Repeat or correct the command, or run `picored maint off` on this server";
