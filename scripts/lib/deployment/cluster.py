@@ -40,6 +40,13 @@ class Cluster:
         return ", ".join(sorted(self.skipped & set(self.wanted.files)))
 
 
+def begin_job(servers: list[Server], job: str = "", gives_way: bool = False) -> None:
+    """All jobs begin at the same server, so that two never wait for each other."""
+    first, *others = sorted(servers, key=lambda server: server.name)
+    first.begin(job, gives_way)
+    at_once(lambda server: server.begin(job, gives_way), others)
+
+
 def log_in(entries: list[Entry], ssh: Ssh) -> tuple[list[Server], dict[str, Lost]]:
     lost = {}
 

@@ -62,7 +62,9 @@ def of_newcomers(servers: list[Server], leaving: list[Server], new_apps: dict[st
         if apps := new_apps[server.name] & set(worse(pages, everywhere)):
             again = with_its_file(server)
             faults = worse(again, everywhere)
-            reports[server.name] = [Line("fail", faults[app], "page", advice=advice(again[app])) for app in apps & set(faults)]
+            reports[server.name] = [
+                Line("fail", faults[app], "page", advice=advice(again[app])) for app in apps & set(faults)
+            ]
     return reports
 
 

@@ -10,7 +10,7 @@ import time
 from dataclasses import dataclass
 
 from . import Failure, Options, pages, publish_notes, say
-from .cluster import Cluster, at_once
+from .cluster import Cluster, at_once, begin_job
 from .contents import has_private_name, is_id, is_script, with_nuls
 from .journal import Job, ends_with_reboot
 from .ledger import FAILING, KEPT, PARTLY, WORKED, Ledger
@@ -70,7 +70,9 @@ class Publication:
 
     def survey(self) -> None:
         # A server without picored or without a release takes no turn.
-        running = [folder.server for folder in self.folders if folder.current and self.configs[folder.name]]
+        configured = [folder.server for folder in self.folders if folder.current and self.configs[folder.name]]
+        # --uninstall leaves the file.
+        running = [server for server in configured if not server.attempt("installed")[0]]
         self.rolling = Rolling(self.cluster, self.options, self.order.flags, running)
         self.ledger = Ledger.latest(at_once(lambda folder: folder.read("ledger"), self.folders))
 
@@ -114,7 +116,7 @@ class Publication:
             return
 
         # Another deploy may have been at work until now.
-        at_once(self.rolling.take_over, self.cluster.servers)
+        begin_job(self.cluster.servers, self.root)
         at_once(SiteFolder.look, self.folders)
         self.survey()
         try:

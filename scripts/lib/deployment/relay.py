@@ -6,16 +6,17 @@ the files.
 
 from __future__ import annotations
 
+import contextlib
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from . import Failure, Options, confirm, say, wait_for_none
 from .cluster import Cluster, at_once
+from .package import Package
 from .plan import unique
 from .preflight import Line, has_failed
 from .program import Program
-from .package import Package
 from .server import Server
 from .wanted import CONFIG, Files
 
@@ -29,7 +30,8 @@ STAGED = f"{CONFIG}.new"
 RELOAD_SECS = 3
 # The survey of a server that shares no name.
 ALONE: Any = {"renewals": [], "names": [], "peers": [], "token": ""}
-PURPOSES = {FOLDER: "the relay for certificates", "/etc/picored-web": "the hand-over"}
+WEB_FOLDER = "/etc/picored-web"
+PURPOSES = {FOLDER: "the relay for certificates", WEB_FOLDER: "the hand-over"}
 
 
 @dataclass
@@ -135,6 +137,18 @@ class Relay:
         if self.is_written:
             self.write()
         self.updates = []
+
+    def write_first_files(self, reports: dict[str, list[Line]], options: Options) -> None:
+        """A new server fails its check until its web server has the site, and that includes these files."""
+        first = [update for update in self.updates if update.server.attempt("test", "-e", WEB_FOLDER)[0]]
+        if options.is_dry_run or not any(has_failed(reports.get(one.server.name, []), "check") for one in first):
+            return
+
+        with contextlib.suppress(Failure):
+            if not options.is_confirmed:
+                confirm(f"Write {WEB_FOLDER}, so that the web servers can include it?")
+            at_once(lambda update: replace(update, reloads=[], pools_file="").apply(), first)
+            say(f"{', '.join(update.server.name for update in first)}: wrote {WEB_FOLDER}")
 
     def without_certificate(self, reports: dict[str, list[Line]]) -> list[str]:
         """The servers whose checks fail, and that have yet to get the certificate that another one renews."""

@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from . import Failure, Options, confirm, plan, say, verdict, wait_for_none
-from .cluster import Cluster, at_once
+from .cluster import Cluster, at_once, begin_job
 from .package import Package
 from .server import Server
-from .shell import MARK
 from .wanted import CONFIG
 
 # For a server that has just returned, and a handler's run.
@@ -32,9 +31,9 @@ def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool
         confirm("Remove picored?")
 
     def unpack(server: Server) -> None:
-        server.call("begin", MARK, server.name, "take-over")
         server.call("unpack", data=package.archive(server.call("uname", "-m")).content)
 
+    begin_job(servers)
     at_once(unpack, servers)
     if running:
         wait_for_records(running[0])

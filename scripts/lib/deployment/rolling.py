@@ -8,7 +8,7 @@ from typing import Any
 
 from . import Failure, Options, broken, confirm, hand_over, pages, say, wait_for_none
 from .absentees import Absentees
-from .cluster import Cluster, at_once
+from .cluster import Cluster, at_once, begin_job
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .server import Server
 from .shell import MARK
@@ -65,9 +65,7 @@ class Rolling:
         say(f"On {names}: {drain}, {work}, and return.")
         self.absentees.warn_of_unlisted()
         if old := ", ".join(one.name for one, can in zip(servers, at_once(pages.can_visit, servers)) if not can):
-            say(
-                f"Note: picored on {old} is too old to judge the home page, or to go back. A plain deploy upgrades it."
-            )
+            say(f"Note: picored on {old} is too old to judge the home page, or to go back. A plain deploy upgrades it.")
 
     def run(self, command: str, reboots: bool, is_release: bool, replays: bool) -> None:
         self.announce(self.servers, f"run `{command}`")
@@ -126,7 +124,7 @@ class Rolling:
     def take_turns(self, plan: list[tuple[Server, Job]]) -> None:
         if self.agree(plan):
             # Two releases at once could reach the servers in different orders.
-            at_once(self.take_over, self.servers)
+            begin_job(self.servers)
             self.carry_out(plan)
 
     def agree(self, plan: list[tuple[Server, Job]]) -> bool:
@@ -216,10 +214,6 @@ class Rolling:
                 raise Failure(f"picored on {name} is too old for --quick; make a plain deploy first, or use --drain 1s")
             if apps := ", ".join(hand_over.unprotected(status)):
                 say(f"WARNING: {name} cannot hand over {apps}: its visitors get errors while the application is down.")
-
-    def take_over(self, server: Server) -> None:
-        if said := server.call("begin", MARK, server.name, "take-over"):
-            say(f"{server.name}: {said}")
 
     def wait_for_way(self, server: Server) -> list[str]:
         if not (faults := self.obstacles(server.ask("status"))):

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import shlex
+import time
 from typing import IO, Any
 
 from . import ROOT, Failure, say
 from .facts import Facts
 from .login import Login
-from .shell import Lost
+from .shell import MARK, Lost
 from .ssh import Ssh
 from .wanted import CONFIG, Entry, Files, parsed, settings
 
 FUNCTIONS = b"".join(
     (ROOT / "scripts/lib" / name).read_bytes() for name in ("supervisor.sh", "deploy-here", "relay-here")
 )
+# The exit code of `begin` beside another job, and how long that is waited for.
+BUSY = 75
+OTHER_JOB_SECS = 1800
 
 
 class Server:
@@ -25,6 +29,23 @@ class Server:
     def connect(self, ssh: Ssh) -> None:
         self.shell = Login(self.entry, ssh).root_shell()
         self.shell.send(FUNCTIONS)
+
+    def begin(self, job: str = "", gives_way: bool = False) -> None:
+        """Ends an earlier run of the same job, and waits for that of another. A release's job is its site's folder."""
+        words = ["begin", MARK, self.name, "give-way" if gives_way else "take-over", job]
+        deadline = time.monotonic() + OTHER_JOB_SECS
+        code, output = self.attempt(*words)
+        if code == BUSY:
+            say(f"{self.name}: waiting for up to {OTHER_JOB_SECS // 60} min: {output.decode(errors='replace').strip()}")
+        while code == BUSY and time.monotonic() < deadline:
+            time.sleep(1)
+            code, output = self.attempt(*words)
+
+        said = output.decode(errors="replace").strip()
+        if code:
+            raise Failure(f"{self.name}: {said}")
+        if said:
+            say(f"{self.name}: {said}")
 
     def survey(self, paths: list[str]) -> Facts:
         values: dict[str, Any] = dict(line.split("=", 1) for line in self.call("facts").splitlines())

@@ -21,13 +21,12 @@ from . import (
     verdict,
     wait_for_none,
 )
-from .cluster import Cluster, at_once, unreachable
+from .cluster import Cluster, at_once, begin_job, unreachable
 from .departures import Departures
 from .facts import Facts
-from .relay import Relay
 from .package import Package
+from .relay import Relay
 from .server import Server
-from .shell import MARK
 from .sites import apps_of
 from .wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys, word
 
@@ -46,6 +45,7 @@ def deploy(cluster: Cluster, package: Package, options: Options) -> None:
     preflight.show(preflight.blaming_certificates(reports, waiting))
     if preflight.failed_servers(reports):
         relay.write_ahead(options)
+        relay.write_first_files(reports, options)
         raise preflight.failure(reports, relay.next_step(waiting))
     if is_growing:
         relay.write_ahead(options)
@@ -80,6 +80,7 @@ class Deployment:
         self.cluster, self.package, self.options = cluster, package, options
         self.servers, self.wanted = cluster.servers, cluster.wanted
         self.addresses = {entry.address for entry in self.wanted.entries} - {""}
+        begin_job(self.servers, gives_way=options.is_dry_run)
         self.facts = dict(at_once(self.survey, self.servers))
         self.postponed_until = 0.0
         self.former = plan.to_retire(self.wanted, self.facts)
@@ -94,12 +95,7 @@ class Deployment:
         # By server, the apps that fail with both the old and the new file.
         self.down: dict[str, set[str]] = {}
 
-    def begin(self, server: Server) -> None:
-        if said := server.call("begin", MARK, server.name, "give-way" if self.options.is_dry_run else "take-over"):
-            say(f"{server.name}: {said}")
-
     def survey(self, server: Server) -> tuple[str, Facts]:
-        self.begin(server)
         return server.name, server.survey(list(self.wanted.files[server.name]))
 
     def reach_former(self) -> tuple[list[Server], list[str]]:
@@ -114,7 +110,7 @@ class Deployment:
             facts = server.survey([])
             # The provider may have given the address to another of the operator's machines.
             if facts.is_called(server.name) and (facts.members or facts.files):
-                self.begin(server)
+                server.begin(gives_way=self.options.is_dry_run)
                 self.facts[server.name] = facts
                 leaving.append(server)
         return leaving, [entry.name for entry in entries if entry.name in {*lost, *self.cluster.skipped}]
