@@ -12,7 +12,16 @@ from typing import NamedTuple
 VERSION_FILE = ".version"
 FILE, PROGRAM, LINK, FOLDER = "file", "program", "link", "folder"
 # A checkout gives these the same mode as all other files.
-PRIVATE_NAMES = re.compile(r"\.env(\.(?!example|sample|dist|template).*)?|\.htpasswd|\.netrc|id_(rsa|ecdsa|ed25519)")
+# The Finder calls a copy ".env copy" or ".env 2". Composer's auth.json is at the top; deeper ones are translations.
+PRIVATE_PATHS = re.compile(
+    r"""auth\.json | config/master\.key | (.*/)? (?!.*\.(example|sample|dist|template)[^/]*$) (
+        [^/]*\.env | \.env(rc|[-._~\ ][^/]*) | \.(htpasswd|netrc|npmrc|pypirc|yarnrc\.yml|git-credentials)
+        | id_(rsa|ecdsa|ed25519)
+    )""",
+    re.VERBOSE,
+)
+# The folders of package managers. Their files are public, whatever their names and modes, and can be made again.
+DEPENDENCIES = {"node_modules", "vendor", "site-packages", ".venv"}
 
 
 class Item(NamedTuple):
@@ -32,7 +41,11 @@ class Item(NamedTuple):
 
 
 def has_private_name(path: str) -> bool:
-    return bool(PRIVATE_NAMES.fullmatch(posixpath.basename(path)))
+    return bool(PRIVATE_PATHS.fullmatch(path)) and not is_dependency(path)
+
+
+def is_dependency(path: str) -> bool:
+    return not DEPENDENCIES.isdisjoint(path.split("/")[:-1])
 
 
 def is_script(path: str) -> bool:

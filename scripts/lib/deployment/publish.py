@@ -9,11 +9,11 @@ import shlex
 import time
 from dataclasses import dataclass
 
-from . import Failure, Options, pages, publish_notes, say
+from . import Failure, Options, obstacles, pages, publish_notes, say
 from .cluster import Cluster, at_once, begin_job
 from .contents import has_private_name, is_id, is_script, with_nuls
 from .journal import Job, ends_with_reboot
-from .ledger import FAILING, KEPT, PARTLY, WORKED, Ledger
+from .ledger import FAILING, KEPT, PARTLY, TAKEN_BACK, WORKED, Ledger
 from .own_secrets import OwnSecrets
 from .recipe import IN_CURRENT, Recipe, file_beside, roots_in
 from .rolling import Rolling
@@ -54,6 +54,8 @@ class Publication:
         self.source = self.read_source()
         self.id = self.source.id if self.source else self.recipe.source or self.ledger.rollback_target()
         self.transfer = Transfer(self.id, self.source or self.holder())
+        switching = [folder for folder in self.folders if folder.current != self.id]
+        self.left_behind = dict(at_once(lambda folder: (folder.name, folder.left_behind()), switching))
         # An earlier release has had its migrations.
         self.before = order.before or (self.recipe.before if self.source else "")
         self.command = order.run or self.recipe.run
@@ -141,9 +143,17 @@ class Publication:
                     "to the site's app, and deploy first; nothing was changed"
                 )
 
-        found = at_once(lambda one: [f"\n  {one.name}: {line}" for line in one.lines("obstacles")], self.folders)
-        if obstacles := "".join(line for lines in found for line in lines):
-            raise Failure(f"nothing was changed:{obstacles}")
+        found = at_once(lambda one: [f"\n  {one.name}: {line}" for line in self.obstacles_on(one)], self.folders)
+        if text := "".join(line for lines in found for line in lines):
+            raise Failure(f"nothing was changed:{text}")
+
+    def obstacles_on(self, folder: SiteFolder) -> list[str]:
+        found = obstacles.of_recipe(folder, self.source)
+        if self.source:
+            found += obstacles.of_links(folder, self.source)
+            found += obstacles.of_settings(self.left_behind.get(folder.name, []), self.source)
+            found += obstacles.of_new_server(folder, self.source, self.ledger)
+        return found
 
     def due(self) -> list[SiteFolder]:
         def is_due(folder: SiteFolder) -> bool:
@@ -176,7 +186,9 @@ class Publication:
             publish_notes.of_secrets(self.source, is_tested=all(folder in self.testers for folder in due))
         if not any(folder.current for folder in self.folders):
             publish_notes.of_first_release(self.root, list(roots_in(self.configs[self.folders[0].name]).values()))
-        publish_notes.of_foreign_files([folder for folder in due if folder.current != self.id], self.recipe)
+        publish_notes.of_foreign_files(self.left_behind)
+        if self.id in self.ledger.ids(TAKEN_BACK):
+            say(f"WARNING: you took release {self.id} back before.")
 
         work = f"switch to release {self.id}"
         if commands := " and ".join(["`before`"] * bool(self.before) + ["`run`"] * bool(self.command)):
@@ -218,7 +230,7 @@ class Publication:
     def tidy(self, folder: SiteFolder) -> None:
         folder.call("prepare", "")
         if not self.is_unproved(folder):
-            folder.call("settle", folder.current, "")
+            folder.settle(folder.current, "")
         folder.prune([])
 
     def bring(self, folder: SiteFolder) -> None:
@@ -243,7 +255,7 @@ class Publication:
         folders = {folder.server: folder for folder in due}
 
         def settle(server: Server) -> None:
-            folders.pop(server).call("settle", self.id, self.command)
+            folders.pop(server).settle(self.id, self.command)
 
         if plan := self.turns_of(due):
             self.rolling.carry_out(plan, after_turn=settle)

@@ -5,10 +5,9 @@ from __future__ import annotations
 import difflib
 
 from . import date, say
-from .cluster import at_once
 from .contents import is_script
 from .ledger import FAILING, PARTLY, TAKEN_BACK, WORKED, Ledger
-from .recipe import Recipe
+from .ownership import Listed
 from .site_folder import SiteFolder
 from .source import Source
 
@@ -51,16 +50,18 @@ def of_secrets(source: Source, is_tested: bool) -> None:
 
     if untested := ", ".join(path for path in private if is_script(path) or not is_tested):
         say(f"WARNING: deploy cannot test whether visitors can download or run these private files: {untested}")
-    say(f"Note: all users of the servers can then read private files, such as {few(private)}.")
+    if closed := source.closed_files():
+        say(f"Note: only root and the group of {source.recipe.user} can then read {few(closed)}.")
+    if others := [path for path in private if path not in closed]:
+        say(f"Note: all users of the servers can then read {few(others)}. Mode 600 here prevents that.")
     say('      Settings that differ on the servers belong in "shared"; see releases.md.')
 
 
-def of_foreign_files(folders: list[SiteFolder], recipe: Recipe) -> None:
-    staying = tuple(path.rstrip("/") + "/" for path in recipe.shared + recipe.caches)
+def of_foreign_files(left_behind: dict[str, list[Listed]]) -> None:
     alike: dict[str, list[str]] = {}
-    for folder, paths in zip(folders, at_once(SiteFolder.foreign_files, folders)):
-        if paths := [path for path in paths if not f"{path}/".startswith(staying)]:
-            alike.setdefault(few(paths), []).append(folder.name)
+    for name, items in left_behind.items():
+        if items:
+            alike.setdefault(few([item.path for item in items]), []).append(name)
 
     for text, names in alike.items():
         say(f"WARNING: these were added or changed on {', '.join(names)}, and stay behind in the old release: {text}")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import shlex
 from typing import IO
 
 from . import ROOT, Failure, contents, say
+from .ownership import Listed, Ownership
 from .recipe import Recipe
 from .server import Server
 
@@ -19,6 +21,7 @@ VARIABLE = "PICORED_FUNCTIONS"
 class SiteFolder:
     def __init__(self, server: Server, recipe: Recipe) -> None:
         self.server, self.name, self.root = server, server.name, recipe.to
+        self.recipe = recipe
         paths = {"shared": "\n".join(recipe.shared), "caches": "\n".join(recipe.caches)}
         values = {"root": recipe.to, "user": recipe.user, **paths}
         self.functions = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items()) + FUNCTIONS
@@ -39,9 +42,34 @@ class SiteFolder:
     def in_use(self) -> set[str]:
         return {self.current, self.fallback, self.next} if self.fallback else {self.current}
 
-    def foreign_files(self) -> list[str]:
-        """Those in the current release that deploy has not brought."""
-        return [path[2:] for path in self.lines("foreign", self.current)] if self.current in self.releases else []
+    def listing(self, name: str) -> list[Listed]:
+        return [Listed.of(line) for line in self.lines("listing", f"releases/{name}")]
+
+    def ownership(self, release: str) -> Ownership:
+        brought, notes = (self.lines("recorded", f"{release}/{name}") for name in ("brought", "commands"))
+        return Ownership(self.recipe, brought, notes)
+
+    def left_behind(self) -> list[Listed]:
+        """The files of the current release that deploy has not brought, and that a switch would not take along."""
+        if self.current not in self.releases:
+            return []
+        if self.current in self.recorded:
+            foreign = list(filter(self.ownership(self.current).is_foreign, self.listing(self.current)))
+        else:
+            late = set(self.lines("late_files", self.current))
+            foreign = [item for item in self.listing(self.current) if f"./{item.path}" in late]
+
+        staying = tuple(path.rstrip("/") + "/" for path in self.recipe.shared + self.recipe.caches)
+        return [item for item in foreign if not f"{item.path}/".startswith(staying)]
+
+    def settle(self, release: str, command: str) -> None:
+        """The release has proved itself, so what its commands have made now belongs to it."""
+        if release in self.recorded and self.read(f"{release}/commands"):
+            # A full disk must not hold up a rollback.
+            with contextlib.suppress(Failure):
+                self.write(f"{release}/brought", self.ownership(release).record())
+                self.write(f"{release}/commands", b"")
+        self.call("settle", release, command)
 
     def adopt(self, release: str) -> bool:
         """Gives a release of version 0.6 its record, if its content proves its ID. Returns whether it has one."""
@@ -60,8 +88,13 @@ class SiteFolder:
 
     def prune(self, releases: list[str]) -> None:
         known = [release for release in releases if self.adopt(release)]
-        for line in self.call("prune", *known).splitlines():
-            say(f"{self.name}: {line}")
+        for name in self.call("set_aside", *known).split():
+            release = name.removesuffix(".pruned")
+            files = filter(self.ownership(release).may_delete, self.listing(name))
+            if said := self.call("prune", release, data=contents.with_nuls(f"./{item.path}" for item in files)):
+                say(f"{self.name}: {said}")
+        self.call("forget_pruned")
+
         if others := ", ".join(f"{self.root}/releases/{one}" for one in releases if one not in known):
             say(f"{self.name}: kept {others}, which may have your files in it. Save those, and delete the rest.")
         self.look()

@@ -6,18 +6,23 @@ import fnmatch
 import hashlib
 import io
 import os
+import posixpath
+import re
 import stat
 import tarfile
 import time
+import unicodedata
 from collections.abc import Callable
 from typing import IO
 
 from . import Failure
-from .contents import FILE, FOLDER, LINK, PROGRAM, VERSION_FILE, Item, has_private_name, id_of
+from .contents import FILE, FOLDER, LINK, PROGRAM, VERSION_FILE, Item, has_private_name, id_of, is_dependency
 from .recipe import Recipe
 
 BLOCK = 1 << 20
 READERS = stat.S_IRGRP | stat.S_IROTH
+# Beside git's folder, what macOS leaves in any folder or archive. A `._NAME.php` would be loaded as code.
+NEVER_PUBLISHED = re.compile(r"\.git|\.DS_Store|\._.*|__MACOSX")
 
 
 class Source:
@@ -47,7 +52,7 @@ class Source:
                 self.items.append(Item(path, FOLDER))
                 self.add_folder(f"{path}/", readers & status.st_mode)
             elif stat.S_ISLNK(status.st_mode):
-                self.items.append(Item(path, LINK, os.readlink(self.local(path))))
+                self.items.append(Item(path, LINK, self.target_of(path)))
             elif stat.S_ISREG(status.st_mode):
                 self.add_file(path, status, readers & status.st_mode)
 
@@ -64,13 +69,39 @@ class Source:
         self.items.append(Item(path, kind, reader.digest.hexdigest(), status.st_size))
         self.readers[path] = readers
 
+    def target_of(self, link: str) -> str:
+        """A link that reaches the folder by its path on this machine becomes a relative one."""
+        target = os.readlink(self.local(link))
+        if not leads_out(link, target):
+            return target
+
+        top = os.path.realpath(self.folder)
+        inside = os.path.relpath(os.path.realpath(self.local(link)), top)
+        return target if leads_out("", inside) else posixpath.relpath(f"/{inside}", posixpath.dirname(f"/{link}"))
+
+    def outer_links(self) -> dict[str, str]:
+        """The links that lead out of the site's folder on a server, each with its target there."""
+        targets = {}
+        for item in self.items:
+            if item.kind == LINK and leads_out(item.path, item.content):
+                folder = posixpath.dirname(f"{self.recipe.to}/releases/{self.id}/{item.path}")
+                targets[item.path] = posixpath.normpath(posixpath.join(folder, item.content))
+
+        made_later = (f"{self.recipe.to}/shared/", f"{self.recipe.to}/current/")
+        return {link: target for link, target in targets.items() if not target.startswith(made_later)}
+
+    def closed_files(self) -> list[str]:
+        """The private files that other users may not read here, and so may not on the servers."""
+        return [path for path in self.private_files() if not self.readers.get(path, READERS) & stat.S_IROTH]
+
     def is_left_out(self, path: str, is_folder: bool) -> bool:
-        if path == VERSION_FILE or path in self.shared or os.path.basename(path) == ".git":
+        if path == VERSION_FILE or path in self.shared or NEVER_PUBLISHED.fullmatch(os.path.basename(path)):
             return True
         # A framework may need the folders of its cache, and Apache the rules for it.
         if path.startswith(tuple(self.recipe.caches)) and not is_folder and not path.endswith("/.htaccess"):
             return True
-        return any(matches(pattern, path, is_folder) for pattern in self.recipe.exclude)
+        # pnpm and workspaces make links where others make folders.
+        return any(matches(pattern, path, os.path.isdir(self.local(path))) for pattern in self.recipe.exclude)
 
     def private_files(self) -> list[str]:
         """A strict umask closes the folder and most of its files, and says nothing about one of them."""
@@ -81,7 +112,7 @@ class Source:
                 usual = reader
 
         closed = {path for path, readers in self.readers.items() if usual and not readers & (usual | stat.S_IROTH)}
-        paths = [item.path for item in self.items if item.kind != FOLDER]
+        paths = [item.path for item in self.items if item.kind != FOLDER and not is_dependency(item.path)]
         return [path for path in paths if path in closed or has_private_name(path)]
 
     def pack(self, items: list[Item], archive: IO[bytes]) -> None:
@@ -124,10 +155,20 @@ class HashingReader:
         return block
 
 
+def leads_out(link: str, target: str) -> bool:
+    return posixpath.normpath(posixpath.join(posixpath.dirname(link), target)).split("/")[0] in ("", "..")
+
+
 def matches(pattern: str, path: str, is_folder: bool) -> bool:
     """As in .gitignore, a slash at the end means a folder, and any other ties the pattern to the top."""
     if pattern.endswith("/") and not is_folder:
         return False
-    pattern = pattern.rstrip("/").removeprefix("**/")
-    subject = path if "/" in pattern else os.path.basename(path)
-    return fnmatch.fnmatchcase(subject, pattern.removeprefix("./").lstrip("/"))
+
+    # macOS stores é as two characters.
+    pattern, path = (unicodedata.normalize("NFC", text) for text in (pattern.rstrip("/"), path))
+    if "/" not in pattern.removeprefix("**/"):
+        return fnmatch.fnmatchcase(os.path.basename(path), pattern.removeprefix("**/"))
+
+    # `**/` may stand for no folder at all.
+    tied = pattern.removeprefix("./").lstrip("/")
+    return any(fnmatch.fnmatchcase(path, form) for form in (tied, tied.replace("**/", "")))

@@ -86,6 +86,8 @@ class Transfer:
 
         programs = (f"./{item.path}" for item in source.items if item.kind == PROGRAM)
         folder.call("set_modes", self.part, data=with_nuls(programs))
+        if closed := source.closed_files():
+            folder.call("close_files", self.part, data=with_nuls(f"./{path}" for path in closed))
 
     def pass_on(self, holder: SiteFolder, folder: SiteFolder, archive: IO[bytes]) -> None:
         with self.origin_in_use:

@@ -98,7 +98,7 @@ class Life:
         """The line is interrupted up to twice, and then it has to finish the job."""
         for _ in range(self.random.randrange(3)):
             if self.random.random() < 0.5:
-                self.site.calls_left = self.random.randrange(36 * len(self.site.roots))
+                self.site.calls_left = self.random.randrange(50 * len(self.site.roots))
             else:
                 self.site.cut_power(self.random.choice(self.site.roots), self.random.randrange(50))
             if self.site.publish(what):
@@ -136,8 +136,10 @@ class Search(unittest.TestCase):
 
 
 class Stories(unittest.TestCase):
+    shell = ("sh",)
+
     def setUp(self):
-        self.site = LocalSite(self.enterContext(tempfile.TemporaryDirectory()))
+        self.site = LocalSite(self.enterContext(tempfile.TemporaryDirectory()), self.shell)
         self.root = self.site.add_server()
 
     def release(self, *versions, **commands):
@@ -176,27 +178,24 @@ class Stories(unittest.TestCase):
         put(self.root / "current/db/old", "rows")
         os.chown(self.root / "current/db/old", 1234, 1234)
         self.site.settings = {"shared": ["db/"]}
-        self.release(*range(1, 6), before="touch -d tomorrow db/new")
+        self.release(*range(1, 6), before="touch db/new")
         self.assertEqual((self.root / "shared/db/new").owner(), "www-data")
         self.assertEqual((self.root / "shared/db/old").stat().st_uid, 1234)
         self.assertEqual([files_in(self.root / "kept"), (self.root / "current/db/old").read_text()], [{}, "rows"])
 
     def test_a_later_server_gets_an_earlier_release_and_unchanged_files_do_not_travel(self):
-        for shell in [("sh",)] + [(BUSYBOX, "sh")] * BUSYBOX.exists():
-            self.setUp()
-            self.site.shell = shell
-            for name in NAMES:
-                put(self.site.source / name, name)
-            self.release(0)
+        for name in NAMES:
+            put(self.site.source / name, name)
+        self.release(0)
 
-            later = self.site.add_server()
-            os.utime(self.site.source / "a.php", (7, 7))
-            self.release(1)
-            has_travelled = [(root / "current/a.php").stat().st_mtime == 7 for root in (self.root, later)]
-            self.assertEqual(has_travelled, [False, True])
+        later = self.site.add_server()
+        os.utime(self.site.source / "a.php", (7, 7))
+        self.release(1)
+        has_travelled = [(root / "current/a.php").stat().st_mtime == 7 for root in (self.root, later)]
+        self.assertEqual(has_travelled, [False, True])
 
-            self.assertTrue(self.site.publish(""), self.site.said)
-            self.assertEqual([current(later), files_in(later / "current")], ["0", files_in(self.root / "current")])
+        self.assertTrue(self.site.publish(""), self.site.said)
+        self.assertEqual([current(later), files_in(later / "current")], ["0", files_in(self.root / "current")])
 
     def test_going_back_restarts_the_earlier_release_and_leaves_its_files(self):
         self.release(0)
@@ -251,6 +250,106 @@ class Stories(unittest.TestCase):
         self.assertFalse(self.site.publish())
         self.assertTrue("no room" in self.site.said and shutil.disk_usage(self.root).free == free)
 
+    def assert_stops(self, words):
+        before = [files_in(root) for root in self.site.roots]
+        self.assertFalse(self.site.publish())
+        self.assertIn(words, self.site.said)
+        self.assertEqual([files_in(root) for root in self.site.roots], before)
+
+    def test_a_password_that_was_changed_in_the_release_stays_in_use(self):
+        put(self.site.source / ".env", "first")
+        self.release(0)
+        put(self.root / "current/.env", "second")
+        put(self.site.source / "index", "1")
+        self.assert_stops("current/.env was changed there")
+
+        self.site.settings = {"shared": [".env"]}
+        self.release(1)
+        for password, step in ("third", {"run": "false"}), ("fourth", {}), ("fifth", {"what": ""}):
+            subprocess.run(["sed", "-i", f"s/.*/{password}/", self.root / "current/.env"], check=True)
+            put(self.site.source / "index", password)
+            self.site.publish(**step)
+            self.assertEqual([(self.root / at / ".env").read_text() for at in ("current", "shared")], [password] * 2)
+
+        subprocess.run(["sed", "-i", "s/.*/older/", self.root / "current/.env"], check=True)
+        os.utime(self.root / "current/.env", (7, 7))
+        self.assert_stops("shared/.env is newer")
+
+    def test_a_site_that_moves_in_brings_its_uploads_and_settings(self):
+        self.site.settings = {"shared": ["uploads/", "storage/", ".env"]}
+        for path in self.root / "uploads/old", self.root / ".env", self.site.source / "index":
+            put(path, "text")
+        put(self.root.parent / "html/storage/photo", "")
+        put(self.root.parent / "nginx/site", f"server {{ root {self.root.parent}/html/public; }}")
+        self.assert_stops("html/storage would stay behind")
+
+        (self.root / "shared/storage").mkdir(parents=True)
+        self.release(0)
+        put(self.root / "uploads/from the old site", "")
+        self.assertCountEqual(os.listdir(self.root / "current/uploads"), ["old", "from the old site"])
+        self.assertEqual((self.root / "current/.env").read_text(), "text")
+
+    def test_uploads_join_those_in_a_shared_folder(self):
+        self.release(0)
+        for name in [*NAMES, ".hidden"]:
+            put(self.root / "current/uploads" / name, "release")
+        put(self.root / "shared/uploads/lib/b.php", "mount")
+        expected = files_in(self.root / "current/uploads") | {"lib/b.php": "mount"}
+
+        self.site.settings = {"shared": ["uploads/"]}
+        self.release(1)
+        self.assertEqual(files_in(self.root / "shared/uploads"), expected)
+
+    def test_each_failed_release_leaves_its_backup_but_not_its_packages(self):
+        self.release(0)
+        put(self.site.source / "index", "1")
+        for rows in "whole", "half":
+            self.assertFalse(self.site.publish(before=f"mkdir vendor; touch vendor/a; printf {rows} >db.sql; false"))
+        self.assertCountEqual(files_in(self.root / "kept").values(), ["whole", "half"])
+
+    def test_a_closed_file_stays_closed_also_on_a_later_server(self):
+        put(self.site.source / "key", "secret", 0o600)
+        put(self.site.source / "node_modules/a/.env", "public", 0o600)
+        self.release(0, 1)
+        later = self.site.add_server()
+        self.assertTrue(self.site.publish(""))
+        for folder in self.root / "current", later / "current":
+            modes = [(folder / name).stat().st_mode & 0o777 for name in ("key", "node_modules/a/.env", ".")]
+            self.assertEqual([*modes, (folder / "key").group()], [0o640, 0o644, 0o755, "www-data"])
+
+    def test_a_link_works_on_the_server_or_stops_the_release(self):
+        put(self.site.source / "files/a", "text")
+        put(self.site.source / "public/index", "")
+        for name, target in ("full", self.site.source / "files"), ("around", "../../laptop/files"), ("sh", "/bin/sh"):
+            (self.site.source / "public" / name).symlink_to(target)
+        self.release(0)
+        targets = [os.readlink(self.root / "current/public" / name) for name in ("full", "around", "sh")]
+        self.assertEqual(targets, ["../files", "../files", "/bin/sh"])
+
+        (self.site.source / "ui").symlink_to("../n0")
+        self.assert_stops("the link ui would lead nowhere")
+        self.site.settings = {"exclude": ["ui/"]}
+        self.release(1)
+
+    def test_a_new_server_does_not_bring_back_a_release_that_was_taken_back(self):
+        self.release(0, 1)
+        self.assertTrue(self.site.publish(""))
+        self.site.add_server()
+        in_use = (self.root / "current").resolve().name
+        self.assert_stops(f"--publish {in_use}")
+        self.assertTrue(self.site.publish(in_use))
+        self.assertEqual(list(map(current, self.site.roots)), ["0", "0"])
+
+    def test_names_are_read_as_macos_and_package_managers_write_them(self):
+        self.site.settings = {"exclude": ["entw\u00fcrfe/", "**/tests/data/", "a/**/*.map"]}
+        left_out = ["entwu\u0308rfe/a", "b/tests/data/c", "a/x.map", "a/.DS_Store", "a/._b.php", "__MACOSX/a"]
+        private = [".env copy", ".npmrc", "auth.json", "prod.env"]
+        public = [".env.local.example", "lang/auth.json", "vendor/a/tests/id_rsa", ".environment"]
+        for name in left_out + private + public:
+            put(self.site.source / name, "text")
+        self.assertIn(f"files: {', '.join(private)}\n", self.release(0))
+        self.assertCountEqual(files_in(self.root / "current"), ["index", ".version", *private, *public])
+
     def test_a_faulty_recipe_is_refused(self):
         file = self.site.folder / "recipe"
         for entry, words in [
@@ -262,6 +361,11 @@ class Stories(unittest.TestCase):
         ]:
             put(file, json.dumps({"web": {"to": "/srv/site"} | entry}))
             self.assertRaisesRegex(Failure, words, recipe.read, file)
+
+
+@unittest.skipUnless(BUSYBOX.exists(), "scripts/dev/setup test fetches it")
+class StoriesWithBusyBox(Stories):
+    shell = (BUSYBOX, "sh")
 
 
 unittest.main(warnings="ignore")

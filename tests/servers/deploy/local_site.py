@@ -5,6 +5,7 @@ import io
 import os
 import pathlib
 import shutil
+import subprocess
 import sys
 from types import SimpleNamespace
 
@@ -30,9 +31,10 @@ class LocalShell(Shell):
     def __init__(self, home, site):
         super().__init__(["setsid", *site.shell], {**os.environ, "FUSE": str(home / "fuse")})
         self.home, self.site = home, site
-        self.send(self.moved(f"exec 2>&1\n{FUNCTIONS.decode()}\nPATH={home}/bin:$PATH\n").encode())
+        self.send(self.moved(f"exec 2>&1\n{FUNCTIONS.decode()}\nPATH={home}/bin:{site.folder}/tools:$PATH\n").encode())
 
     def moved(self, text):
+        text = text.replace("/etc/nginx", f"{self.home}/nginx")
         return text.replace(TO, f"{self.home}/site").replace("/etc/picored", f"{self.home}/picored")
 
     def run(self, command, *rest):
@@ -50,6 +52,10 @@ class LocalSite:
         self.folder, self.shell = pathlib.Path(folder), shell
         self.source, self.config = self.folder / "laptop", self.folder / "picored.json"
         self.source.mkdir()
+        if shell != ("sh",):
+            (self.folder / "tools").mkdir()
+            for name in subprocess.check_output([shell[0], "--list"], text=True).split():
+                (self.folder / "tools" / name).symlink_to(shell[0])
         self.roots, self.settings, self.calls_left = [], {}, float("inf")
 
     def add_server(self):

@@ -15,9 +15,9 @@ from deployment import Failure, hand_over, json_edit, plan, reach, sites, sync, 
 from deployment.broken import Broken
 from deployment.facts import Facts
 from deployment.journal import Job, Journal, in_few_turns
+from deployment.package import Package
 from deployment.preflight import Line
 from deployment.relay import Relay
-from deployment.package import Package
 from deployment.rolling import Rolling, is_out
 from deployment.second_site import with_templates
 from deployment.shell import Shell

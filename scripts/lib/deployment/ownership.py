@@ -1,0 +1,88 @@
+"""Which files of a release on a server are deploy's, and may be deleted with it. All others are the operator's."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from .contents import FOLDER, LINK, is_dependency
+from .recipe import Recipe
+
+
+class Listed(NamedTuple):
+    """A line of `listing` in publish-here."""
+
+    # A file's SHA-256, or LINK or FOLDER.
+    content: str
+    path: str
+
+    @staticmethod
+    def of(line: str) -> Listed:
+        content, _, path = line.partition("  ")
+        return Listed(content, path[2:])
+
+
+@dataclass
+class Command:
+    """What the release had beside its record, before and after one of the operator's commands."""
+
+    before: set[Listed] = field(default_factory=set)
+    after: set[Listed] = field(default_factory=set)
+    # The paths that are not root's, if the release was in use.
+    of_users: set[str] = field(default_factory=set)
+
+    def made(self, brought: set[Listed]) -> set[Listed]:
+        """The application may save an upload meanwhile. So another user's files count only in a new top folder."""
+        ours = {item.path for item in brought}
+        foreign = {item.path for item in self.before - brought}
+        existed = ours | foreign
+        foreign |= {path for path in self.of_users - ours if path.split("/")[0] in existed}
+        return {item for item in self.after if item.path not in foreign}
+
+
+class Ownership:
+    def __init__(self, recipe: Recipe, brought: list[str], notes: list[str]) -> None:
+        """`brought` and `notes` are the lines of a release's records `brought` and `commands`."""
+        self.recipe = recipe
+        self.brought = set(map(Listed.of, brought))
+        # By the commands since the release has last proved itself here.
+        self.made: set[Listed] = set()
+        for command in commands_in(notes):
+            self.made |= command.made(self.brought | self.made)
+
+    def is_foreign(self, item: Listed) -> bool:
+        return item.content != FOLDER and item not in self.made and not self.may_delete(item)
+
+    def may_delete(self, item: Listed) -> bool:
+        """What the commands of a failed release have made stays, because it may be a backup."""
+        if item.content == FOLDER:
+            return False
+        if item in self.brought or (item in self.made and is_dependency(item.path)):
+            return True
+        if item.content == LINK and {item.path, f"{item.path}/"} & set(self.recipe.shared):
+            return True
+        return item.path.startswith(tuple(self.recipe.caches)) or bool(
+            re.search(r"(^|/)__pycache__/[^/]*\.pyc$", item.path)
+        )
+
+    def record(self) -> bytes:
+        """The new `brought` of a release that has proved itself."""
+        items = sorted(self.brought | self.made, key=lambda item: item.path)
+        return os.fsencode("".join(f"{item.content}  ./{item.path}\n" for item in items))
+
+
+def commands_in(notes: list[str]) -> list[Command]:
+    commands = []
+    for line in notes:
+        label, _, text = line.partition(" ")
+        if label == "command":
+            commands.append(Command())
+        elif label == "user":
+            commands[-1].of_users.add(text[2:])
+        elif label == "before":
+            commands[-1].before.add(Listed.of(text))
+        elif label == "after":
+            commands[-1].after.add(Listed.of(text))
+    return commands
