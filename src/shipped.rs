@@ -24,8 +24,9 @@ const FILES: &str = files! {
     "etc/cron.d/": "picored";
     "etc/docs/": "addresses.md" "alerts.md" "certificates.md" "checks.md" "concepts.md" "deploy.md" "dns.md"
         "drill.md" "first-cluster.md" "hand-over.md" "handlers.md" "install.md" "lexicon.md" "recipes.md"
-        "refuse.md" "releases.md" "running.md" "safety.md" "serf.md" "sites.md" "standby.md" "status-page.md"
-        "troubleshooting.md" "upgrading.md" "uptime.md";
+        "refuse.md" "releases.md" "running.md" "safety.md" "serf.md" "server-down.md" "servers.md"
+        "sites.md" "standby.md" "status-page.md"
+        "troubleshooting.md" "upgrading.md" "uptime.md" "web-servers.md";
     "etc/handlers/": "addresses-1.sh" "cloudflare" "desec" "digitalocean" "dns-zones-1.sh" "file-1.sh" "gandi"
         "haproxy" "hetzner" "hosts" "lexicon" "mail" "nsupdate" "powerdns" "records-file" "refuse" "webhook";
     "etc/man/": "picored.8" "picored.json.5";

@@ -61,7 +61,7 @@ impl Flaw {
             }
             Self::RuleForPeer => {
                 "nothing is handed over, because $realip_remote_addr (nginx), remote_ip or {remote_host} (Caddy) or \
-                 CONN_REMOTE_ADDR (Apache) would be a server instead of the visitor; see hand-over.md"
+                 CONN_REMOTE_ADDR (Apache) would be a server instead of the visitor; see web-servers.md"
             }
             Self::PeersAddress => {
                 "nothing is handed over, because the application would see a server instead of the visitor; add \

@@ -227,7 +227,7 @@ impl<'a> Tester<'a> {
         // A header may name the server.
         direct.push(self.home_page(&here)?);
         let fault = difference(&direct, &handed)?;
-        Some(format!("when it is handed over to {}, the home page {fault}; see hand-over.md", peer.node))
+        Some(format!("when it is handed over to {}, the home page {fault}; see web-servers.md", peer.node))
     }
 
     /// `None` if the application is in trouble, which is for the checks to find.

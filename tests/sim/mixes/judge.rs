@@ -1,4 +1,4 @@
-//! Judges by what the world knows of each server. Its exceptions stand in `etc/docs/safety.md`, under "Who is in DNS".
+//! Judges by what the world knows of each server. Its exceptions stand in `src/safety/README.md`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
