@@ -147,5 +147,5 @@ def failure(reports: dict[str, list[Line]], next_step: str) -> Failure:
     failed = failed_servers(reports)
     if not next_step:
         way = f" To change only the others, use --skip {','.join(failed)}." if len(failed) < len(reports) else ""
-        next_step = f" mend what FAIL says, and deploy again.{way}"
+        next_step = f" fix what FAIL says, and deploy again.{way}"
     return Failure(f"a test failed on {' '.join(failed)}: DNS was not touched. Next:{next_step}")

@@ -253,7 +253,7 @@ class Relay:
             say("  Repair that web server, and deploy again. Until then, keep the address of a retired server:")
             say("  the old relay lets whoever has it get a certificate for the site.")
         else:
-            say("  Once that is mended, get any missing certificate, and deploy again. See certificates.md.")
+            say("  Once that is fixed, get any missing certificate, and deploy again. See certificates.md.")
 
 
 def ask_all(servers: list[Server], *words: str) -> dict[str, Any]:

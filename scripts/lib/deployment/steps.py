@@ -257,7 +257,7 @@ class Deployment:
         # The running servers come first, so that they expect the new ones.
         busy = [server for server in self.servers if self.work[server.name].lines or self.rotation.keys]
         busy.sort(key=lambda server: not self.facts[server.name].members)
-        newcomers, package = self.without_release()
+        newcomers, release = self.without_release()
         for server in busy:
             server.call("mark", "unfinished", "yes")
             if self.work[server.name].installs:
@@ -274,8 +274,8 @@ class Deployment:
             files = with_keys(work.files, self.rotation.during)
             say(f"{server.name}: {server.apply(files, facts.files, work.supervisor)}")
             facts.files = files
-            if package and server.name in newcomers:
-                server.attempt("ask", "__release", str(package))
+            if release and server.name in newcomers:
+                server.attempt("ask", "__release", str(release))
         # Until the dead are forgotten, the others may have no quorum. The running ones stay until the new ones serve.
         running = {server.name for server in self.leaving if self.facts[server.name].members}
         self.retire({entry.name for entry in self.former} - running)
