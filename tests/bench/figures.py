@@ -16,7 +16,6 @@ OWN = "picored"
 
 # (JSON key, table label, decimal places), in table order.
 ROWS = [
-    ("program_kb", "Binary size, KB", 0),
     ("rss_kib", "Resident memory, KiB", 0),
     ("pss_kib", "Proportional memory (PSS), KiB", 0),
     ("anonymous_kib", "Anonymous memory, KiB", 0),

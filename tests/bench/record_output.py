@@ -57,7 +57,7 @@ def hot(output: str) -> str:
 
 
 def sim(_output: str) -> str:
-    passed = f"All {int(os.environ['SEEDS']):,} clusters passed in each of the six searches."
+    passed = f"All {int(os.environ['SEEDS']):,} clusters passed in each search."
     return record.caption("make sim", "FIRST", "SEEDS") + passed
 
 
@@ -68,9 +68,9 @@ def deploy(output: str) -> str:
 
 
 def release(output: str) -> str:
-    [quick], *rows = [line.split("\t")[1:] for line in output.splitlines()]
+    rows = [line.split("\t")[1:] for line in output.splitlines()]
     table = record.table(["Files", "Time", "Deploy's memory", "The server's largest process"], rows)
-    return f"{record.caption('scripts/dev/release-times')}The quick release took {quick} s.\n\n{table}"
+    return f"{record.caption('scripts/dev/release-times')}{table}"
 
 
 if __name__ == "__main__":
