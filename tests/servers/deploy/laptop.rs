@@ -59,6 +59,7 @@ fn init_keeps_the_key(desk: &Machine) {
     assert_eq!(desk.run("grep -q nyc1 ~/picored.json && grep '\"keys\"' ~/picored.json"), key);
     assert_eq!(desk.run("stat -c %a ~/picored.json*"), "600\n600\n");
     assert_eq!(desk.code(&format!("{DEPLOY} {INIT} --nodes {NODES} --wrong -o ~/picored.json")).0, 64);
+    assert!(desk.run(&format!("{DEPLOY} --help")).contains("--release"));
 
     edit(desk, |file| {
         file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]);

@@ -8,6 +8,7 @@ mod life;
 mod logins;
 mod names;
 mod page;
+mod public_folder;
 mod publishing;
 mod rolling;
 mod sites;

@@ -1,9 +1,11 @@
-//! Follows `etc/docs/first-cluster.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
+//! Follows `etc/docs/first-cluster.md` and `server-down.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
 
+mod output;
 mod systemd;
 
 use serde_json::json;
 
+use self::output::shows;
 use crate::certificates::moving::{start_pebble, wait_for_dns, wait_for_visit};
 use crate::certificates::web::{CERTBOT, PROGRAMS};
 use crate::machines::{Machine, Net, wait_for};
@@ -16,40 +18,51 @@ const SITE: &str = "/etc/nginx/sites-enabled/www.example.com";
 /// Of the first deploy, which finds only that certificates are missing.
 const WORDS_MAX: usize = 250;
 
+/// The page's blocks, in their order.
 struct Page {
     health: &'static str,
     init: &'static str,
-    version: &'static str,
-    recipe: &'static str,
     copy: &'static str,
     deploy: &'static str,
     nginx: &'static str,
     certbot: &'static str,
+    deploy_output: &'static str,
     status: &'static str,
-    sites: &'static str,
+    recipe: &'static str,
     release: &'static str,
+    nginx_for_releases: &'static str,
+    version: &'static str,
+    reload: &'static str,
+    release_output: &'static str,
     rollback: &'static str,
+    sites: &'static str,
 }
 
 impl Page {
     fn read() -> Self {
-        let blocks = Vec::from_iter(code_blocks(include_str!("../../../etc/docs/first-cluster.md")));
-        let [
-            _apt,
-            health,
-            init,
-            version,
-            recipe,
-            copy,
-            deploy,
-            nginx,
-            certbot,
-            status,
-            sites,
-            release,
-            rollback,
-        ] = blocks.try_into().expect("the test uses every block");
-        Self { health, init, version, recipe, copy, deploy, nginx, certbot, status, sites, release, rollback }
+        let mut blocks = code_blocks(include_str!("../../../etc/docs/first-cluster.md"));
+        let mut next = || blocks.next().expect("a block");
+        assert!(next().starts_with("apt"));
+        let page = Self {
+            health: next(),
+            init: next(),
+            copy: next(),
+            deploy: next(),
+            nginx: next(),
+            certbot: next(),
+            deploy_output: next(),
+            status: next(),
+            recipe: next(),
+            release: next(),
+            nginx_for_releases: next(),
+            version: next(),
+            reload: next(),
+            release_output: next(),
+            rollback: next(),
+            sites: next(),
+        };
+        assert_eq!(blocks.next(), None, "the test uses every block");
+        page
     }
 }
 
@@ -59,18 +72,17 @@ fn a_php_site_moves_to_three_servers_and_gets_a_second_site_a_release_and_a_roll
     let (page, desk) = (Page::read(), net.at("desk"));
     for server in SERVERS.map(|name| net.at(name)) {
         server.write("/etc/nginx/nginx.conf", NGINX);
-        server.run(
-            "mkdir -p /run/php; $(ls /usr/sbin/php-fpm* | head -n 1)
-             ln -s /run/php/php*-fpm.sock /run/php/php-fpm.sock; nginx",
-        );
+        start_php(server);
+        server.run("nginx");
     }
     start_php_site(&net, &page);
     start_visitor(desk);
 
-    init(desk, &page, "");
+    init(desk, &page, "--mail you@example.com");
     move_to_three_servers(&net, &page);
+    release_and_roll_back(&net, &page);
+    output::php_stops(&net);
     add_a_second_site(&net, &page);
-    release_and_roll_back(desk, &page);
 
     desk.run("pkill -x python3");
     assert_eq!(desk.code("grep -v ' OK$' ~/visits").1, "", "requests were lost");
@@ -92,10 +104,19 @@ fn empty_servers(more_programs: &[&str]) -> Option<Net> {
     Some(net)
 }
 
+/// Debian's service, under the name that the manual has.
+pub fn start_php(server: &Machine) {
+    server.run(
+        "mkdir -p /run/php; [ -e /etc/init.d/php8.2-fpm ] || ln -s /etc/init.d/php*-fpm /etc/init.d/php8.2-fpm
+         $(ls /usr/sbin/php-fpm* | head -n 1); ln -sf /run/php/php[0-9]*-fpm.sock /run/php/php-fpm.sock",
+    );
+}
+
 fn start_php_site(net: &Net, page: &Page) {
     let fra1 = net.at("fra1");
     let before = page.nginx.replace("include /etc/picored-web/nginx.conf;", "");
-    fra1.write(SITE, &before.replace("/var/www/www.example.com/current", "/var/www/html"));
+    fra1.write(SITE, &before);
+    fra1.run("mkdir /var/www/html/vendor; : >/var/www/html/vendor/autoload.php");
     fra1.run(&format!("printf '{}' >/var/www/html/index.php", index("first")));
     fra1.run(page.certbot);
     net.at("desk").write("~/site/index.php", &index("first"));
@@ -110,7 +131,6 @@ fn init(desk: &Machine, page: &Page, options: &str) {
     let is_needed = |line: &&str| *line != "make static" && !line.contains("CLOUDFLARE_API_TOKEN");
     let init = Vec::from_iter(page.init.lines().filter(is_needed)).join("\n");
     succeeds(desk, &init.replace("--dns cloudflare", &format!("{FOR_BIND} {options}")));
-    insert(desk, page.version, "\"checks\"");
     // There is no Internet here for the other witnesses.
     site::edit(desk, |file| file["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]));
 }
@@ -119,10 +139,7 @@ fn move_to_three_servers(net: &Net, page: &Page) {
     let [desk, fra1] = ["desk", "fra1"].map(|name| net.at(name));
     desk.write("~/site/health.php", page.health);
     desk.write("~/site/vendor/autoload.php", "");
-    desk.write("~/picored.releases.json", page.recipe);
     succeeds(desk, page.copy);
-    fra1.run(&format!("sed -i 's|/var/www/html|/var/www/www.example.com/current|' {SITE}"));
-    fra1.reload("nginx");
 
     let (code, said) = types(desk, page.deploy);
     assert!(code == 1 && said.matches("FAIL").count() == 1 && !said.contains("firewall"));
@@ -138,6 +155,7 @@ fn move_to_three_servers(net: &Net, page: &Page) {
 
     let said = succeeds(desk, page.deploy);
     assert!(said.contains("The hand-over works") && !said.contains("WARNING"));
+    shows(page.deploy_output, &said);
     wait_for_dns(net, &SERVERS);
     succeeds(desk, page.status);
     ADDRESSES.into_iter().for_each(|address| wait_for_visit(desk, address));
@@ -153,11 +171,14 @@ fn add_a_second_site(net: &Net, page: &Page) {
     desk.write("~/shop/index.php", &index("shop"));
     desk.run("cp -r ~/site/health.php ~/site/vendor ~/shop");
     let line = for_shop(page.recipe.lines().nth(1).expect("the site's line")).replace("web", "shop");
-    desk.write("~/picored.releases.json", &page.recipe.replacen('{', &format!("{{{line},"), 1));
+    desk.write(
+        "~/picored.releases.json",
+        &desk.run("cat ~/picored.releases.json").replacen('{', &format!("{{{line},"), 1),
+    );
 
-    succeeds(desk, &for_shop(page.copy));
+    succeeds(desk, &for_shop(page.release));
     for server in SERVERS.map(|name| net.at(name)) {
-        server.write(&for_shop(SITE), &for_shop(page.nginx));
+        server.write(&for_shop(SITE), &for_shop(page.nginx_for_releases));
         server.run(&for_shop(page.certbot));
     }
     insert(desk, page.sites, "\"apps\": {");
@@ -172,13 +193,29 @@ fn add_a_second_site(net: &Net, page: &Page) {
     succeeds(desk, page.status);
 }
 
-fn release_and_roll_back(desk: &Machine, page: &Page) {
+fn release_and_roll_back(net: &Net, page: &Page) {
+    let desk = net.at("desk");
+    desk.write("~/picored.releases.json", page.recipe);
+    succeeds(desk, page.release);
+
+    let (old_root, root) = ("/var/www/html", "/var/www/www.example.com/current");
+    assert!(page.nginx.replace(old_root, root).ends_with(page.nginx_for_releases));
+    for server in SERVERS.map(|name| net.at(name)) {
+        server.run(&format!("sed -i 's|{old_root}|{root}|' {SITE}"));
+        server.reload("nginx");
+    }
+
+    insert(desk, page.version, "\"checks\"");
+    succeeds(desk, page.deploy);
+    desk.write(
+        "~/picored.releases.json",
+        &page.recipe.replace("\"quick", &format!("{}\"quick", page.reload)),
+    );
+
     desk.write("~/site/index.php", &index("second"));
     desk.write("~/site/.env", "PASSWORD=denied");
-    let began = std::time::Instant::now();
     let said = succeeds(desk, page.release);
-    // For scripts/dev/release-times.
-    println!("\nquick\t{}", began.elapsed().as_secs());
+    shows(page.release_output, &said);
     assert!(!said.contains("cannot prove"));
     assert!(!said.contains("get errors") && !said.contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);

@@ -47,7 +47,7 @@ fn nginx_and_php_with_cron() {
 
     super::init(desk, &page, "--mail root");
     super::move_to_three_servers(net, &page);
-    super::release_and_roll_back(desk, &page);
+    super::release_and_roll_back(net, &page);
     walk.go_on("0.7");
 }
 
@@ -77,9 +77,11 @@ fn caddy_and_python_with_the_unit_and_a_user() {
 }
 
 fn start_python_site(walk: &Walk) {
+    let manual = include_str!("../../../etc/docs/releases.md");
+    let unit = code_blocks(manual).find(|block| block.contains("ExecStart")).expect("a unit");
     let [desk, fra1] = ["desk", "fra1"].map(|name| walk.net.at(name));
     for server in walk.servers() {
-        server.write("/etc/systemd/system/site.service", UNIT);
+        server.write("/etc/systemd/system/site.service", unit);
         server.write(
             "/etc/caddy/Caddyfile",
             &[CADDY_OPTIONS, &server.run("cat /etc/caddy/Caddyfile")].concat(),
@@ -90,7 +92,7 @@ fn start_python_site(walk: &Walk) {
     fra1.write("/var/www/html/app.py", APPLICATION);
     fra1.write(
         "/etc/systemd/system/before.service",
-        &UNIT.replace("www.example.com/current", "html").replace("3000", "2000"),
+        &unit.replace("www.example.com/current", "html").replace("3000", "2000"),
     );
     fra1.run("cd /var/www/html; : >.version; chmod 644 app.py");
     fra1.run(r"printf 'www.example.com {\nreverse_proxy 127.0.0.1:2000\n}\n' >>/etc/caddy/Caddyfile");
@@ -103,6 +105,7 @@ fn start_python_site(walk: &Walk) {
 fn move_python_site(walk: &Walk, page: &Page) {
     let desk = walk.net.at("desk");
     super::init(desk, page, "--mail root");
+    super::insert(desk, page.version, "\"checks\"");
     site::edit(desk, |file| {
         file["control"] = json!("/var/lib/picored/picored.sock");
         file["log"] = json!({ "file": "/var/lib/picored/picored.log" });
@@ -113,7 +116,7 @@ fn move_python_site(walk: &Walk, page: &Page) {
         "~/picored.releases.json",
         &page.recipe.replace("true", r#"true, "run": "systemctl restart site""#),
     );
-    succeeds(desk, page.copy);
+    succeeds(desk, page.release);
 
     let deploy = format!("{} {}", page.deploy.trim(), walk.options);
     let (code, said) = types(desk, &deploy);
@@ -329,17 +332,6 @@ fn wait_slowly(secs: u64, what: &str, is_done: impl Fn() -> bool) {
 }
 
 const CADDY_OPTIONS: &str = "{\n\tcert_issuer acme https://ca.example.com:14000/dir\n}\n";
-
-const UNIT: &str = "[Service]
-Type=notify
-User=www-data
-WorkingDirectory=/var/www/www.example.com/current
-ExecStart=/usr/bin/gunicorn --bind 127.0.0.1:3000 app
-KillMode=mixed
-
-[Install]
-WantedBy=multi-user.target
-";
 
 const APPLICATION: &str = r#"VERSION = open(".version", "rb").read()
 

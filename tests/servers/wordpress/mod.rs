@@ -4,15 +4,16 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::first_cluster::start_php;
 use crate::machines::{Machine, Net, wait_for};
 use crate::recipes::code_blocks;
 use crate::site::{ADDRESSES, DEPLOY, deploy, dns, edit, init, with_bind};
 use crate::support::{Folder, skip};
 
 const PAIR: [&str; 2] = ["fra1", "par1"];
-const ROOT: &str = "/var/www/www.example.com";
+pub const ROOT: &str = "/var/www/www.example.com";
 const PLUGINS: &str = "~/site/wp-content/mu-plugins";
-const LINE: &str = "include /etc/picored-web/nginx.conf;";
+pub const LINE: &str = "include /etc/picored-web/nginx.conf;";
 
 #[test]
 fn an_author_loses_nothing_in_a_release_a_fatal_plugin_a_failed_migration_and_a_rollback() {
@@ -81,14 +82,13 @@ fn installed(uploads: &Folder) -> Option<Net> {
         let storage = format!("{ROOT}/shared/wp-content/uploads");
         server.show(&uploads.file("."), &storage);
         server.write(&format!("{ROOT}/shared/wp-config.php"), SETTINGS);
-        server.run(&format!(
-            "mount -o remount,bind,rw {storage}; chown www-data {ROOT}/shared/wp-config.php
-             mkdir /run/php; $(ls /usr/sbin/php-fpm* | head -n 1); ln -s /run/php/php*-fpm.sock /run/php/php-fpm.sock"
-        ));
+        server
+            .run(&format!("mount -o remount,bind,rw {storage}; chown www-data {ROOT}/shared/wp-config.php"));
+        start_php(server);
     }
     deploy(desk, "--release");
     for line in ["", LINE] {
-        PAIR.iter().for_each(|name| serve(net.at(name), line));
+        PAIR.iter().for_each(|name| serve(net.at(name), line, ""));
         deploy(desk, "");
     }
     Some(net)
@@ -105,10 +105,11 @@ fn start_database(machine: &Machine) {
 }
 
 /// The manual's block, with its lines for Debian's snippet and for assets.
-fn serve(server: &Machine, line: &str) {
-    let (block, _) = from_manual("server {").split_once("location ~ /").expect("the rule for dot files");
+pub fn serve(server: &Machine, line: &str, folder: &str) {
+    let (block, _) = from_manual("/current;").split_once("root ").expect("a root");
     let block = block.replace(LINE, line).replace("listen 80;", "listen 80; listen 443 ssl;");
-    let locations = [from_manual("snippets/"), from_manual("current.next")].concat();
+    let locations =
+        [from_manual("snippets/"), from_manual("current.next")].concat().replace("/public", folder);
     server.write(
         "/etc/nginx/nginx.conf",
         &format!(
@@ -119,7 +120,7 @@ fn serve(server: &Machine, line: &str) {
     server.reload("nginx");
 }
 
-fn from_manual(words: &str) -> &'static str {
+pub fn from_manual(words: &str) -> &'static str {
     let pages =
         [include_str!("../../../etc/docs/first-cluster.md"), include_str!("../../../etc/docs/releases.md")];
     pages.into_iter().flat_map(code_blocks).find(|block| block.contains(words)).expect(words)
