@@ -94,7 +94,10 @@ class Publication:
         if not given or (is_id(given) and not os.path.exists(given)):
             return None
         secrets = at_once(lambda one: one.read([CONFIG, *secret_paths(self.configs[one.name])]), self.cluster.servers)
-        return Source(self.recipe, OwnSecrets(self.order.config, self.cluster.wanted, secrets).include)
+        source = Source(self.recipe, OwnSecrets(self.order.config, self.cluster.wanted, secrets).include)
+        for link in source.links_made_relative:
+            say(f"Note: the link {link} names your folder by its path here. The servers get a relative link.")
+        return source
 
     def holder(self) -> SiteFolder:
         for folder in self.folders:

@@ -31,6 +31,7 @@ class Source:
         self.shared = [path.rstrip("/") for path in recipe.shared]
         self.items: list[Item] = []
         self.secrets_left_out: list[str] = []
+        self.links_made_relative: list[str] = []
         # For each file, who may read it and its folders beside the owner.
         self.readers: dict[str, int] = {}
 
@@ -77,7 +78,11 @@ class Source:
 
         top = os.path.realpath(self.folder)
         inside = os.path.relpath(os.path.realpath(self.local(link)), top)
-        return target if leads_out("", inside) else posixpath.relpath(f"/{inside}", posixpath.dirname(f"/{link}"))
+        if leads_out("", inside):
+            return target
+
+        self.links_made_relative.append(link)
+        return posixpath.relpath(f"/{inside}", posixpath.dirname(f"/{link}"))
 
     def outer_links(self) -> dict[str, str]:
         """The links that lead out of the site's folder on a server, each with its target there."""
