@@ -31,6 +31,26 @@ def of_links(folder: SiteFolder, source: Source) -> list[str]:
     ]
 
 
+def of_lost_links(folder: SiteFolder, source: Source) -> list[str]:
+    """git often ignores a link such as public/storage, so a fresh clone lacks it."""
+    coming = {item.path for item in source.items}
+    return [
+        f"your folder lacks the link {link}, through which the site reaches its shared files. "
+        'If a command makes it, or nobody needs it, add it to "exclude"'
+        for link in folder.lines("recorded", f"{folder.current}/links")
+        if link not in coming and not source.is_left_out(link, is_folder=False)
+    ]
+
+
+def of_databases(left_behind: list[Listed]) -> list[str]:
+    return [
+        f"the database current/{item.path} would stay behind. "
+        'Give it a folder in "shared" or "caches" (see releases.md), or move it away'
+        for item in left_behind
+        if item.path.endswith((".sqlite", ".sqlite3", ".db"))
+    ]
+
+
 def of_settings(left_behind: list[Listed], source: Source) -> list[str]:
     """The release would bring an old password back."""
     coming = {Listed(item.content, item.path) for item in source.items}

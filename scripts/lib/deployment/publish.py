@@ -155,6 +155,8 @@ class Publication:
         if self.source:
             found += obstacles.of_links(folder, self.source)
             found += obstacles.of_settings(self.left_behind.get(folder.name, []), self.source)
+            found += obstacles.of_databases(self.left_behind.get(folder.name, []))
+            found += obstacles.of_lost_links(folder, self.source)
             found += obstacles.of_new_server(folder, self.source, self.ledger)
         return found
 
@@ -251,6 +253,9 @@ class Publication:
             private = self.source.private_files() + [path for path in self.recipe.shared if has_private_name(path)]
             private += folder.lines("private_shared")
             folder.write(f"{self.id}/private", with_nuls(path for path in sorted(set(private)) if not is_script(path)))
+            if links := self.source.links_into_shared():
+                folder.write(f"{self.id}/links", os.fsencode("\n".join([*links, ""])))
+        folder.drop_stale_caches(self.id)
         folder.call("relink", f"releases/{self.id}", "current.next")
 
     def switch(self, due: list[SiteFolder]) -> None:

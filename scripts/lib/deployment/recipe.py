@@ -34,6 +34,10 @@ class Recipe:
     # Empty if it is not written down.
     site: str = ""
 
+    def is_cached(self, file: str) -> bool:
+        """Apache needs its rules for a cache."""
+        return file.startswith(tuple(self.caches)) and not file.endswith("/.htaccess")
+
 
 def file_beside(config: pathlib.Path) -> pathlib.Path:
     return config.with_name(f"{config.stem}.releases.json")

@@ -71,6 +71,13 @@ class SiteFolder:
                 self.write(f"{release}/commands", b"")
         self.call("settle", release, command)
 
+    def drop_stale_caches(self, release: str) -> None:
+        """An earlier release may have cached a password that has changed since."""
+        if self.recipe.caches and release != self.current and self.call("changed_settings", release):
+            paths = [item.path for item in self.listing(release) if item.content != contents.FOLDER]
+            cached = filter(self.recipe.is_cached, paths)
+            self.call("delete_in", release, data=contents.with_nuls(f"./{path}" for path in cached))
+
     def adopt(self, release: str) -> bool:
         """Gives a release of version 0.6 its record, if its content proves its ID. Returns whether it has one."""
         if release in self.recorded:

@@ -95,6 +95,11 @@ class Source:
         made_later = (f"{self.recipe.to}/shared/", f"{self.recipe.to}/current/")
         return {link: target for link, target in targets.items() if not target.startswith(made_later)}
 
+    def links_into_shared(self) -> list[str]:
+        shared = tuple(f"{path}/" for path in self.shared)
+        links = [item for item in self.items if item.kind == LINK]
+        return [link.path for link in links if f"{followed(link.path, link.content)}/".startswith(shared)]
+
     def closed_files(self) -> list[str]:
         """The private files that other users may not read here, and so may not on the servers."""
         return [path for path in self.private_files() if not self.readers.get(path, READERS) & stat.S_IROTH]
@@ -102,8 +107,8 @@ class Source:
     def is_left_out(self, path: str, is_folder: bool) -> bool:
         if path == VERSION_FILE or path in self.shared or NEVER_PUBLISHED.fullmatch(os.path.basename(path)):
             return True
-        # A framework may need the folders of its cache, and Apache the rules for it.
-        if path.startswith(tuple(self.recipe.caches)) and not is_folder and not path.endswith("/.htaccess"):
+        # A framework may need the folders of its cache.
+        if self.recipe.is_cached(path) and not is_folder:
             return True
         # pnpm and workspaces make links where others make folders.
         return any(matches(pattern, path, os.path.isdir(self.local(path))) for pattern in self.recipe.exclude)
@@ -160,8 +165,12 @@ class HashingReader:
         return block
 
 
+def followed(link: str, target: str) -> str:
+    return posixpath.normpath(posixpath.join(posixpath.dirname(link), target))
+
+
 def leads_out(link: str, target: str) -> bool:
-    return posixpath.normpath(posixpath.join(posixpath.dirname(link), target)).split("/")[0] in ("", "..")
+    return followed(link, target).split("/")[0] in ("", "..")
 
 
 def matches(pattern: str, path: str, is_folder: bool) -> bool:

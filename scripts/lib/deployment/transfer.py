@@ -55,7 +55,7 @@ class Transfer:
             lack = f"{need.inodes} inodes, and has {room.inodes}"
         raise Failure(
             f"{folder.name} has no room for the release in {folder.root}: with a reserve for the running site, it "
-            f"needs {lack}. Make room there, or leave files out."
+            f"needs {lack} once the spare releases are deleted. Make room there, or leave files out."
         )
 
     def size(self, block: int) -> Room:

@@ -53,6 +53,13 @@ impl Assets {
     }
 }
 
+/// Whether a browser would ask its own machine, as with a build for a development server.
+pub fn is_local(url: &str) -> bool {
+    let Some(("" | "http:" | "https:", rest)) = url.split_once("//") else { return false };
+    let hosts = ["localhost", "127.0.0.1", "[::1]", "0.0.0.0"];
+    hosts.iter().filter_map(|host| rest.strip_prefix(host)).any(|after| after.starts_with([':', '/']))
+}
+
 impl<'a> Tag<'a> {
     /// `rest` begins after the `<`, and is moved up to the `>`.
     fn read(rest: &mut &'a str) -> Self {
@@ -106,6 +113,17 @@ mod tests {
         let assets = Assets::of(PAGE);
         assert_eq!(assets.base.as_deref(), Some("/en/"));
         assert_eq!(assets.urls, ["A.css?a&b", "/b.js", "c.js"]);
+    }
+
+    #[test]
+    fn a_development_server_is_told_from_a_cdn() {
+        let urls = [
+            "http://[::1]:5173/a.js",
+            "//localhost/a.js",
+            "https://localhost.example/a.js",
+            "/a?b=//localhost/",
+        ];
+        assert_eq!(urls.map(is_local), [true, true, false, false]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
 
-use super::assets::Assets;
+use super::assets::{Assets, is_local};
 use super::cache;
 use super::site::{Browser, Caches, Site};
 use crate::text::shortened;
@@ -116,6 +116,8 @@ impl HomePage {
 
     fn load_assets(&mut self, browser: &Browser<'_>, assets: Assets) {
         let Some(base) = browser.at(&assets.base.unwrap_or_default()) else { return };
+        self.missing
+            .extend(assets.urls.iter().filter(|url| is_local(url) && base.at(url).is_none()).cloned());
         let own = assets.urls.into_iter().filter_map(|url| Some((base.at(&url)?, url)));
 
         for (mut asset, url) in own.take(ASSETS_MAX) {

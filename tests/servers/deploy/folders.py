@@ -331,6 +331,38 @@ class Stories(unittest.TestCase):
         self.site.settings = {"exclude": ["ui/"]}
         self.release(1)
 
+    def test_a_first_release_needs_settings_that_the_application_can_read(self):
+        self.site.settings = {"shared": [".env", "uploads/"]}
+        put(self.root / "shared/.env", "secret", 0o600)
+        put(self.site.source / "index", "")
+        self.assert_stops("www-data cannot read")
+        shutil.chown(self.root / "shared/.env", "www-data")
+        self.release(0)
+
+    def test_a_rollback_drops_only_a_cache_that_is_older_than_the_settings(self):
+        self.site.settings = {"shared": [".env"], "caches": ["cache/"], "before": "cat .env >cache/config"}
+        put(self.root / "shared/.env", "secret")
+        put(self.site.source / "cache/.htaccess", "deny")
+        self.release(0, 1, 2)
+        for changed, left in (7, [".htaccess", "config"]), (2**32, [".htaccess"]):
+            os.utime(self.root / "shared/.env", (changed, changed))
+            self.assertTrue(self.site.publish(""), self.site.said)
+            self.assertCountEqual(os.listdir(self.root / "current/cache"), left)
+
+    def test_neither_the_link_to_the_uploads_nor_a_database_is_lost(self):
+        self.site.settings = {"shared": ["storage/"]}
+        (self.site.source / "photos").symlink_to("storage/public")
+        self.release(0)
+        (self.site.source / "photos").unlink()
+        self.assert_stops("lacks the link photos")
+
+        self.site.settings["exclude"] = ["/photos"]
+        put(self.root / "current/data/site.sqlite", "orders")
+        self.assert_stops("data/site.sqlite would stay behind")
+        self.site.settings["shared"].append("data/")
+        self.release(1)
+        self.assertEqual((self.root / "current/data/site.sqlite").read_text(), "orders")
+
     def test_a_new_server_does_not_bring_back_a_release_that_was_taken_back(self):
         self.release(0, 1)
         self.assertTrue(self.site.publish(""))
