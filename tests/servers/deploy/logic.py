@@ -276,12 +276,12 @@ class Relays(unittest.TestCase):
 class HandOvers(unittest.TestCase):
     def faults(self, by_daemon):
         machine = SimpleNamespace(
-            objects=lambda *_: [{"app": "web", "protection": "on", "faults": []}],
+            objects=lambda *_: [{"app": "web", "lacks_line": False, "protection": "on", "faults": []}],
             ask=lambda _: {"apps": [{"name": "web", "hand_over": by_daemon}]},
             attempt=lambda *_: None,
         )
         with mock.patch.object(hand_over, "TEST_SECS", 0):
-            return hand_over.test(machine, {})[0]["faults"]
+            return hand_over.test(machine, {})[0].faults
 
     def test_it_works_only_if_the_daemon_agrees(self):
         self.assertEqual(self.faults("on"), [])

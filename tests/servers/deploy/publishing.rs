@@ -32,6 +32,8 @@ fn set_up(net: &Net) {
     for server in SERVERS.map(|name| net.at(name)) {
         server.run("sed -i '/8080/s|return 200 OK;|root /var/site/current; try_files /page =500;|' /etc/nginx/nginx.conf");
         server.run("sed -i '/8080/s|location|location /files/ { alias /var/site/current/; } &|' /etc/nginx/nginx.conf");
+        // Only this user can read the private page.
+        server.run("sed -i '1i user www-data;' /etc/nginx/nginx.conf");
         server.reload("nginx");
     }
     desk.write("~/site/page", "second");
