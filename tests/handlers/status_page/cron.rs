@@ -33,10 +33,7 @@ fn outages_are_drawn_as_bars_and_survive_a_restart() {
     assert!(site.browser.text("#banner").contains("par1 failed"));
     assert!(!site.bar(0).contains('o') && site.bar(1).contains('o'));
     let outages = site.browser.text("#outages li");
-    assert!(
-        outages.contains("nyc1 was down for ") && outages.contains("par1 did not answer for "),
-        "{outages}"
-    );
+    assert!(outages.contains("nyc1 was down for ") && outages.contains("par1 was down for "), "{outages}");
 }
 
 #[test]

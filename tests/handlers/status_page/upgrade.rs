@@ -63,10 +63,7 @@ fn the_history_of_version_0_2_opens_whole() {
     }
     let (folder, mut history) = converted(&shells()[0], &[("status.json", ONE_DAY)], now);
     let Some(mut site) = show(&folder, &mut history, now) else { return };
-    assert_eq!(
-        site.outages(),
-        "27 Dec, 04:00; par1 did not answer for 14 s|27 Dec, 03:59; nyc1 was down for 10 s"
-    );
+    assert_eq!(site.outages(), "27 Dec, 04:00; par1 was down for 14 s|27 Dec, 03:59; nyc1 was down for 10 s");
 }
 
 #[test]
