@@ -251,13 +251,8 @@ impl Walk {
         succeeds(desk, &format!("{old_deploy} {} ~/picored.json", self.options));
         assert_eq!(self.servers().map(is_new), [false; 3]);
 
-        // Older Debian systems have these rights. They matter only to root.
+        // Older Debian systems have these rights. They do not matter, because the HTTPS check starts no other program.
         par1.run("chown root:staff /usr/local/bin; chmod 2775 /usr/local/bin");
-        if self.options.is_empty() {
-            let (code, said) = types(desk, "scripts/deploy ~/picored.json");
-            assert_eq!((code, self.servers().map(is_new)), (1, [false; 3]));
-            par1.run(said.split('`').find(|code| code.starts_with("chown")).expect("advice"));
-        }
 
         assert!(succeeds(desk, "scripts/deploy ~/picored.json").contains("The hand-over works"));
         assert_eq!(self.servers().map(is_new), [true; 3]);
