@@ -44,7 +44,7 @@ class Program:
     def list_file(self, file: pathlib.Path, skipped: set[str], is_installed: bool) -> str:
         """Has picored check the configuration, and list its servers and its files of secrets.
 
-        A package does not install the file, and so needs no build of picored.
+        A release does not install the file, and so needs no build of picored.
         """
         result = self.run_here(["__list", str(file)])
         if not result and not is_installed:
