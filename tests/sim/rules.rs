@@ -353,9 +353,13 @@ impl Case<'_> {
                 || (place(other) == place(addr) && (is_incumbent(other) || world.kept_place == Some(other)))
         };
         let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
-        let is_impaired = world.nodes.iter().any(|node| {
-            node.had(addr) && (node.was_impaired() || differs(node) || !node.health.contains(&Health::Up))
-        });
+        // A broken server goes on saying "up" while an impaired site needs it.
+        let is_kept_up =
+            |node: &Node| !node.health.contains(&Health::Up) && world.nodes.iter().any(Node::was_impaired);
+        let is_impaired = world
+            .nodes
+            .iter()
+            .any(|node| node.had(addr) && (node.was_impaired() || differs(node) || is_kept_up(node)));
         is_impaired || self.told.addrs.iter().all(comes_first)
     }
 
