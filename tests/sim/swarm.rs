@@ -290,6 +290,13 @@ fn a_502_on_all_servers_beside_a_failed_one() {
     }
 }
 
+/// One of the servers that were to stay had stopped answering since its last regular probe.
+#[test]
+fn a_server_probes_the_others_again_before_it_withdraws() {
+    let seed = 6_528_368;
+    story(seed, Recipe { has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) });
+}
+
 #[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {

@@ -417,7 +417,7 @@ impl Job {
         let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
         let waiting = Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone());
-        if waiting.is_some() || plan.withdraws {
+        if waiting.is_some() {
             self.verify.reset();
             return waiting;
         }
