@@ -439,7 +439,7 @@ fn expired_certificates_remove_one_server_but_never_the_last() {
             let check = home.join(format!("check-{n}"));
             executable(&check, &script);
             let app = json!({ "checks": [{ "exec": [check] }], "verify": "off", "interval": "1s", "rise": 1, "fall": 2,
-                "grace": "0s", "hold_up": "0s" });
+                "grace": "0s", "hold_up": "0s", "all_down": "keep" });
             let handler = json!({ "run": [shipped.join("handlers/records-file")], "debounce": "0s",
                 "min_interval": "0s", "env": { "RECORDS_FILE": records } });
             let join: Vec<String> = addrs.iter().map(ToString::to_string).collect();
