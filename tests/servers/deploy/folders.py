@@ -75,7 +75,9 @@ class Life:
         where = self.random.choice(self.site.roots)
         command = f"{BUILD}; case $(pwd -P) in {where}/*) echo spoilt >classes; exit 1;; esac"
         before = current(where)
-        assert not self.site.publish(**{self.random.choice(["before", "run"]): command})
+        key = self.random.choice(["before", "run"])
+        assert not self.site.publish(**{key: command})
+        assert f"`{key}` has failed with exit code 1" in self.site.said, self.site.said
         assert current(where) == before, self.site.said
         self.has_failed = True
         self.judge()
