@@ -26,14 +26,14 @@ impl Writes {
             plot.blame(world, "a standby has stored a write")
         );
 
-        if world.nodes[0].health[0] == Health::Hang {
-            self.hung_at = Some(world.now);
-        }
         // A simulated hang never answers a check that is waiting. The last server's check waits for a minute.
         let is_last = world.nodes[1..]
             .iter()
             .all(|node| node.marks.is_out || node.was_impaired() || !node.is_running());
-        if is_last && self.hung_at.is_some_and(|at| world.now < at + mins(1)) {
+        if is_last && world.nodes[0].health[0] == Health::Hang {
+            self.hung_at = Some(world.now);
+        }
+        if self.hung_at.is_some_and(|at| world.now < at + mins(1)) {
             return;
         }
 
