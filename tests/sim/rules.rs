@@ -353,13 +353,12 @@ impl Case<'_> {
                 || (place(other) == place(addr) && (is_incumbent(other) || world.kept_place == Some(other)))
         };
         let differs = |node: &Node| world.nodes.iter().any(|other| other.site_version != node.site_version);
-        // A broken server goes on saying "up" while an impaired site needs it.
-        let is_kept_up =
-            |node: &Node| !node.health.contains(&Health::Up) && world.nodes.iter().any(Node::was_impaired);
+        // A broken server may still say "up": under load, or if it has failed again after a pass.
+        let is_broken = |node: &Node| !node.health.contains(&Health::Up);
         let is_impaired = world
             .nodes
             .iter()
-            .any(|node| node.had(addr) && (node.was_impaired() || differs(node) || is_kept_up(node)));
+            .any(|node| node.had(addr) && (node.was_impaired() || differs(node) || is_broken(node)));
         is_impaired || self.told.addrs.iter().all(comes_first)
     }
 
