@@ -57,6 +57,7 @@ impl Judge {
             let worse = inside
                 .iter()
                 .filter(|kept| self.at_best(world, plot, kept) > quality)
+                .filter(|kept| quality < Quality::Errors || !stays_beside_errors(world, plot, kept))
                 .map(|kept| Some(kept.index));
             let has_room = quality == Quality::Well && inside.len() < places(world);
 
@@ -130,6 +131,13 @@ fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
     hangs_unheard
         && is_in(world, node)
         && world.nodes.iter().all(|other| quality(world, other) != Quality::Well)
+}
+
+/// The cases `outage-split` and `excluded-stays`, when `publish_max` leaves no place for a server that gives errors.
+fn stays_beside_errors(world: &World, plot: &Plot, node: &Node) -> bool {
+    let heard = world.nodes.iter().filter(|other| is_heard(plot, other)).count();
+    let may_be_beyond_split = !is_heard(plot, node) && 2 * heard == world.nodes.len();
+    (may_be_beyond_split || plot.awaits_maint_off(node.index)) && world.records("web").len() >= places(world)
 }
 
 fn is_in(world: &World, node: &Node) -> bool {
@@ -294,6 +302,9 @@ fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
         .any(|other| takes(other) && is_broken(other) && (is_heard(plot, other) || !other.powered))
     {
         Some("hands over to a broken server")
+    } else if node.marks.is_read_only && takes(&world.nodes[0]) {
+        // There is one place, and only the primary takes writes.
+        None
     } else if others.any(|other| is_good(other) && !takes(other)) {
         Some("leaves out a good server")
     } else {

@@ -126,6 +126,15 @@ impl Plot {
         self.changes.iter().all(|(_, index, change)| *index == server && is_harmless(change))
     }
 
+    /// Whether its turn has begun, and lasts for as long as its checks fail.
+    pub fn awaits_maint_off(&self, server: usize) -> bool {
+        let own = self.changes[..self.done].iter().filter(|(_, index, _)| *index == server);
+        let last = own
+            .map(|(.., change)| change)
+            .rfind(|change| matches!(change, Change::TakeTurn | Change::MaintOff));
+        matches!(last, Some(Change::TakeTurn))
+    }
+
     pub fn advance(&mut self, world: &mut World) {
         while let Some(&(_, server, change)) = self.changes.get(self.done).filter(|(at, ..)| *at <= world.now)
         {
