@@ -44,6 +44,8 @@ pub struct Need {
     pub strained: Strained,
     /// Most servers would be under strain or waver, if this one were among them.
     pub is_crowded: bool,
+    /// A server in one of the places of `publish_max` is under strain.
+    pub has_strained_place: bool,
 }
 
 /// How many of the servers are under strain.
@@ -72,7 +74,9 @@ impl Ranking<'_> {
     pub(super) fn own_need(&self, site: &Site<'_>) -> Need {
         let local = site.instances.iter().find(|server| *server.node == *self.me);
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
-        Need { site: self.doubted(need.site), ..need }
+        let has_strained_place = self.policy.backup.is_some()
+            && site.instances.iter().any(|server| server.strain().is_some() && self.has_in_dns(server));
+        Need { site: self.doubted(need.site), has_strained_place, ..need }
     }
 
     /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
@@ -167,7 +171,13 @@ impl<'a> Site<'a> {
         let has_no_room =
             |other: &Instance| other.node == server.node || is_strained(other) || other.is_wavering();
         let is_crowded = self.strained(&has_no_room) == Strained::Most;
-        Need { site: self.state(), is_short, strained: self.strained(&is_strained), is_crowded }
+        Need {
+            site: self.state(),
+            is_short,
+            strained: self.strained(&is_strained),
+            is_crowded,
+            ..Need::default()
+        }
     }
 
     fn has(&self, instance: &Instance) -> bool {

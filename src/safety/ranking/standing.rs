@@ -59,6 +59,8 @@ pub struct Standing {
     pub despite_copy: Damping,
     /// When it last had visitors, or was needed for them.
     used_at: Instant,
+    /// A calm time after [`Need::has_strained_place`]. The load may only be on its way to the next server.
+    loaded_until: Option<Instant>,
 }
 
 /// Keeps a server in for a while after the need has ended. The others may be well only because it carries its part.
@@ -109,6 +111,12 @@ impl Standing {
         let is_load =
             facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
         let calm_time = facts.config.calm_time();
+        self.loaded_until.take_if(|until| *until <= now);
+        if need.has_strained_place {
+            self.loaded_until = Some(now + calm_time);
+            self.despite_failures.prolong_trial(now, calm_time);
+        }
+
         self.despite_failures.update(now, self.demand_despite_failures(now, facts), is_load, calm_time);
         self.despite_copy.update(now, self.demand_despite_copy(facts), is_load, calm_time);
     }
@@ -127,8 +135,18 @@ impl Standing {
         }
         if !checks.has_trouble {
             // Case `untested-backup`: in an overload, passes without visitors do not make a backup well.
-            let is_untested = self.is_out_of_dns() && need.site == SiteState::Overloaded && need.is_short;
+            let is_untested = self.is_out_of_dns() && self.loaded_until.is_some();
             return if is_untested { Demand::Spare } else { Demand::Void };
+        }
+        // Case `load-follows`: a backup whose strain has moved on to its successor has failed from load.
+        let has_passed_strain_on =
+            checks.is_strained && checks.trend == Trend::Passes && need.has_strained_place;
+        if config.keeps_overloaded
+            && has_passed_strain_on
+            && self.is_out_of_dns()
+            && !self.despite_failures.is_in
+        {
+            return Demand::Needed;
         }
         // Case `passing-stays`: a server that passes between its failures stays as it is, until it is calm.
         if checks.state != AppState::Down {
@@ -257,7 +275,7 @@ impl Standing {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        earliest([self.despite_failures.stays_until, self.despite_copy.stays_until])
+        earliest([self.despite_failures.stays_until, self.despite_copy.stays_until, self.loaded_until])
     }
 }
 
@@ -300,6 +318,12 @@ impl Damping {
 
         if demand == Demand::Spare && self.is_in && self.stays_until.is_none() {
             *self = Self { on_trial_until: Some(now + calm_time), ..Self::default() };
+        }
+    }
+
+    fn prolong_trial(&mut self, now: Instant, calm_time: Duration) {
+        if self.on_trial_until >= Some(now) {
+            self.on_trial_until = Some(now + calm_time);
         }
     }
 

@@ -1,14 +1,20 @@
 //! When an impaired server is in, and for how long.
 
 use super::*;
-use crate::check::{self, Findings, Held};
+use crate::check::{self, Findings, Held, Trend};
 use crate::safety::ranking::OutageSigns;
 use crate::safety::ranking::site::{Need, SiteState, Strained};
 use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 
-const NONE: Need =
-    Need { site: SiteState::Degraded, is_short: false, strained: Strained::None, is_crowded: false };
+const NONE: Need = Need {
+    site: SiteState::Degraded,
+    is_short: false,
+    strained: Strained::None,
+    is_crowded: false,
+    has_strained_place: false,
+};
 const LAST: Need = Need { is_short: true, ..NONE };
+const STRAINED_PLACE: Need = Need { has_strained_place: true, ..NONE };
 const OVERLOAD: Need = Need { site: SiteState::Overloaded, strained: Strained::Most, ..NONE };
 
 struct Server {
@@ -129,8 +135,24 @@ fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
 
         server.is_unpublished = is_backup;
         server.checks = Findings { state: AppState::Up, still_answers: true, ..Findings::default() };
-        server.is_in(6, Need { is_short: true, ..OVERLOAD });
-        assert_eq!(server.standing.despite_failures.is_in(), is_backup);
+        for (minute, need, is_impaired) in
+            [(6, STRAINED_PLACE, is_backup), (10, NONE, is_backup), (11, NONE, false)]
+        {
+            server.is_in(minute, need);
+            assert_eq!(server.standing.despite_failures.is_in(), is_impaired, "{minute}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_has_failed_from_load_if_it_passes_while_its_successor_is_strained() {
+    for (trend, need, is_load) in [
+        (Trend::Passes, STRAINED_PLACE, true),
+        (Trend::Mixed, STRAINED_PLACE, false),
+        (Trend::Passes, NONE, false),
+    ] {
+        let mut server = Server { is_unpublished: true, ..Server::new(Findings { trend, ..strained() }) };
+        assert_eq!(server.is_in(0, need), is_load);
     }
 }
 

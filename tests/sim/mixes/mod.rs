@@ -65,14 +65,41 @@ fn mixes() {
     assert!(means.iter().all(|(mean, _)| *mean <= EXCESS_MAX), "{means:.1?}");
 }
 
-/// Older versions do not know the setting.
 #[test]
 fn mixes_with_standbys() {
-    for_seeds(pairs().len() as u64, |seed| {
-        let (world, mut features) = draw(seed);
-        features.retain(|feature| *feature != Feature::OldNode);
-        features.push(Feature::Standby);
-        play(world, &features);
+    for_seeds(pairs().len() as u64, play_with_standbys);
+}
+
+#[test]
+fn seeds_that_once_failed_with_standbys() {
+    [33, 59, 83, 94, 103, 3_000_008, 3_000_033].into_iter().for_each(play_with_standbys);
+}
+
+/// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
+#[test]
+fn a_lasting_overload_does_not_keep_going_round_the_backups() {
+    for_seeds(12, |seed| {
+        let mut world = at_rest(World::new(seed).nodes(3 + seed as usize % 2).with(|settings| {
+            *settings = readme::settings(false);
+            settings.hands_over = true;
+            settings.backup = match seed % 4 {
+                0 | 1 => crate::standby::read_only("n1"),
+                _ => Some(Backup::new(1, vec!["n1".into()])),
+            };
+        }));
+        let load = 1.3 / world.nodes.len() as f64;
+        let mut traffic = Traffic::new(&world, secs(60), secs([1, 8, 30][seed as usize % 3]));
+        traffic.run(&mut world, load, mins(40));
+
+        let since = world.now;
+        traffic.run(&mut world, load, mins(30));
+        let changes = world.outside.writes.windows(2).filter(|two| two[0].addrs != two[1].addrs);
+        assert_eq!(
+            changes.filter(|two| two[1].at > since).count(),
+            0,
+            "{}",
+            world.blame("DNS still changes")
+        );
     });
 }
 
@@ -164,6 +191,14 @@ fn draw(seed: u64) -> (World, Vec<Feature>) {
     let mut features = pairs()[seed as usize % pairs().len()].to_vec();
     features.push(FEATURES[world.rng.below(FEATURES.len())]);
     (world, features)
+}
+
+/// Older versions do not know the setting.
+fn play_with_standbys(seed: u64) {
+    let (world, mut features) = draw(seed);
+    features.retain(|feature| *feature != Feature::OldNode);
+    features.push(Feature::Standby);
+    play(world, &features);
 }
 
 fn pairs() -> Vec<[Feature; 2]> {
