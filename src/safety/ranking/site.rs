@@ -62,13 +62,17 @@ impl Ranking<'_> {
         let mut unvisited = self.private_servers(servers, self.published.as_deref().unwrap_or_default());
 
         // Case `spare-backup`: a strained backup does not make the site overloaded while well servers have all places.
-        let well =
-            servers.iter().filter(|server| server.verdict() == Verdict::Well && self.has_in_dns(server));
-        if self.policy.backup.as_ref().is_some_and(|backup| well.count() >= backup.publish_max) {
+        if self.has_well_places(servers) {
             unvisited
                 .extend(servers.iter().filter(|server| server.is_overloaded() && !self.has_in_dns(server)));
         }
         Site::new(servers, &unvisited)
+    }
+
+    fn has_well_places(&self, servers: &[Instance]) -> bool {
+        let well =
+            servers.iter().filter(|server| server.verdict() == Verdict::Well && self.has_in_dns(server));
+        self.policy.backup.as_ref().is_some_and(|backup| well.count() >= backup.publish_max)
     }
 
     pub(super) fn own_need(&self, site: &Site<'_>) -> Need {
@@ -76,7 +80,11 @@ impl Ranking<'_> {
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
         let has_strained_place = self.policy.backup.is_some()
             && site.instances.iter().any(|server| server.strain().is_some() && self.has_in_dns(server));
-        Need { site: self.doubted(need.site), has_strained_place, ..need }
+
+        // Strain is no sign of load if only servers without visitors have it.
+        let is_idle = !has_strained_place && self.has_well_places(site.instances);
+        let strained = if is_idle { Strained::None } else { need.strained };
+        Need { site: self.doubted(need.site), strained, has_strained_place, ..need }
     }
 
     /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
