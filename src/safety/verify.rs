@@ -144,6 +144,8 @@ struct Entry {
     was_silent: bool,
     /// The last probe has found an open port, and got no reply to its HTTPS request.
     was_only_open: bool,
+    /// It has got the same 5xx status as from the healthy servers.
+    shared_error: bool,
     /// The same for all entries that differ only in the app.
     group: usize,
     phase: Phase,
@@ -299,6 +301,7 @@ impl EndpointProbes {
                     asked: None,
                     was_silent: false,
                     was_only_open: false,
+                    shared_error: false,
                     group: 0,
                     phase: Phase::Waiting { at: now },
                 },
@@ -459,6 +462,10 @@ impl EndpointProbes {
         self.entry(key).is_some_and(|entry| entry.was_only_open)
     }
 
+    pub fn shared_error(&self, key: &Key) -> bool {
+        self.entry(key).is_some_and(|entry| entry.shared_error)
+    }
+
     /// When the last answered probe ended.
     pub fn answered_at(&self, key: &Key) -> Option<Instant> {
         self.entry(key).and_then(|entry| entry.answered_at)
@@ -552,6 +559,7 @@ impl Entry {
         self.set_result(LastProbe { began, ended: now, answered });
         let has_no_reply = comparison.wrong.iter().all(|it| *it == Outcome::Wrong("".into()));
         self.was_only_open = has_no_reply && !comparison.wrong.is_empty() && !comparison.has_passed;
+        self.shared_error = comparison.shares_error;
         self.was_silent = !answered && has_no_reply && now.since(began) >= SILENCE_MIN;
         phase.aborts()
     }

@@ -298,6 +298,12 @@ fn a_server_probes_the_others_again_before_it_withdraws() {
 }
 
 #[test]
+fn a_502_on_all_servers_brings_no_failed_one_back() {
+    let seed = 7_000_008;
+    story(seed, Recipe { has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) });
+}
+
+#[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {
         let backup = (seed % 5 == 0).then(|| Backup::new(1, Vec::new()));

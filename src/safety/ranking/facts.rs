@@ -21,6 +21,8 @@ pub struct Probed {
     pub result: Probe,
     /// Its port has accepted the connection, and its HTTPS request got no reply.
     pub is_only_open: bool,
+    /// It has given the same 5xx status as the healthy servers.
+    pub shares_error: bool,
     /// An earlier probe was answered, within the time for which a check's success counts.
     pub has_recent_success: bool,
     /// By the deadtime rule.
@@ -65,7 +67,8 @@ impl Ranking<'_> {
             is_behind: newest != Version::default() && self.version_of(&announced).is_behind(newest),
             fault: self.fault_of(&announced, probed),
             probe: self.probe_of(&announced, probed, memory),
-            is_only_open: probed.is_only_open,
+            // An error that all share keeps a server in DNS, but is no reason to bring one back.
+            is_only_open: probed.is_only_open || (probed.shares_error && !is_published),
             has_just_vanished: announced.member == State::Dead
                 && self.now < announced.since + self.config.node_down_after,
             ..announced

@@ -88,6 +88,7 @@ impl Node {
             Probed {
                 result,
                 is_only_open: has("open"),
+                shares_error: false,
                 has_recent_success: has("lately"),
                 is_silent: false,
                 has_moved: has("moved"),
