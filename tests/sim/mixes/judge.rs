@@ -137,7 +137,9 @@ fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
 fn stays_beside_errors(world: &World, plot: &Plot, node: &Node) -> bool {
     let heard = world.nodes.iter().filter(|other| is_heard(plot, other)).count();
     let may_be_beyond_split = !is_heard(plot, node) && 2 * heard == world.nodes.len();
-    (may_be_beyond_split || plot.awaits_maint_off(node.index)) && world.records("web").len() >= places(world)
+    let last = |event| node.last_noted(event, &node.name);
+    let is_in_maintenance = plot.awaits_maint_off(node.index) && last("maint") > last("maint-over");
+    (may_be_beyond_split || is_in_maintenance) && world.records("web").len() >= places(world)
 }
 
 fn is_in(world: &World, node: &Node) -> bool {

@@ -126,7 +126,7 @@ impl Plot {
         self.changes.iter().all(|(_, index, change)| *index == server && is_harmless(change))
     }
 
-    /// Whether its turn has begun, and lasts for as long as its checks fail.
+    /// Whether it has asked for a turn, which the operator has not ended by hand yet.
     pub fn awaits_maint_off(&self, server: usize) -> bool {
         let own = self.changes[..self.done].iter().filter(|(_, index, _)| *index == server);
         let last = own
