@@ -44,8 +44,8 @@ pub struct Need {
     pub strained: Strained,
     /// Most servers would be under strain or waver, if this one were among them.
     pub is_crowded: bool,
-    /// A server in one of the places of `publish_max` is under strain.
-    pub has_strained_place: bool,
+    /// A server in one of the places of `publish_max` is under strain, and none there is well without strain.
+    pub has_loaded_places: bool,
 }
 
 /// How many of the servers are under strain.
@@ -78,13 +78,16 @@ impl Ranking<'_> {
     pub(super) fn own_need(&self, site: &Site<'_>) -> Need {
         let local = site.instances.iter().find(|server| *server.node == *self.me);
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
-        let has_strained_place = self.policy.backup.is_some()
-            && site.instances.iter().any(|server| server.strain().is_some() && self.has_in_dns(server));
+        let published = || site.instances.iter().filter(|server| self.has_in_dns(server));
+        let has_strained_place =
+            self.policy.backup.is_some() && published().any(|server| server.strain().is_some());
+        let has_loaded_places = has_strained_place
+            && !published().any(|server| server.verdict() == Verdict::Well && server.strain().is_none());
 
         // Strain is no sign of load if only servers without visitors have it.
         let is_idle = !has_strained_place && self.has_well_places(site.instances);
         let strained = if is_idle { Strained::None } else { need.strained };
-        Need { site: self.doubted(need.site), strained, has_strained_place, ..need }
+        Need { site: self.doubted(need.site), strained, has_loaded_places, ..need }
     }
 
     /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.

@@ -59,7 +59,7 @@ pub struct Standing {
     pub despite_copy: Damping,
     /// When it last had visitors, or was needed for them.
     used_at: Instant,
-    /// A calm time after [`Need::has_strained_place`]. The load may only be on its way to the next server.
+    /// A calm time after [`Need::has_loaded_places`]. The load may only be on its way to the next server.
     loaded_until: Option<Instant>,
 }
 
@@ -112,7 +112,7 @@ impl Standing {
             facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
         let calm_time = facts.config.calm_time();
         self.loaded_until.take_if(|until| *until <= now);
-        if need.has_strained_place {
+        if need.has_loaded_places {
             self.loaded_until = Some(now + calm_time);
             self.despite_failures.prolong_trial(now, calm_time);
         }
@@ -140,7 +140,7 @@ impl Standing {
         }
         // Case `load-follows`: a backup whose strain has moved on to its successor has failed from load.
         let has_passed_strain_on =
-            checks.is_strained && checks.trend == Trend::Passes && need.has_strained_place;
+            checks.is_strained && checks.trend == Trend::Passes && need.has_loaded_places;
         if config.keeps_overloaded
             && has_passed_strain_on
             && self.is_out_of_dns()

@@ -11,10 +11,10 @@ const NONE: Need = Need {
     is_short: false,
     strained: Strained::None,
     is_crowded: false,
-    has_strained_place: false,
+    has_loaded_places: false,
 };
 const LAST: Need = Need { is_short: true, ..NONE };
-const STRAINED_PLACE: Need = Need { has_strained_place: true, ..NONE };
+const LOADED_PLACES: Need = Need { has_loaded_places: true, ..NONE };
 const OVERLOAD: Need = Need { site: SiteState::Overloaded, strained: Strained::Most, ..NONE };
 
 struct Server {
@@ -136,7 +136,7 @@ fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
         server.is_unpublished = is_backup;
         server.checks = Findings { state: AppState::Up, still_answers: true, ..Findings::default() };
         for (minute, need, is_impaired) in
-            [(6, STRAINED_PLACE, is_backup), (10, NONE, is_backup), (11, NONE, false)]
+            [(6, LOADED_PLACES, is_backup), (10, NONE, is_backup), (11, NONE, false)]
         {
             server.is_in(minute, need);
             assert_eq!(server.standing.despite_failures.is_in(), is_impaired, "{minute}");
@@ -147,8 +147,8 @@ fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
 #[test]
 fn a_backup_has_failed_from_load_if_it_passes_while_its_successor_is_strained() {
     for (trend, need, is_load) in [
-        (Trend::Passes, STRAINED_PLACE, true),
-        (Trend::Mixed, STRAINED_PLACE, false),
+        (Trend::Passes, LOADED_PLACES, true),
+        (Trend::Mixed, LOADED_PLACES, false),
         (Trend::Passes, NONE, false),
     ] {
         let mut server = Server { is_unpublished: true, ..Server::new(Findings { trend, ..strained() }) };

@@ -114,7 +114,7 @@ fn every_ninth_pair() {
 
 #[test]
 fn seeds_that_once_failed() {
-    for seed in [2, 441, 525, 598, 697, 745, 847, 961, 1068, 1314, 1382, 1771] {
+    for seed in [2, 175, 441, 525, 598, 697, 745, 847, 961, 1068, 1314, 1382, 1771] {
         let (world, features) = draw(seed);
         play(world, &features);
     }
