@@ -476,7 +476,7 @@ impl Membership {
     }
 
     /// Named in `members`, or at an address of `join`.
-    fn is_expected(&self, member: &Member) -> bool {
+    pub(super) fn is_expected(&self, member: &Member) -> bool {
         self.config.members.iter().any(|name| **name == *member.name) || self.joins.has_target_at(member.addr)
     }
 }

@@ -301,14 +301,14 @@ impl Membership {
         }
     }
 
-    /// Whether push/pulls include `member`. Members learned from a peer are omitted, or two nodes would remind each
-    /// other of them forever. A restored member that then failed may have been forgotten by the others meanwhile,
-    /// so it is included only while their tombstones would still exist.
+    /// Whether push/pulls include `member`. One that was learned from a peer is included only while the configuration expects
+    /// it, or two nodes would remind each other of it forever. A restored member that then failed may have been forgotten by
+    /// the others meanwhile, so it is included only while their tombstones would still exist.
     pub(super) fn is_passed_on(&self, now: Instant, member: &Member) -> bool {
         match member.source {
             Source::Own => true,
             Source::File => self.is_of_file(now, member),
-            Source::Peer => false,
+            Source::Peer => self.is_expected(member),
         }
     }
 

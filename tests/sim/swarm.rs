@@ -195,7 +195,7 @@ fn restarts_change_nothing(world: &mut World) {
     // The Forgotten run rule causes one run for each app.
     let allowed = if memory == Memory::Kept { 0 } else { world.settings.apps.len() };
     let what = format!("{name} restarted with {memory:?} and {runs} ran");
-    assert!(runs <= allowed, "{}", world.blame(&what));
+    assert!(runs <= allowed, "{what}\n{}{}", mailbox::list(&world.outside.mails), world.full_picture());
     assert!(world.records_are_right(), "{}", world.full_picture());
 }
 
@@ -247,6 +247,12 @@ fn a_standby_keeps_no_alarm_that_is_long_over() {
     story(26, Recipe { has_old_nodes: true, ..Recipe::draw(26) });
 }
 
+/// Two nodes lost their state in turn while the third was dead. The second never heard of it, and wrote that it had left.
+#[test]
+fn a_dead_server_is_not_forgotten_when_the_others_are_reinstalled() {
+    story(17_656_042, with_backups(17_656_042));
+}
+
 /// A node without its state file had reported a lost quorum, and took a recovery in its peer's log for a later one.
 #[test]
 fn a_node_that_has_lost_its_state_ends_its_own_alarm() {
@@ -262,11 +268,12 @@ fn histories_that_once_left_a_false_word() {
 
 #[test]
 fn swarm_with_backups() {
-    search(40, |seed| {
-        let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
-        let backup = Some(Backup::new(1 + seed as usize % 2, prefer));
-        story(seed, Recipe { backup, ..Recipe::draw(seed) });
-    });
+    search(40, |seed| story(seed, with_backups(seed)));
+}
+
+fn with_backups(seed: u64) -> Recipe {
+    let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
+    Recipe { backup: Some(Backup::new(1 + seed as usize % 2, prefer)), ..Recipe::draw(seed) }
 }
 
 /// All servers fail three times in three minutes. The primary stays as strained, and gives way to one that is well again.
