@@ -615,9 +615,13 @@ impl Job {
         retry.gave_up || (retry.failures > FAILURES_MAX && retry.is_failing())
     }
 
-    /// Whether its work is done, here or on another node.
+    /// Whether its work is done, here or on another node. A site without anything to publish has no work.
     pub(super) fn is_done(&self) -> bool {
-        self.current.is_none() && self.state.waiting.is_none() && !self.state.retry.gave_up
+        let is_idle = match &self.state.waiting {
+            Some(Waiting::Undecided(Some(Reason::NothingToKeep { .. }))) => self.state.retry.failures == 0,
+            waiting => waiting.is_none(),
+        };
+        self.current.is_none() && is_idle && !self.state.retry.gave_up
     }
 
     pub(super) fn is_new(&self, now: Instant) -> bool {
