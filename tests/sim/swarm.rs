@@ -232,7 +232,11 @@ fn swarm() {
 
 #[test]
 fn swarm_with_many_sites() {
-    search(4, |seed| story(seed, Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }));
+    search(4, |seed| story(seed, with_many_sites(seed)));
+}
+
+fn with_many_sites(seed: u64) -> Recipe {
+    Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }
 }
 
 /// The new nodes need long tags, which the old ones cannot read.
@@ -251,6 +255,18 @@ fn a_standby_keeps_no_alarm_that_is_long_over() {
 #[test]
 fn a_dead_server_is_not_forgotten_when_the_others_are_reinstalled() {
     story(17_656_042, with_backups(17_656_042));
+}
+
+/// After a restart, a job had nothing to publish, and kept the alarm about the handlers open.
+#[test]
+fn a_site_without_anything_to_publish_keeps_no_alarm_open() {
+    story(6_319_995, with_many_sites(6_319_995));
+}
+
+/// A node with a failing disk started from an old state, and sent an alarm under a number that it had used for the recovery.
+#[test]
+fn an_alarm_with_a_used_number_is_closed() {
+    story(6_319_996, with_doors(6_319_996));
 }
 
 /// A node without its state file had reported a lost quorum, and took a recovery in its peer's log for a later one.
@@ -331,10 +347,12 @@ fn a_true_message_about_a_cluster_with_doors_is_accepted() {
 
 #[test]
 fn swarm_with_doors() {
-    search(40, |seed| {
-        let backup = (seed % 5 == 0).then(|| Backup::new(1, Vec::new()));
-        story(seed, Recipe { backup, has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) });
-    });
+    search(40, |seed| story(seed, with_doors(seed)));
+}
+
+fn with_doors(seed: u64) -> Recipe {
+    let backup = seed.is_multiple_of(5).then(|| Backup::new(1, Vec::new()));
+    Recipe { backup, has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) }
 }
 
 /// The same seed gives the same history.

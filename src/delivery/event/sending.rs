@@ -168,10 +168,15 @@ impl EventQueue {
         // may have arrived after theirs. So it is logged again, as a run that they do not know.
         let is_late = self.state.last.as_ref().is_some_and(|last| now.since(last.started) > config.timeout);
         if is_late {
-            let run = self.add_run();
-            for Outgoing { alert, .. } in alerts {
-                self.log.record_attempt(SentAlert { run, ..alert });
-            }
+            self.log_again(alerts.into_iter().map(|outgoing| outgoing.alert).collect());
+        }
+    }
+
+    /// Logs alerts that may have arrived after any other, so that the runner sends the state of their subjects again.
+    pub(super) fn log_again(&mut self, alerts: Vec<SentAlert>) {
+        let run = self.add_run();
+        for alert in alerts {
+            self.log.record_attempt(SentAlert { run, ..alert });
         }
     }
 
@@ -179,6 +184,7 @@ impl EventQueue {
         self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
         let run = RunEntry { number: self.highest_run_number, hash: None };
         self.replica.record.add_run(&self.replica.me, run);
+        self.first_own_run.get_or_insert(run.number);
         run
     }
 }
