@@ -584,8 +584,8 @@ impl Case<'_> {
                 && shown.addrs.contains(&addr)
                 && (self.is_good(world, shown) || runs(world.node(&shown.node)))
         };
-        self.told.members.iter().any(serves)
-            && (is_short || world.nodes.iter().any(|node| node.was_impaired()))
+        let is_impaired = |node: &Node| node.was_impaired() || self.is_still_strained(world, node);
+        self.told.members.iter().any(serves) && (is_short || world.nodes.iter().any(is_impaired))
     }
 
     /// Only a running instance that is up is added, and after a failure only when `hold_up` has passed.
