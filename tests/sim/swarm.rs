@@ -257,6 +257,12 @@ fn a_dead_server_is_not_forgotten_when_the_others_are_reinstalled() {
     story(17_656_042, with_backups(17_656_042));
 }
 
+/// Most servers have failed several times and count as strained, so one that serves without its picored returns.
+#[test]
+fn a_server_without_its_picored_helps_strained_ones() {
+    story(9_934_675, with_many_sites(9_934_675));
+}
+
 /// After a restart, a job had nothing to publish, and kept the alarm about the handlers open.
 #[test]
 fn a_site_without_anything_to_publish_keeps_no_alarm_open() {
@@ -267,6 +273,7 @@ fn a_site_without_anything_to_publish_keeps_no_alarm_open() {
 #[test]
 fn an_alarm_with_a_used_number_is_closed() {
     story(6_319_996, with_doors(6_319_996));
+    story(9_934_688, with_many_sites(9_934_688));
 }
 
 /// A node without its state file had reported a lost quorum, and took a recovery in its peer's log for a later one.

@@ -66,8 +66,6 @@ pub struct EventQueue {
     in_flight: Option<InFlight>,
     /// The highest run number in any tag or record.
     highest_run_number: u32,
-    /// The number of this process's first run.
-    first_own_run: Option<u32>,
     runner_since: Option<Instant>,
     idle_runner: Option<IdleRunner>,
     /// Messages from here would be slow or lost, so other nodes go first.

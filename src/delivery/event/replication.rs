@@ -64,17 +64,17 @@ impl EventQueue {
     /// Takes in a peer's log.
     ///
     /// If the peer knows a later run of this node than it does itself, this node has lost its state, or started from an old
-    /// one. What it has sent since then has numbers that were used before, so it is logged again as a new run.
+    /// one. Its alerts that the peer lacks may have numbers that were used before, so they are logged again as a new run.
     pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
         let me = self.replica.me.clone();
         let has_gone_back = runs.run_of(&me).number > self.replica.own_run().number;
-        let is_new = |alert: &&SentAlert| {
-            let is_of_this_process = self.first_own_run.is_some_and(|first| alert.run.number >= first);
-            alert.sender == me && is_of_this_process && !alert.event.kind.is_local()
-        };
-        let misnumbered = Vec::from_iter(self.log.iter().filter(|_| has_gone_back).filter(is_new).cloned());
+        let peer = AlertLog::restore(alerts, runs);
 
-        self.log.merge(&me, &self.replica.record, AlertLog::restore(alerts, runs), runs);
+        let is_own = |alert: &&SentAlert| alert.sender == me && !alert.event.kind.is_local();
+        let own = self.log.iter().filter(|_| has_gone_back).filter(is_own);
+        let misnumbered = Vec::from_iter(own.filter(|alert| peer.iter().all(|its| its != *alert)).cloned());
+
+        self.log.merge(&me, &self.replica.record, peer, runs);
         self.replica.add_runs(runs);
         self.note_run_number(runs.greatest_number());
 

@@ -184,7 +184,6 @@ impl EventQueue {
         self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
         let run = RunEntry { number: self.highest_run_number, hash: None };
         self.replica.record.add_run(&self.replica.me, run);
-        self.first_own_run.get_or_insert(run.number);
         run
     }
 }
