@@ -34,6 +34,8 @@ pub(super) struct Inbound {
     is_ping_awaited: bool,
     /// The latest evidence says that the advertised address leads here.
     pub has_address: bool,
+    /// A peer that cannot ping this node has seen it send from another address.
+    was_seen_elsewhere: bool,
     /// It has been without its address and without peers, or has restarted without its address.
     pub has_abandoned: bool,
 }
@@ -52,6 +54,7 @@ impl Inbound {
     pub fn handle_answered_probe(&mut self, payload: &[u8]) {
         if payload == AT_ITS_ADDRESS || payload == ELSEWHERE {
             self.has_address = payload == AT_ITS_ADDRESS;
+            self.was_seen_elsewhere = payload == ELSEWHERE;
         }
         if core::mem::take(&mut self.is_accused) {
             self.accused_probes = self.accused_probes.saturating_add(1);
@@ -69,8 +72,9 @@ impl Membership {
     /// This node's advertised address, if the peers could not reach it there and nothing shows that it still leads here.
     /// That outlasts the peers, and a restart.
     pub fn lost_address(&self) -> Option<SocketAddr> {
-        let is_lost = self.inbound.accused_probes >= ACCUSED_PROBES && !self.inbound.has_address;
-        is_lost.then_some(self.config.advertise)
+        let Inbound { accused_probes, was_seen_elsewhere, has_address, .. } = self.inbound;
+        let is_unreached = accused_probes >= ACCUSED_PROBES || was_seen_elsewhere;
+        (is_unreached && !has_address).then_some(self.config.advertise)
     }
 
     /// The same from the moment when no peer runs. Until then the peers probe the address, and decide about it. One that

@@ -134,7 +134,7 @@ fn survivor_without_address(seed: u64, dual_stack: bool) -> (World, IpAddr) {
     let mut world = cluster(seed, 2, dual_stack);
     let old = change_address(&mut world, "n2");
     world.expect_within(secs(90), "the removal", |world| !is_published(world, old));
-    world.run_for(secs(15 + 10 * (seed % 8)));
+    world.run_for(secs(10 * (seed % 8)));
 
     world.outside.mails.clear();
     world.crash("n1", Down::Machine);

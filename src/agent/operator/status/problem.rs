@@ -161,7 +161,11 @@ impl fmt::Display for Problem<'_> {
                 optional(f, "; it now connects from ", new_address.map(|addr| addr.to_string()).as_deref())
             }
             Self::LostAddress(addr) => {
-                write!(f, "this server has lost the address {addr}; restore it, or correct \"publish\"")
+                write!(
+                    f,
+                    "this server has lost the address {addr}; correct \"publish\". If the address is back, \
+                     `picored app APP up` says so"
+                )
             }
             Self::UdpBlocked { node, port } => {
                 write!(f, "UDP port {port} to or from {node} is blocked (see `picored ping`)")
