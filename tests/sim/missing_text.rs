@@ -69,6 +69,21 @@ fn the_alert_says_that_all_answer_and_status_is_critical() {
 }
 
 #[test]
+fn a_crash_of_picored_on_the_last_good_server_costs_no_grace() {
+    for_seeds(4, |seed| {
+        let mut world = without_text(2 * seed, None);
+        world.set_health("n2", "web", Health::Wrong);
+        world.run_for(mins(2));
+
+        world.crash("n1", Down::Process);
+        world.start("n1");
+        world.run_for(secs(1));
+        let is_up = |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["state"] == "up";
+        world.expect_within(secs(15), "n1 is up again", is_up);
+    });
+}
+
+#[test]
 fn a_server_that_then_fails_is_handed_over_leaves_and_returns() {
     for_seeds(8, |seed| {
         for (health, limit) in [(Health::Wrong, 30), (Health::Hang, 60), (Health::Down, 15)] {

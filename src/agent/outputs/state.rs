@@ -58,7 +58,8 @@ objects! {
         /// process cannot know how long it was away.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub acts_since: Option<u64>,
-        /// The apps that need no `grace`. This too is saved only by a restart in place.
+        /// The apps that need no `grace`. Unless it is a restart in place, these are only those that are up without their
+        /// check's text, because no pass would end it for them.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub started_apps: Option<Vec<Box<str>>>,
         /// Since when each server has been out, in Unix time.
@@ -338,7 +339,9 @@ impl Agent {
         let date = self.wall.date(now);
         let is_restarting = self.operator.overrides.is_restarting;
         let acts_since = if is_restarting { self.rules.acts_since } else { None };
-        let started = self.apps.iter().filter(|own| own.app.has_started(now));
+        let needs_no_grace =
+            |own: &&OwnApp| own.app.has_started(now) && (is_restarting || own.app.findings().lacks_text);
+        let started = Vec::from_iter(self.apps.iter().filter(needs_no_grace).map(|own| own.name().into()));
         let dated = |(node, at): &(Rc<str>, Instant)| (node.clone(), date.unix(*at).as_secs());
         let numbered = |own: &OwnApp| Some((own.name().into(), own.last_failure.0?.into()));
         let saving = Saving {
@@ -368,7 +371,7 @@ impl Agent {
                 .filter_map(|own| Some((own.name(), own.copy.saved(own.standing.despite_copy.is_in())?)))
                 .collect(),
             leads: self.apps.iter().filter_map(|own| Some((own.name(), own.copy.known_lead?))).collect(),
-            started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
+            started_apps: Some(started).filter(|apps| is_restarting || !apps.is_empty()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
         json::text_in(long_buffer(), &saving)
