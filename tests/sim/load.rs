@@ -152,7 +152,9 @@ fn note_impaired(world: &mut World) {
 
     for node in &mut world.nodes {
         let is_untested = world.settings.backup.is_some() && !has_well_server;
-        if node.is_impaired() || (node.was_impaired() && (is_untested || !node.is_running())) {
+        // Only answers can show that it has stopped failing.
+        let gives_no_proof = is_untested || !node.is_running() || node.health[0] == Health::Hang;
+        if node.is_impaired() || (node.was_impaired() && gives_no_proof) {
             node.impaired_until = Some(now + PROOF_TIME);
         }
         node.impaired_until.take_if(|until| *until <= now);
