@@ -149,12 +149,16 @@ fn note_impaired(world: &mut World) {
     let (now, in_dns) = (world.now, published(world));
     let is_well = |node: &Node| node.powered && node.health[0] == Health::Up && !node.is_impaired();
     let has_well_server = in_dns.iter().any(|&index| is_well(&world.nodes[index]));
+    let is_overloaded = in_dns.iter().any(|&index| world.nodes[index].queue.wait > secs(4));
 
     for node in &mut world.nodes {
         let is_untested = world.settings.backup.is_some() && !has_well_server;
         // Only answers can show that it has stopped failing.
         let gives_no_proof = is_untested || !node.is_running() || node.health[0] == Health::Hang;
-        if node.is_impaired() || (node.was_impaired() && gives_no_proof) {
+        // A backup that fails during an overload counts as strained, whatever the cause.
+        let seems_strained =
+            is_untested && is_overloaded && matches!(node.health[0], Health::Wrong | Health::Hang);
+        if node.is_impaired() || seems_strained || (node.was_impaired() && gives_no_proof) {
             node.impaired_until = Some(now + PROOF_TIME);
         }
         node.impaired_until.take_if(|until| *until <= now);
