@@ -16,10 +16,15 @@ use crate::limits;
 use crate::time::Instant;
 use crate::wire::stream::{NodeState, PushPull, WireState};
 
+/// How many members from the state file are contacted at once. One reply lists all the others.
+const REJOINS_AT_ONCE: usize = 2;
+
 pub(super) struct Joins {
     pub targets: Vec<Join>,
     /// Addresses from the state file that have not been tried yet. Each is tried once.
     pub restored: Vec<SocketAddr>,
+    /// Like every join, the first of them waits for a timeout. By then this node's tags allow for the restored members.
+    pub rejoin_at: Option<Instant>,
     /// A member or a target changed during this input, so [`Membership::review_joins`] must run.
     pub needs_review: bool,
 }
@@ -27,11 +32,11 @@ pub(super) struct Joins {
 impl Joins {
     pub fn new(config: &Config, now: Instant) -> Self {
         let targets = config.join.iter().map(|target| Join::new(target.clone(), config.advertise, now));
-        Self { targets: targets.collect(), restored: Vec::new(), needs_review: true }
+        Self { targets: targets.collect(), restored: Vec::new(), rejoin_at: None, needs_review: true }
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
-        self.targets.iter().filter_map(Join::next_try)
+        self.targets.iter().filter_map(Join::next_try).chain(self.rejoin_at)
     }
 
     pub fn has_target_at(&self, addr: SocketAddr) -> bool {
@@ -60,6 +65,9 @@ impl Membership {
     pub(super) fn join_when_due(&mut self, now: Instant) {
         if self.leaving.is_some() {
             return;
+        }
+        if self.joins.rejoin_at.take().is_some() {
+            (0..REJOINS_AT_ONCE).for_each(|_| self.rejoin_next(now));
         }
         let count = self.joins.targets.len();
         let mut open = self.joins.targets.iter().filter(|join| join.phase == Phase::Exchanging).count();

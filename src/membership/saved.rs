@@ -17,9 +17,6 @@ use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
 
-/// How many members from the state file are contacted at once. One reply lists all the others.
-const REJOINS_AT_ONCE: usize = 2;
-
 /// The resolution of the file's timestamp. The file is written at least this often.
 pub const STAMP: Duration = Duration::from_secs(3_600);
 
@@ -188,9 +185,7 @@ impl Membership {
             self.restore_member(now, date, &member);
         }
         self.rng.shuffle(&mut self.joins.restored);
-        for _ in 0..REJOINS_AT_ONCE {
-            self.rejoin_next(now);
-        }
+        self.joins.rejoin_at = Some(now);
         self.joins.needs_review = true;
         self.finish_input(now);
     }
