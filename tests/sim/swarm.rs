@@ -273,7 +273,7 @@ fn a_site_without_anything_to_publish_keeps_no_alarm_open() {
 #[test]
 fn an_alarm_with_a_used_number_is_closed() {
     story(6_319_996, with_doors(6_319_996));
-    story(9_934_688, with_many_sites(9_934_688));
+    [9_934_688, 16_559_393].into_iter().for_each(|seed| story(seed, with_many_sites(seed)));
 }
 
 /// A node without its state file had reported a lost quorum, and took a recovery in its peer's log for a later one.

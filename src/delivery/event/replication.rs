@@ -65,10 +65,12 @@ impl EventQueue {
     ///
     /// If the peer knows a later run of this node than it does itself, this node has lost its state, or started from an old
     /// one. Its alerts that the peer lacks may have numbers that were used before, so they are logged again as a new run.
+    /// If its numbers have caught up since, an alert that it has forgotten shows the same.
     pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
         let me = self.replica.me.clone();
-        let has_gone_back = runs.run_of(&me).number > self.replica.own_run().number;
         let peer = AlertLog::restore(alerts, runs);
+        let has_gone_back = runs.run_of(&me).number > self.replica.own_run().number
+            || peer.iter().any(|alert| alert.sender == me && self.log.has_forgotten(alert));
 
         let is_own = |alert: &&SentAlert| alert.sender == me && !alert.event.kind.is_local();
         let own = self.log.iter().filter(|_| has_gone_back).filter(is_own);

@@ -84,6 +84,16 @@ impl AlertLog {
         runs.knows(&alert.sender, alert.run) && self.iter().any(|later| later.may_have_replaced(alert))
     }
 
+    /// Whether the log of the sender of `alert` lacks it, and still has an earlier one that it would have replaced.
+    pub fn has_forgotten(&self, alert: &SentAlert) -> bool {
+        let is_replaced = |own: &SentAlert| {
+            own.sender == alert.sender
+                && own.run.number < alert.run.number
+                && alert.event.replaces(&own.event)
+        };
+        alert.is_confirmed() && !self.alerts.contains(alert) && self.iter().any(is_replaced)
+    }
+
     /// A full log drops its oldest recovery, or else its oldest entry.
     fn insert(&mut self, alert: SentAlert) {
         let order = (alert.run, &alert.sender);
