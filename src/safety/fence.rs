@@ -27,14 +27,12 @@ impl App<'_> {
             |it: &&Instance| *it.node == *self.me && it.effective() == AppState::Down && !it.forced;
         let own = self.instances.iter().find(is_broken).filter(|_| self.may_act && self.answers_wrongly);
         let Some(own) = own else { return Vec::new() };
-        // A server that is forced up says nothing about its health.
+        // A server that is forced up says nothing about its health. One whose last check has failed may share the fault.
+        let is_fit = |it: &Instance| takes_more_visitors(it) && !it.forced && !it.may_have_failed();
         let can_substitute = |address: &&Address| {
             !own.addrs.contains(&address.addr)
                 && own.addrs.iter().any(|addr| addr.is_ipv4() == address.addr.is_ipv4())
-                && self
-                    .instances
-                    .iter()
-                    .any(|it| it.node == address.node && takes_more_visitors(it) && !it.forced)
+                && self.instances.iter().any(|it| it.node == address.node && is_fit(it))
         };
         self.published.iter().filter(can_substitute).cloned().collect()
     }
