@@ -3,6 +3,7 @@
 //! `delivery/fence.rs` runs the handler.
 
 use super::addresses::Address;
+use super::ranking::Verdict;
 use super::ranking::site::takes_more_visitors;
 use super::{AppPolicy, Verify};
 use crate::check::{self, AppState};
@@ -27,8 +28,8 @@ impl App<'_> {
             |it: &&Instance| *it.node == *self.me && it.effective() == AppState::Down && !it.forced;
         let own = self.instances.iter().find(is_broken).filter(|_| self.may_act && self.answers_wrongly);
         let Some(own) = own else { return Vec::new() };
-        // A server that is forced up says nothing about its health. One whose last check has failed may share the fault.
-        let is_fit = |it: &Instance| takes_more_visitors(it) && !it.forced && !it.may_have_failed();
+        // A server that is forced up says nothing about its health.
+        let is_fit = |it: &Instance| takes_more_visitors(it) && !it.forced && !may_share_fault(it, own);
         let can_substitute = |address: &&Address| {
             !own.addrs.contains(&address.addr)
                 && own.addrs.iter().any(|addr| addr.is_ipv4() == address.addr.is_ipv4())
@@ -36,6 +37,10 @@ impl App<'_> {
         };
         self.published.iter().filter(can_substitute).cloned().collect()
     }
+}
+
+fn may_share_fault(other: &Instance, own: &Instance) -> bool {
+    other.may_have_failed() || (other.report.lacks_text && own.verdict() == Verdict::Mismatch)
 }
 
 /// The ports at which this node is known to serve an app. The fence of another app leaves them open.
