@@ -282,10 +282,12 @@ fn a_node_that_has_lost_its_state_ends_its_own_alarm() {
     story(4_100_026, Recipe { has_old_nodes: true, ..Recipe::draw(4_100_026) });
 }
 
-/// It rejoined with tags that it had made before it knew of the old members, and so without its apps.
+/// With and without its state file, it joined with tags that did not allow for old members, and so without its apps.
 #[test]
 fn a_restarted_node_shows_its_apps_to_an_old_one_at_once() {
-    story(8_317_457, Recipe { has_old_nodes: true, ..Recipe::draw(8_317_457) });
+    for seed in [8_317_457, 4_292_256] {
+        story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) });
+    }
 }
 
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.

@@ -187,12 +187,13 @@ impl OwnTags {
             )),
             None => None,
         };
-        Encoded { meta: self.excerpt(&long, &old), long, problem }
+        Encoded { meta: self.excerpt(&long, &old, peers.is_empty()), long, problem }
     }
 
     /// The metadata beside long tags that are needed. It says nothing about apps, so that it does not grow with them,
-    /// unless there are `old` members. They would remove this node from any app that they miss here.
-    fn excerpt(&self, long: &[u8], old: &[&Member]) -> Vec<u8> {
+    /// unless there are `old` members. They would remove this node from any app that they miss here. A node that
+    /// `knows_nobody` may be about to meet some.
+    fn excerpt(&self, long: &[u8], old: &[&Member], knows_nobody: bool) -> Vec<u8> {
         let knows_app = |app: &str| {
             old.iter().any(|it| it.tags().has(Name::App(app)) || jobs_of(it).any(|(_, its)| its == app))
         };
@@ -205,7 +206,7 @@ impl OwnTags {
             Some(Name::Maint(_) | Name::Claim | Name::Until) => Some(3),
             None => Some(4),
             Some(Name::Start | Name::MaintEnd | Name::Run) => Some(5),
-            Some(Name::App(_) | Name::PublishApp(_)) if !old.is_empty() => Some(6),
+            Some(Name::App(_) | Name::PublishApp(_)) if knows_nobody || !old.is_empty() => Some(6),
             Some(_) => None,
         };
         let mut ranks: [Vec<Entry>; 7] = Default::default();
