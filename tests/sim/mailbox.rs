@@ -86,6 +86,20 @@ pub fn deliver(world: &mut World, mail: Mail) {
     world.outside.mails.push(mail);
 }
 
+/// Empties the mailbox, except for the last message of each open alarm. The judge needs its sender and its time.
+pub fn keep_open_alarms(world: &mut World) {
+    let open = world.outside.last_words.iter().filter(|(_, (is_open, _))| *is_open);
+    let mut open = Vec::from_iter(open.map(|(subject, _)| subject.clone()));
+
+    for mail in std::mem::take(&mut world.outside.mails).into_iter().rev() {
+        let (words, before) = (mail.words(), open.len());
+        open.retain(|subject| words.iter().all(|(its, _)| its != subject));
+        if open.len() < before {
+            world.outside.mails.insert(0, mail);
+        }
+    }
+}
+
 /// Judges a cluster that is calm: all its servers see each other, and none is in maintenance.
 pub fn judge(world: &World) {
     let last = &world.outside.last_words;

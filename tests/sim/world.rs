@@ -467,7 +467,7 @@ impl World {
         }
         self.queue.shrink_to_fit();
         self.timers.shrink_to_fit();
-        self.outside.mails = Vec::new();
+        crate::mailbox::keep_open_alarms(self);
         // The rules judge a run by the runs before it, so the last ones stay.
         let (starts, writes) = (&mut self.outside.starts, &mut self.outside.writes);
         *starts = starts.split_off(starts.len().saturating_sub(self.nodes.len()));
