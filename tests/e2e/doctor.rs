@@ -57,7 +57,9 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
 fn doctor_proposes_only_a_text_that_the_check_would_find() {
     let whole = Web::with_page("<html>Welcome</html>".into());
     let long = Web::with_page(format!("<html>{}</html>", "x".repeat(70_000)));
+    let open = Web::with_page("<html>Welcome".into());
     let apps = json!({
+        "open": { "checks": [{ "http": open.url() }] },
         "whole": { "checks": [{ "http": whole.url() }] },
         "long": { "checks": [{ "http": long.url() }] },
         "strict": { "checks": [{ "http": long.url() }, { "http": whole.url(), "body_contains": "Welcome" }] },
@@ -67,7 +69,8 @@ fn doctor_proposes_only_a_text_that_the_check_would_find() {
 
     let note = |app: &str| lines(&said, &format!("note  page {app}")).concat();
     assert!(note("whole").contains(r#""body_contains": "</html>""#), "{said}");
-    assert!(note("long").contains("body_contains") && !note("long").contains("</html>"), "{said}");
+    assert!(note("long").contains(r#""body_contains": "</html>""#), "{said}");
+    assert!(note("open").contains("body_contains") && !note("open").contains("</html>"), "{said}");
     assert_eq!([note("strict"), note("port")], ["", ""]);
 }
 
