@@ -27,6 +27,8 @@ pub struct Schedule {
     last: Option<(Instant, Outcome)>,
     /// Halfway between the last pass and the result after it.
     failing_since: Option<Instant>,
+    /// The same for the timeouts in a row. An error or a closed port ends them.
+    hanging_since: Option<Instant>,
     /// Since when the check cannot be started, while that does not count as a failure.
     untried_since: Option<Instant>,
     /// Taken off the first interval, so that the checks of one start drift apart. Zero afterwards.
@@ -89,6 +91,7 @@ impl Schedule {
             fails: 0,
             last: None,
             failing_since: None,
+            hanging_since: None,
             untried_since: None,
             has_timed_out: false,
             is_confirming: false,
@@ -388,11 +391,12 @@ impl Schedule {
         // A long wait may delay the return of an app that hangs. It pays only while a late answer would keep the app.
         let longest = silence_max(&self.config);
         // A hang may turn into slow answers, so a run waits that long now and then.
-        let is_on_trial = self.failing_since.max(self.in_demand_since).is_some_and(|since| {
+        let is_on_trial = self.hanging_since.is_none_or(|since| {
+            let time = now.since(since.max(self.in_demand_since.unwrap_or(since)));
             let period = (RETRIAL_PERIODS * longest).as_millis();
-            now.since(since) < 2 * longest || now.since(since).as_millis() % period < 2 * interval.as_millis()
+            time < 2 * longest || time.as_millis() % period < 2 * interval.as_millis()
         });
-        let may_be_slow = is_on_trial || self.score.still_answers(now) || self.has_failed_by_answer;
+        let may_be_slow = is_on_trial || self.score.still_answers(now);
         let does_pay = is_down && self.in_demand_since.is_some() && may_be_slow;
         let patience = if does_pay { longest } else { interval.min(self.pause) };
         patience.min(PATIENCE_MAX).max(timeout)
@@ -417,6 +421,8 @@ impl Schedule {
         if !outcome.passed() {
             self.has_failed_by_answer = outcome.is_wrong_answer();
         }
+        let hangs = is_timeout && !outcome.passed() && !outcome.is_wrong_answer();
+        self.hanging_since = hangs.then(|| self.hanging_since.unwrap_or(self.halfway_to(now)));
 
         let follows_pass = self.passes > 0;
         let was_down = self.state == AppState::Down;
@@ -462,8 +468,7 @@ impl Schedule {
     }
 
     fn count_in_a_row(&mut self, now: Instant, outcome: &Outcome, counts: bool) {
-        let halfway = self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2);
-        self.failing_since = (!outcome.passed()).then(|| self.failing_since.unwrap_or(halfway));
+        self.failing_since = (!outcome.passed()).then(|| self.failing_since.unwrap_or(self.halfway_to(now)));
         let untried_since = self.untried_since.take().unwrap_or(now);
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             match now.since(untried_since) < UNTRIED_MAX {
@@ -486,6 +491,11 @@ impl Schedule {
                 }
             }
         }
+    }
+
+    /// The best guess at when a change began that this result is the first to show.
+    fn halfway_to(&self, now: Instant) -> Instant {
+        self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2)
     }
 
     /// Returns the time of the next run, normally one interval after the last start.

@@ -10,6 +10,7 @@ struct Server {
     app: App,
     now: Instant,
     rng: Rng,
+    failure: Outcome,
     failure_share: f64,
     delay: Duration,
     answer: Option<(Instant, Outcome)>,
@@ -29,6 +30,7 @@ impl Server {
             app,
             now: Instant::ZERO,
             rng,
+            failure: Outcome::ServerError("http 502".into()),
             failure_share: 0.0,
             delay: Duration::ZERO,
             answer: None,
@@ -66,8 +68,7 @@ impl Server {
             self.answer = None;
             if let Action::Start { .. } = action {
                 let fails = self.rng.chance(self.failure_share);
-                let outcome =
-                    if fails { Outcome::ServerError("http 502".into()) } else { Outcome::Pass("ok".into()) };
+                let outcome = if fails { self.failure.clone() } else { Outcome::Pass("ok".into()) };
                 self.answer = Some((deadline + self.delay, outcome));
                 self.runs += 1;
             }
@@ -193,4 +194,20 @@ fn a_flaky_app_returns_although_it_fails_a_check_every_few_minutes() {
         server.run_for(secs(200));
     }
     assert!(!is_down(&server.app));
+}
+
+#[test]
+fn a_needed_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
+    for fault in [Outcome::Closed("connection refused".into()), Outcome::ServerError("http 502".into())] {
+        let mut server = Server::new(1, |_| ());
+        server.app.set_in_demand(server.now, true);
+        (server.failure, server.failure_share) = (fault, 1.0);
+        server.run_for(secs(240));
+
+        // As with cold caches, its first answer never comes.
+        (server.failure_share, server.delay) = (0.0, DAY);
+        server.run_for(secs(15));
+        server.delay = secs(20);
+        assert!(server.time_until(secs(120), |app| app.findings().is_slow).is_some(), "{:?}", server.failure);
+    }
 }
