@@ -67,7 +67,9 @@ impl Membership {
             return;
         }
         if self.joins.rejoin_at.take().is_some() {
-            (0..REJOINS_AT_ONCE).for_each(|_| self.rejoin_next(now));
+            for _ in 0..REJOINS_AT_ONCE {
+                self.rejoin_next(now);
+            }
         }
         let count = self.joins.targets.len();
         let mut open = self.joins.targets.iter().filter(|join| join.phase == Phase::Exchanging).count();

@@ -72,9 +72,11 @@ impl EventQueue {
         let has_gone_back = runs.run_of(&me).number > self.replica.own_run().number
             || peer.iter().any(|alert| alert.sender == me && self.log.has_forgotten(alert));
 
-        let is_own = |alert: &&SentAlert| alert.sender == me && !alert.event.kind.is_local();
-        let own = self.log.iter().filter(|_| has_gone_back).filter(is_own);
-        let misnumbered = Vec::from_iter(own.filter(|alert| peer.iter().all(|its| its != *alert)).cloned());
+        let mut misnumbered = Vec::new();
+        if has_gone_back {
+            let own = self.log.iter().filter(|alert| alert.sender == me && !alert.event.kind.is_local());
+            misnumbered.extend(own.filter(|alert| peer.iter().all(|its| its != *alert)).cloned());
+        }
 
         self.log.merge(&me, &self.replica.record, peer, runs);
         self.replica.add_runs(runs);

@@ -164,7 +164,7 @@ impl fmt::Display for Problem<'_> {
                 write!(
                     f,
                     "this server has lost the address {addr}; correct \"publish\". If the address is back, \
-                     `picored app APP up` says so"
+                     run `picored app APP up`"
                 )
             }
             Self::UdpBlocked { node, port } => {
