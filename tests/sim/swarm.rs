@@ -179,6 +179,9 @@ fn restarts_change_nothing(world: &mut World) {
     };
     world.expect_within(mins(2), "no run is under way", is_at_rest);
     let since = world.now;
+    let name = world.nodes[index].name.clone();
+    let subject = ("no-quorum".into(), String::new(), name.clone());
+    let lacked_quorum = world.outside.last_words.get(&subject).is_some_and(|(is_open, _)| *is_open);
     world.crash_index(index, Down::Process);
     // The node is back before its peers declare it failed, which takes them 15 s. If it knows nobody, they must also
     // find it in that time, and the probes of a cluster of three can be 9 s apart.
@@ -188,14 +191,21 @@ fn restarts_change_nothing(world: &mut World) {
     world.run_for(away);
     world.start_index_with(index, memory);
     world.run_for(mins(2));
-    let name = world.nodes[index].name.clone();
     // Peers have no record of a `where: all` handler.
     let fresh = |start: &&crate::outside::Start| start.told.handler != "hosts";
     let runs = world.outside.starts_since(since).filter(fresh).count();
     // The Forgotten run rule causes one run for each app.
     let allowed = if memory == Memory::Kept { 0 } else { world.settings.apps.len() };
     let what = format!("{name} restarted with {memory:?} and {runs} ran");
-    assert!(runs <= allowed, "{what}\n{}{}", mailbox::list(&world.outside.mails), world.full_picture());
+    // Without its state, the node counts its voters anew. If that gives it a quorum, it must close its alarm.
+    let has_closed = world.outside.starts_since(since).any(|start| start.told.event == "quorum");
+    let is_news = memory != Memory::Kept && lacked_quorum && has_closed && runs == allowed + 1;
+    assert!(
+        crate::excuses::is_excused("restarts", &[("quorum by new voters", is_news)]) || runs <= allowed,
+        "{what}\n{}{}",
+        mailbox::list(&world.outside.mails),
+        world.full_picture()
+    );
     assert!(world.records_are_right(), "{}", world.full_picture());
 }
 
@@ -339,6 +349,12 @@ fn a_502_on_all_servers_beside_a_failed_one() {
     for seed in [236, 262] {
         story(seed, Recipe { has_doors: true, has_wrong_answers: true, ..Recipe::default() });
     }
+}
+
+/// Two nodes have no quorum for good, because half of their voters are gone. One of them loses its state.
+#[test]
+fn a_node_that_gets_a_quorum_by_its_restart_says_so() {
+    story(17_192_410, Recipe::draw(17_192_410));
 }
 
 /// One of the servers that were to stay had stopped answering since its last regular probe.
