@@ -106,7 +106,7 @@ impl Ranking<'_> {
 
         let has_begun = lacking().any(|server| server.verdict().rank() < Rank::Mismatch);
         let is_better = |server: &Instance| match server.verdict().rank() {
-            Rank::Well | Rank::Impaired => site.has(server),
+            Rank::Well | Rank::Impaired => site.has(server) && !self.is_out_on_suspicion(site, server),
             Rank::Unknown => !has_begun,
             Rank::Excluded => !has_begun && self.has_in_dns(server) && server.may_serve_though_excluded(),
             Rank::Mismatch | Rank::Failing | Rank::Dead => false,
@@ -115,18 +115,19 @@ impl Ranking<'_> {
         !has_better && (has_begun || self.may_act.is_ok())
     }
 
-    /// The state for reports. A suspect that DNS has lost counts as dead, until it is heard again.
+    /// A suspect is not added to DNS, so one that is out serves nobody until it is heard again.
+    fn is_out_on_suspicion(&self, site: &Site<'_>, server: &Instance) -> bool {
+        server.member == State::Suspect
+            && !self.has_in_dns(server)
+            && site.instances.iter().any(|other| self.has_in_dns(other))
+    }
+
+    /// The state for reports.
     pub(super) fn reported_state(&self, site: &Site<'_>) -> SiteState {
-        let has_records = site.instances.iter().any(|server| self.has_in_dns(server));
-        self.doubted(site.state_by(&|server| {
-            let is_lost = server.member == State::Suspect && has_records && !self.has_in_dns(server);
-            match server.reported_verdict() {
-                _ if is_lost => Verdict::Dead,
-                verdict if server.report.lacks_text && !server.is_overloaded() => {
-                    verdict.max(Verdict::Mismatch)
-                }
-                verdict => verdict,
-            }
+        self.doubted(site.state_by(&|server| match server.reported_verdict() {
+            _ if self.is_out_on_suspicion(site, server) => Verdict::Dead,
+            verdict if server.report.lacks_text && !server.is_overloaded() => verdict.max(Verdict::Mismatch),
+            verdict => verdict,
         }))
     }
 

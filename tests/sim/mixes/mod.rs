@@ -140,7 +140,7 @@ fn mixes_with_a_lost_address() {
 
 #[test]
 fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
-    [28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 15_231_118]
+    [28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 15_231_118, 16_912_651]
         .into_iter()
         .for_each(play_with_a_wrong_check);
     [4_100_001, 4_100_011, 4_100_046, 7_259_680, 7_940_785, 13_185_282]
