@@ -138,7 +138,8 @@ impl Judge {
             }
         }
 
-        if !can_act(world, plot) {
+        // When the cut of a pair heals, each may find the other serving before they gossip, and loses its quorum.
+        if !can_act(world, plot) || (plot.apart.is_some() && world.nodes.len() == 2) {
             self.split_at = Some(world.now);
         }
 
