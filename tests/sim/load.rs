@@ -156,8 +156,9 @@ fn note_impaired(world: &mut World) {
         // Only answers can show that it has stopped failing.
         let gives_no_proof = is_untested || !node.is_running() || node.health[0] == Health::Hang;
         // A backup that fails during an overload counts as strained, whatever the cause.
-        let seems_strained =
-            is_untested && is_overloaded && matches!(node.health[0], Health::Wrong | Health::Hang);
+        let fails = matches!(node.health[0], Health::Wrong | Health::Hang)
+            || node.text_lost_at.is_some_and(|at| now.since(at) < secs(30));
+        let seems_strained = is_untested && is_overloaded && fails;
         if node.is_impaired() || seems_strained || (node.was_impaired() && gives_no_proof) {
             node.impaired_until = Some(now + PROOF_TIME);
         }

@@ -179,6 +179,8 @@ pub struct Node {
     pub stale_addr: Option<SocketAddr>,
     /// Its page is fine for visitors, but lacks the text that the checks look for.
     pub lacks_text: bool,
+    /// Its checks fail from then, until they go by the status alone.
+    pub text_lost_at: Option<Instant>,
     /// A further address, which is the source of all its gossip.
     pub sends_from: Option<SocketAddr>,
     /// It has reached its limit of processes, so checks and handlers cannot be started.
@@ -304,6 +306,7 @@ impl Node {
             lacks_ipv6_route: false,
             stale_addr: None,
             lacks_text: false,
+            text_lost_at: None,
             sends_from: None,
             cannot_fork: false,
             misbehaved_at: BTreeMap::new(),

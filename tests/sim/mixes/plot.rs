@@ -246,7 +246,10 @@ impl Plot {
                 world.visitors.cut_off.clear();
                 self.apart = None;
             }
-            Change::LacksText(lacks_text) => world.nodes[server].lacks_text = lacks_text,
+            Change::LacksText(lacks_text) => {
+                world.nodes[server].lacks_text = lacks_text;
+                world.nodes[server].text_lost_at = lacks_text.then_some(world.now);
+            }
             Change::LoseAddress => {
                 change_address(world, name);
                 world.visitors.cut_off.insert(server);
