@@ -245,6 +245,8 @@ impl Comparison {
                 self.wrong.push(outcome.clone())
             }
             (Outcome::ServerError(_), _) if self.wrong.contains(outcome) => self.shares_error = true,
+            // A healthy server that fails under load does not show whether its own page has the text.
+            (Outcome::ServerError(_), _) if self.lacks_text => {}
             _ if self.wrong.contains(outcome) => return true,
             _ => self.differs = true,
         }

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use crate::agent::OwnApp;
 use crate::agent::decisions::rule_state::NodeRules;
-use crate::check::AppState;
 use crate::membership::{Membership, Watch};
 use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
 use crate::safety::quorum::Partner;
@@ -27,18 +26,11 @@ impl<'a> Evidence<'a> {
         let probes = &self.rules.probes;
         let key = instance.may_still_serve().then(|| Key::node(own.name(), &instance.node, Purpose::Failed));
         let answered_at = key.as_ref().and_then(|key| probes.answered_at(key));
-        let lacks_text = key.as_ref().is_some_and(|key| probes.lacked_text(key));
-        // This server's own checks then pass with that answer, even if no server could give it for the comparison.
-        let is_up_without_text = own.state() == AppState::Up && own.app.findings().lacks_text;
-        let result = match key {
-            None => Probe::Failed,
-            Some(_) if lacks_text && is_up_without_text => Probe::Answered,
-            Some(_) => self.probe_result(own, instance),
-        };
+        let result = if key.is_some() { self.probe_result(own, instance) } else { Probe::Failed };
 
         Probed {
             result,
-            lacks_text,
+            lacks_text: key.as_ref().is_some_and(|key| probes.lacked_text(key)),
             shares_error: key.as_ref().is_some_and(|key| probes.shared_error(key)),
             is_only_open: key.is_some_and(|key| probes.was_only_open(&key)),
             has_recent_success: answered_at

@@ -289,6 +289,7 @@ fn an_endpoint_is_the_template_at_the_address() {
 fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
     let wrong = |text: &str| Outcome::Wrong(text.into());
     let error = |text: &str| Outcome::ServerError(text.into());
+    let without_text = || Outcome::Mismatch("http 200".into(), Default::default());
     for (its, live, serves) in [
         (wrong("http 403"), vec![wrong("http 403")], true), // forbidden to others
         (wrong("http 404"), vec![answer(), wrong("http 403")], false),
@@ -300,6 +301,8 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
         (error("http 502"), vec![error("http 502"), silence()], true),
         (error("http 502"), vec![error("http 502"), answer()], false), // two are broken
         (error("http 502"), vec![answer(), error("http 502")], false),
+        (without_text(), vec![error("http 502"), silence()], true), // an error shows no text either
+        (without_text(), vec![error("http 502"), answer()], false),
         (silence(), vec![], false),
         (answer(), vec![], true),
     ] {
