@@ -19,6 +19,8 @@ const AWAY_MARGIN: Duration = secs(30);
 const RECOVERY_MAX: Duration = secs(120);
 /// How long a server may take to find that its peers cannot reach it.
 const LEARNING_MAX: Duration = secs(60);
+/// How long half of the nodes take to declare the others failed, with few to confirm that, and to wait for `half_delay`.
+const HALF_WAIT_MAX: Duration = secs(60);
 
 /// What visitors get there. The best comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +37,8 @@ pub struct Judge {
     faulty_at: Vec<Option<Instant>>,
     /// When the servers last had no quorum.
     split_at: Option<Instant>,
+    /// Since when exactly half of more than two servers are heard.
+    half_since: Option<Instant>,
     has_missed_release: bool,
     in_turn: Option<usize>,
     /// For how long a server has been left out, for a worse one or for none.
@@ -52,6 +56,7 @@ impl Judge {
             well_at,
             faulty_at,
             split_at: None,
+            half_since: None,
             has_missed_release: false,
             in_turn: None,
             wrongs: BTreeMap::new(),
@@ -113,6 +118,7 @@ impl Judge {
 
         let excuses = [
             ("no quorum", !can_act(world, plot)),
+            ("half delay", self.half_since.is_some_and(|at| world.now < at + HALF_WAIT_MAX)),
             ("not heard", !is_heard(plot, out)),
             ("turn", self.in_turn == Some(out.index)),
             ("old copy", is_old && seems_no_better),
@@ -143,10 +149,14 @@ impl Judge {
             self.split_at = Some(world.now);
         }
 
+        let heard = world.nodes.iter().filter(|node| is_heard(plot, node)).count();
+        let is_half = heard > 1 && 2 * heard == world.nodes.len();
+        self.half_since = is_half.then_some(self.half_since.unwrap_or(world.now));
+
         // A turn lasts until the server passes its checks.
         let is_checking = |server: &usize| {
             let node = &world.nodes[*server];
-            self.faulty_at[*server].is_some()
+            (self.faulty_at[*server].is_some() || node.lacks_text)
                 && !is_in(world, node)
                 && (!node.is_running() || seems_withdrawn(world, node))
         };

@@ -5,7 +5,7 @@ use picored::time::Instant;
 use super::plot::Plot;
 use crate::excuses::is_excused;
 use crate::mins;
-use crate::node::Health;
+use crate::node::{Health, Node};
 use crate::world::World;
 
 /// How many more writes may be refused after a fault than without picored.
@@ -52,10 +52,15 @@ impl Writes {
     /// The exceptions stand in `etc/docs/standby.md`.
     fn may_refuse(&self, world: &World, plot: &Plot) -> bool {
         let primary = &world.nodes[0];
+        let has_just_lost_text = primary.text_lost_at.is_some_and(|at| world.now < at + mins(1));
         let excuses = [
             ("primary down", !primary.is_running() || primary.health[0] != Health::Up),
             ("primary impaired", primary.was_impaired()),
             ("check hangs", self.hung_at.is_some_and(|at| world.now < at + mins(1))),
+            (
+                "a slow standby may have the text",
+                has_just_lost_text && world.nodes.iter().any(Node::is_impaired),
+            ),
             ("split", plot.apart.is_some()),
             ("turn", plot.in_turn == Some(0)),
             ("old copy", plot.behind.is_some_and(|(server, _)| server == 0)),
