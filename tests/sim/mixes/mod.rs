@@ -153,7 +153,9 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
 
 #[test]
 fn seeds_that_once_failed_with_standbys() {
-    [33, 59, 83, 94, 103, 1181, 3_000_008, 3_000_033, 6_815_050].into_iter().for_each(play_with_standbys);
+    [33, 59, 83, 94, 103, 1181, 3_000_008, 3_000_033, 6_815_050, 13_657_973]
+        .into_iter()
+        .for_each(play_with_standbys);
 }
 
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
@@ -382,7 +384,9 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
     };
 
     run(&mut world, &mut plot, mins(40));
-    let calm_since = world.now;
+    // An overload goes round the backups for up to 40 minutes from its own start.
+    let overloaded_at = plot.overloaded_at().filter(|_| world.settings.backup.is_some());
+    let calm_since = overloaded_at.map_or(world.now, |at| at + mins(40));
     // That ends before the hour after which the turn of a dead server expires.
     run(&mut world, &mut plot, mins(19));
     judge::assert_rest(&mut world, &plot, calm_since);

@@ -144,6 +144,12 @@ impl Plot {
         Some(first..times.next_back().unwrap_or(first) + AFTERMATH)
     }
 
+    /// When the last overload has begun.
+    pub fn overloaded_at(&self) -> Option<Instant> {
+        let is_overload = |change: &Change| matches!(change, Change::Load(load) if *load > 1.0);
+        self.changes.iter().rfind(|(.., change)| is_overload(change)).map(|(at, ..)| *at)
+    }
+
     /// Whether nothing has happened, except to this server's picored.
     pub fn is_only_unheard(&self, server: usize) -> bool {
         let is_harmless =
