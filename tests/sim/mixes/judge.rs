@@ -179,6 +179,7 @@ impl Judge {
     fn at_best(&self, world: &World, plot: &Plot, node: &Node) -> Quality {
         match quality(world, node) {
             _ if may_be_slow(world, plot, node) => Quality::Impaired,
+            Quality::Impaired if !is_heard(plot, node) => Quality::Well,
             Quality::Impaired if world.now < self.well_at[node.index] + PROOF_TIME => Quality::Well,
             quality => quality,
         }
