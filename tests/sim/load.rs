@@ -149,15 +149,16 @@ fn note_impaired(world: &mut World) {
     let (now, in_dns) = (world.now, published(world));
     let is_well = |node: &Node| node.powered && node.health[0] == Health::Up && !node.is_impaired();
     let has_well_server = in_dns.iter().any(|&index| is_well(&world.nodes[index]));
-    let is_overloaded = in_dns.iter().any(|&index| world.nodes[index].queue.wait > secs(4));
+    // picored cannot tell a flaky server from an overloaded one.
+    let is_overloaded = in_dns.iter().any(|&index| world.nodes[index].is_impaired());
 
     for node in &mut world.nodes {
         let is_untested = world.settings.backup.is_some() && !has_well_server;
         // Only answers can show that it has stopped failing.
         let gives_no_proof = is_untested || !node.is_running() || node.health[0] == Health::Hang;
         // A backup that fails during an overload counts as strained, whatever the cause.
-        let fails = matches!(node.health[0], Health::Wrong | Health::Hang)
-            || node.text_lost_at.is_some_and(|at| now.since(at) < secs(30));
+        let failed_at = node.misbehaved_at.get(&0).copied().max(node.text_lost_at);
+        let fails = failed_at.is_some_and(|at| now.since(at) < secs(30));
         let seems_strained = is_untested && is_overloaded && fails;
         if node.is_impaired() || seems_strained || (node.was_impaired() && gives_no_proof) {
             node.impaired_until = Some(now + PROOF_TIME);
