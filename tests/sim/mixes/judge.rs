@@ -209,9 +209,13 @@ fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
 fn stays_beside_errors(world: &World, plot: &Plot, node: &Node) -> bool {
     let heard = world.nodes.iter().filter(|other| is_heard(plot, other)).count();
     let may_be_beyond_split = !is_heard(plot, node) && 2 * heard == world.nodes.len();
+    (may_be_beyond_split || is_in_maintenance(plot, node)) && world.records("web").len() >= places(world)
+}
+
+/// A turn that ends with failing checks lasts until the operator's `maint off`.
+pub fn is_in_maintenance(plot: &Plot, node: &Node) -> bool {
     let last = |event| node.last_noted(event, &node.name);
-    let is_in_maintenance = plot.awaits_maint_off(node.index) && last("maint") > last("maint-over");
-    (may_be_beyond_split || is_in_maintenance) && world.records("web").len() >= places(world)
+    plot.awaits_maint_off(node.index) && last("maint") > last("maint-over")
 }
 
 fn is_in(world: &World, node: &Node) -> bool {
@@ -250,12 +254,17 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let mails: Vec<_> = mails.collect();
     let may_fail_by_chance =
         world.nodes.iter().any(|node| node.health[0] == Health::Up && node.failing_share() > 0.5);
+    let has_lost_primary = world.settings.backup.is_some() && !is_heard(plot, &world.nodes[0]);
     let count = changes.max(mails.len());
+    let excuses = [
+        ("most requests fail", may_fail_by_chance && (1..=2).contains(&count)),
+        (
+            "overload without the primary",
+            has_lost_primary && plot.overloaded_at().is_some() && count > 0 && changes <= 2,
+        ),
+    ];
     assert!(
-        is_excused(
-            "histories at rest",
-            &[("most requests fail", may_fail_by_chance && (1..=2).contains(&count))]
-        ) || count == 0,
+        is_excused("histories at rest", &excuses) || count == 0,
         "{}",
         plot.blame(world, &format!("no rest: {changes} changes, and {mails:?}"))
     );

@@ -153,9 +153,12 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
 
 #[test]
 fn seeds_that_once_failed_with_standbys() {
-    [33, 59, 83, 94, 103, 1181, 3_000_008, 3_000_033, 6_815_050, 7_121_840, 10_388_797, 13_657_973]
-        .into_iter()
-        .for_each(play_with_standbys);
+    [
+        33, 59, 83, 94, 103, 1181, 3_000_008, 3_000_033, 6_815_050, 7_121_840, 10_388_797, 13_657_973,
+        37_750_082, 37_750_247, 37_750_249,
+    ]
+    .into_iter()
+    .for_each(play_with_standbys);
 }
 
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.

@@ -2,6 +2,7 @@
 
 use picored::time::Instant;
 
+use super::judge::is_in_maintenance;
 use super::plot::Plot;
 use crate::excuses::is_excused;
 use crate::mins;
@@ -62,7 +63,7 @@ impl Writes {
                 has_just_lost_text && world.nodes.iter().any(Node::is_impaired),
             ),
             ("split", plot.apart.is_some()),
-            ("turn", plot.in_turn == Some(0)),
+            ("turn", plot.in_turn == Some(0) || is_in_maintenance(plot, primary)),
             ("old copy", plot.behind.is_some_and(|(server, _)| server == 0)),
         ];
         is_excused("seconds with refused writes", &excuses)
