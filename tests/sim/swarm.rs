@@ -255,6 +255,12 @@ fn swarm_with_old_nodes() {
     search(8, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
 }
 
+/// A runner with a full disk writes DNS, is cut off at once, and crashes.
+#[test]
+fn a_resync_repairs_a_write_that_nobody_remembers() {
+    story(11_349_286, Recipe { has_old_nodes: true, ..Recipe::draw(11_349_286) });
+}
+
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {

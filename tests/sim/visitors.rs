@@ -31,7 +31,7 @@ const NODES_MAX: usize = 20;
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 14] = [
+const EXCEPTIONS: [Exception; 15] = [
     ("maintenance", |case| !case.is_healthy(case.server)),
     ("slow after a hang", |case| case.server.may_seem_to_hang(case.world.now)),
     ("handler disabled", |case| case.server.has_said_never),
@@ -45,6 +45,7 @@ const EXCEPTIONS: [Exception; 14] = [
     ("retry", |case| case.a_handler_backs_off()),
     ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
     ("suspicion", |case| case.another_suspicion_lacks_confirmations()),
+    ("write forgotten", |case| case.nobody_knows_the_last_write()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
 ];
 
@@ -337,6 +338,17 @@ impl Case<'_> {
         let are_too_few = !self.world.settings.quorum && self.side().count() < 3;
         (self.world.net.link.loss >= LOSS_HEAVY || are_too_few)
             && self.world.nodes.iter().any(|other| !other.publishes(self.addr) && has_just_vanished(other))
+    }
+
+    /// The writer has lost its state before any peer has heard of the run. Only the next `resync` repairs that.
+    fn nobody_knows_the_last_write(&self) -> bool {
+        let World { settings, outside, nodes, visitors, now, .. } = self.world;
+        let app = &settings.apps[self.app];
+        let Some(last) = outside.writes.iter().rfind(|write| write.app == *app) else { return false };
+
+        nodes[self.world.index(&last.by)].lost_state_at > Some(last.at)
+            && nodes.iter().all(|node| !node.disk.knows_write(app, last.lc))
+            && visitors.acts_since.get(&self.server.index).is_some_and(|at| now.since(*at) < settings.resync)
     }
 
     fn is_long_apart_from_the_writer(&self) -> bool {
