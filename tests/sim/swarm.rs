@@ -261,6 +261,12 @@ fn a_resync_repairs_a_write_that_nobody_remembers() {
     story(11_349_286, Recipe { has_old_nodes: true, ..Recipe::draw(11_349_286) });
 }
 
+/// Three nodes start together, and each has another site that is down.
+#[test]
+fn a_site_that_fails_to_start_delays_the_others_only_by_its_grace() {
+    story(10_116_128, with_many_sites(10_116_128));
+}
+
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {

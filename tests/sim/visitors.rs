@@ -268,10 +268,11 @@ impl Case<'_> {
             && self.world.owner_of(self.addr).is_some_and(is_unheard_but_open)
     }
 
-    /// Failed checks do not count for 30 s after a start.
+    /// Failed checks do not count for 30 s after a start, and a node does not act before all its checks have a result.
     fn has_just_started(&self) -> bool {
         let is_new = |owner: &Node| owner.life > 0 && self.world.now.since(owner.started) < secs(30);
-        self.world.owner_of(self.addr).is_some_and(is_new)
+        let awaits_result = is_new(self.server) && self.server.health.iter().any(|app| *app != Health::Up);
+        awaits_result || self.world.owner_of(self.addr).is_some_and(is_new)
     }
 
     /// A server that has left DNS before the window no longer counts.
