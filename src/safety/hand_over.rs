@@ -91,7 +91,8 @@ fn head<'a>(all: &'a [Instance], policy: &AppPolicy, decision: &Decision) -> Opt
     if policy.has_read_only_standby() {
         // A standby can safely answer reads, so it does that at the first doubt.
         let is_trusted = |server: &Instance| {
-            !server.may_have_failed() && (server.strain().is_none() || decision.desires(&server.node))
+            let is_impaired = server.strain().is_some() || server.verdict().rank() == Rank::Impaired;
+            !server.may_have_failed() && (!is_impaired || decision.desires(&server.node))
         };
         return serving.find(|server| server.is_only_writer && is_trusted(server));
     }

@@ -142,7 +142,7 @@ fn mixes_with_a_lost_address() {
 fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
     [
         28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 15_231_118, 16_543_872, 16_912_651, 17_271_853,
-        20_056_178, 20_056_197, 20_056_213,
+        17_646_783, 20_056_178, 20_056_197, 20_056_213,
     ]
     .into_iter()
     .for_each(play_with_a_wrong_check);
