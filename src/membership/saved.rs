@@ -250,6 +250,7 @@ impl Membership {
     /// Adds an unknown member that a peer lists as failed, unless it was forgotten recently. memberlist ignores
     /// such entries, but a node that removes an address must know whose it was.
     pub(super) fn add_failed(&mut self, now: Instant, node: &NodeState<'_>) {
+        self.take_later_failure(now, node);
         self.take_last_tags(now, node);
         if self.is_forgotten(now, node.name) {
             return;
@@ -265,6 +266,23 @@ impl Membership {
         member.state = if has_failed { State::Dead } else { State::Left };
         self.table.insert(member, &mut self.rng);
         if has_failed {
+            self.events.push_back(Event::FoundFailed { node: node.name.into() });
+        }
+    }
+
+    /// A member that has said goodbye may have returned and failed while this node was away. It then votes, and may still
+    /// serve. memberlist would keep it as left.
+    fn take_later_failure(&mut self, now: Instant, node: &NodeState<'_>) {
+        let Some(member) = self.table.get_mut(node.name) else { return };
+        let is_same = WireAddr::parse(node.addr, node.port) == Some(member.wire_addr());
+        if member.state == State::Left
+            && member.said_goodbye
+            && is_same
+            && node.incarnation > member.incarnation
+        {
+            (member.state, member.since) = (State::Dead, now);
+            (member.incarnation, member.said_goodbye) = (node.incarnation, false);
+            self.joins.needs_review = true;
             self.events.push_back(Event::FoundFailed { node: node.name.into() });
         }
     }

@@ -267,6 +267,12 @@ fn a_site_that_fails_to_start_delays_the_others_only_by_its_grace() {
     story(10_116_128, with_many_sites(10_116_128));
 }
 
+/// One node had last seen another leave. That one returned and died while the first was away.
+#[test]
+fn a_node_learns_that_a_member_has_failed_after_its_goodbye() {
+    story(12_153_780, Recipe { has_old_nodes: true, ..Recipe::draw(12_153_780) });
+}
+
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {
