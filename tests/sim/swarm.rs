@@ -273,6 +273,12 @@ fn a_node_learns_that_a_member_has_failed_after_its_goodbye() {
     story(12_153_780, Recipe { has_old_nodes: true, ..Recipe::draw(12_153_780) });
 }
 
+/// For three minutes, a server with many sites sends gossip and receives none.
+#[test]
+fn a_server_whose_long_tags_do_not_arrive_is_judged_once_they_do() {
+    story(10_326_095, with_many_sites(10_326_095));
+}
+
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {
