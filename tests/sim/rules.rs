@@ -244,6 +244,13 @@ impl Case<'_> {
         shown.is_good() || (serves() && shown.addrs.iter().any(answers))
     }
 
+    /// An error that a running server has too counts as an answer, and so protects a failed one for `deadtime`.
+    fn has_just_compared_with_error(&self, world: &World, failed: &Shown) -> bool {
+        let others = self.told.members.iter().filter(|other| other.node != failed.node && other.is_running());
+        let mut probes = others.filter_map(|other| self.tried(world, *other.addrs.first()?));
+        probes.any(|tried| tried.is_error && world.now.since(tried.ended) <= DEADTIME)
+    }
+
     /// Failed, and seen with an error that the healthy servers have too. They count as up until their checks notice, so
     /// it may count as well. Visitors lose nothing, because no probe has found a better server.
     fn is_no_worse_than_the_healthy(&self, world: &World, shown: &Shown) -> bool {
@@ -629,6 +636,7 @@ impl Case<'_> {
                     !tried.may_serve()
                         // It may only be restarting.
                         && tried.answered_at.is_none_or(|at| world.now.since(at) > DEADTIME)
+                        && !(tried.is_error && self.has_just_compared_with_error(world, shown))
                         && tried.ended > failed_at
                         && world.now.since(failed_at) > DOWN_AFTER
                         && world.now.since(tried.ended) < TRIED_AGAIN
@@ -651,7 +659,12 @@ impl Case<'_> {
             let fine = is_excused("additions", &excuses) || is_due;
             let why =
                 if good.count() == 0 { "whose owner is not up" } else { "whose owner has just returned" };
-            let what = format!("{} publishes {addr}, {why}: {:?}", self.name(world), self.told);
+            let what = format!(
+                "{} publishes {addr}, {why}: {:?}\n  probes: {:?}",
+                self.name(world),
+                self.told,
+                node.tried
+            );
             assert!(fine, "{}", world.blame(&what));
         }
     }

@@ -279,6 +279,12 @@ fn a_server_whose_long_tags_do_not_arrive_is_judged_once_they_do() {
     story(10_326_095, with_many_sites(10_326_095));
 }
 
+/// No run has succeeded yet, and a failed server hangs like one that still counts as healthy.
+#[test]
+fn a_first_run_keeps_a_failed_server_that_has_just_answered_like_a_healthy_one() {
+    story(1_999_489, Recipe::draw(1_999_489));
+}
+
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {
