@@ -246,7 +246,7 @@ impl Comparison {
             }
             (Outcome::ServerError(_), _) if self.wrong.contains(outcome) => self.shares_error = true,
             // A healthy server that fails under load does not show whether its own page has the text.
-            (Outcome::ServerError(_), _) if self.lacks_text => {}
+            (Outcome::ServerError(_), 1..) if self.lacks_text => {}
             _ if self.wrong.contains(outcome) => return true,
             _ => self.differs = true,
         }
