@@ -255,13 +255,12 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let may_fail_by_chance =
         world.nodes.iter().any(|node| node.health[0] == Health::Up && node.failing_share() > 0.5);
     let has_lost_primary = world.settings.backup.is_some() && !is_heard(plot, &world.nodes[0]);
+    // Each switch ends one overload and begins the next, with a mail for each.
+    let is_late_round = (1..=2).contains(&changes) && mails.len() <= 2 * changes;
     let count = changes.max(mails.len());
     let excuses = [
         ("most requests fail", may_fail_by_chance && (1..=2).contains(&count)),
-        (
-            "overload without the primary",
-            has_lost_primary && plot.overloaded_at().is_some() && count > 0 && changes <= 2,
-        ),
+        ("overload without the primary", has_lost_primary && plot.overloaded_at().is_some() && is_late_round),
     ];
     assert!(
         is_excused("histories at rest", &excuses) || count == 0,
