@@ -288,7 +288,10 @@ fn a_first_run_keeps_a_failed_server_that_has_just_answered_like_a_healthy_one()
 /// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
 #[test]
 fn a_standby_keeps_no_alarm_that_is_long_over() {
-    story(26, Recipe { has_old_nodes: true, ..Recipe::draw(26) });
+    // With the second seed, the server never returns.
+    for seed in [26, 4_788_365] {
+        story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) });
+    }
 }
 
 /// Two nodes lost their state in turn while the third was dead. The second never heard of it, and wrote that it had left.

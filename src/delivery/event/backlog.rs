@@ -175,8 +175,13 @@ impl Backlog {
         while let Some(queued) = self.queue.get(position) {
             let is_old_recovery = pass.has_reached(queued.seen + time) && !queued.event.is_alarm();
             let has_ended = self.successors(position).any(|later| pass.has_reached(later.seen + time));
+            // `prune` drops the recovery of a dead server's app. If the outage lasts, the next runner finds it again.
+            let has_died = queued.event.app.is_some()
+                && (pass.world.member(&queued.event.node)).is_some_and(|member| {
+                    member.state == State::Dead && pass.has_reached(member.since + time)
+                });
 
-            if queued.is_left_to_runner() && (is_old_recovery || has_ended) {
+            if queued.is_left_to_runner() && (is_old_recovery || has_ended || has_died) {
                 self.queue.remove(position);
             } else {
                 position += 1;
