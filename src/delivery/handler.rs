@@ -206,7 +206,7 @@ impl Handler {
         let Work::Jobs(jobs) = &self.work else { return false };
         jobs.iter().any(|job| {
             let instances = world.app(&job.app).map_or(&[][..], |app| &app.instances);
-            instances.iter().any(|instance| instance.has_dropped)
+            instances.iter().any(|instance| instance.has_dropped())
                 && job.record().addresses().iter().any(|address| *address.node == *world.node)
         })
     }

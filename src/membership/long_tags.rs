@@ -11,6 +11,8 @@ use crate::time::Instant;
 
 /// How long the old tags count. It allows for a lost SYN, or for asking a second member.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// After this time without them, the member is probed in place of its checks. A member that joins needs far less.
+const OVERDUE_AFTER: Duration = Duration::from_secs(20);
 /// The pause between requests grows by this with each of them.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -30,7 +32,8 @@ pub(super) struct LongTags {
 enum Arrival {
     Arrived,
     Awaited { until: Instant },
-    Missing,
+    Missing { until: Instant },
+    Overdue,
 }
 
 /// How well this node knows a member's tags.
@@ -58,12 +61,12 @@ impl LongTags {
         let arrival = Arrival::Awaited { until: now + PATIENCE };
         let mut long =
             Self { packed: Packed::new(&mut old.all()), announced, arrival, ask_at: now, requests: 0 };
-        if let Some(before) = before.filter(|before| !before.has_arrived()) {
+        if let Some(before) = before.filter(|before| goes_on && !before.has_arrived()) {
             long.arrival = before.arrival;
         }
         let is_known = long.accept(&long.packed.encode());
-        if !is_known && (!goes_on || long.arrival == Arrival::Missing) {
-            long.fall_back(meta);
+        if !is_known && (!goes_on || long.is_missing()) {
+            long.fall_back(now, meta);
         }
         Some(long)
     }
@@ -78,17 +81,18 @@ impl LongTags {
         is_news
     }
 
-    /// Returns true if the tags have changed, because the old ones no longer count.
+    /// Returns true if the old tags no longer count, or the new ones have become overdue.
     pub fn handle_timeout(&mut self, now: Instant, meta: &[u8]) -> bool {
-        let is_late = matches!(self.arrival, Arrival::Awaited { until } if until <= now);
-        if is_late {
-            self.fall_back(meta);
+        match self.arrival {
+            Arrival::Awaited { until } if until <= now => self.fall_back(now, meta),
+            Arrival::Missing { until } if until <= now => self.arrival = Arrival::Overdue,
+            _ => return false,
         }
-        is_late
+        true
     }
 
     /// The metadata counts. For what it leaves out, the addresses and runs stay as they were, and the states are unknown.
-    fn fall_back(&mut self, meta: &[u8]) {
+    fn fall_back(&mut self, now: Instant, meta: &[u8]) {
         let kept = self.packed.tags().all().filter_map(|(name, value)| match Name::parse(name)? {
             _ if !self.announced.is_needed => None,
             Name::App(_) => Some((name, "unknown")),
@@ -97,7 +101,9 @@ impl LongTags {
         });
         let packed = Packed::new(&mut Tags::of(meta).all().chain(kept));
         self.packed = packed;
-        self.arrival = Arrival::Missing;
+        if !self.is_missing() {
+            self.arrival = Arrival::Missing { until: now + OVERDUE_AFTER };
+        }
     }
 
     /// If a request is due: how many were made before it.
@@ -115,7 +121,8 @@ impl LongTags {
         match self.arrival {
             Arrival::Arrived => None,
             Arrival::Awaited { until } => Some(until.min(self.ask_at)),
-            Arrival::Missing => is_running.then_some(self.ask_at),
+            Arrival::Missing { until } => is_running.then_some(until.min(self.ask_at)),
+            Arrival::Overdue => is_running.then_some(self.ask_at),
         }
     }
 
@@ -123,11 +130,20 @@ impl LongTags {
         self.arrival == Arrival::Arrived
     }
 
+    fn is_missing(&self) -> bool {
+        matches!(self.arrival, Arrival::Missing { .. } | Arrival::Overdue)
+    }
+
+    /// Whether the states of the member's apps have stayed unknown for [`OVERDUE_AFTER`].
+    pub fn is_overdue(&self) -> bool {
+        self.arrival == Arrival::Overdue && self.announced.is_needed
+    }
+
     pub fn knowledge(&self) -> Knowledge {
         match self.arrival {
             Arrival::Awaited { .. } => Knowledge::Behind,
-            Arrival::Missing if self.announced.is_needed => Knowledge::Partial,
-            Arrival::Missing | Arrival::Arrived => Knowledge::Current,
+            _ if self.is_missing() && self.announced.is_needed => Knowledge::Partial,
+            _ => Knowledge::Current,
         }
     }
 }

@@ -142,6 +142,11 @@ impl Member {
         self.long_tags.as_ref().map_or(Knowledge::Current, |long| long.knowledge())
     }
 
+    /// Whether it runs, and its long tags have stayed away for longer than a join takes.
+    pub fn has_overdue_tags(&self) -> bool {
+        self.is_known_to_run() && self.long_tags.as_ref().is_some_and(|long| long.is_overdue())
+    }
+
     /// `goes_on`: the tags so far are those of the same process, which was not away.
     pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], goes_on: bool) {
         if *self.meta != *meta {

@@ -53,6 +53,8 @@ pub enum Reason {
     Untried { node: Rc<str> },
     /// Rollout: the node's file no longer has the app, and no probe of its public endpoint has failed.
     Dropped { node: Rc<str> },
+    /// Verify: the node's long tags do not arrive, and no probe of its public endpoint has failed.
+    TagsMissing { node: Rc<str> },
     /// Hold: the node failed less than `node_down_after` ago.
     JustFailed { node: Rc<str> },
     /// Hold: the node returned less than `hold_up` ago.
@@ -241,6 +243,9 @@ impl fmt::Display for Reason {
             Self::Dropped { node } => {
                 write!(f, "the file on {node} no longer has this app, so {node} stays while it answers")?;
                 advise(f, "give all servers the new file, or remove it with `picored sync --force`")
+            }
+            Self::TagsMissing { node } => {
+                write!(f, "the results of the checks on {node} do not arrive, so it stays while it answers")
             }
             Self::Untried { node } => {
                 write!(f, "{node} stays published while it answers, for 10 min at most")

@@ -233,7 +233,10 @@ impl Case<'_> {
 
     fn runs_no_check(&self, world: &World, shown: &Shown) -> bool {
         let node = world.node(&shown.node);
-        node.cannot_fork || (shown.app == "unknown" && self.has_dropped(node))
+        let runner = world.nodes[self.index].agent.as_ref().expect("it starts a run");
+        let lacks_tags =
+            runner.membership().member(&node.name).is_some_and(|member| member.has_overdue_tags());
+        node.cannot_fork || (shown.app == "unknown" && (self.has_dropped(node) || lacks_tags))
     }
 
     /// Up and alive, or failed but seen serving.

@@ -275,7 +275,7 @@ fn a_node_learns_that_a_member_has_failed_after_its_goodbye() {
 
 /// For three minutes, a server with many sites sends gossip and receives none.
 #[test]
-fn a_server_whose_long_tags_do_not_arrive_is_judged_once_they_do() {
+fn a_server_whose_long_tags_do_not_arrive_is_probed() {
     story(10_326_095, with_many_sites(10_326_095));
 }
 

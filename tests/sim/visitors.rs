@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use picored::membership::Knowledge;
 use picored::time::Instant;
 
 use crate::excuses::{self, FaultClock};
@@ -32,7 +31,7 @@ const NODES_MAX: usize = 20;
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 16] = [
+const EXCEPTIONS: [Exception; 15] = [
     ("maintenance", |case| !case.is_healthy(case.server)),
     ("slow after a hang", |case| case.server.may_seem_to_hang(case.world.now)),
     ("handler disabled", |case| case.server.has_said_never),
@@ -47,7 +46,6 @@ const EXCEPTIONS: [Exception; 16] = [
     ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
     ("suspicion", |case| case.another_suspicion_lacks_confirmations()),
     ("write forgotten", |case| case.nobody_knows_the_last_write()),
-    ("long tags", |case| case.its_long_tags_cannot_arrive()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
 ];
 
@@ -352,17 +350,6 @@ impl Case<'_> {
         nodes[self.world.index(&last.by)].lost_state_at > Some(last.at)
             && nodes.iter().all(|node| !node.disk.knows_write(app, last.lc))
             && visitors.acts_since.get(&self.server.index).is_some_and(|at| now.since(*at) < settings.resync)
-    }
-
-    /// Its packets keep it a member, but no stream reaches it. `status` reports that its states are unknown.
-    fn its_long_tags_cannot_arrive(&self) -> bool {
-        self.world.owner_of(self.addr).is_some_and(|owner| {
-            let member = self.server.agent.as_ref().and_then(|agent| agent.membership().member(&owner.name));
-            self.side().all(|node| node.index != owner.index)
-                && member.is_some_and(|member| {
-                    member.state.is_running() && member.knowledge() == Knowledge::Partial
-                })
-        })
     }
 
     fn is_long_apart_from_the_writer(&self) -> bool {

@@ -135,7 +135,7 @@ impl Prober<'_> {
     pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<Wanted> {
         let key = Key::node(&self.app.name, &instance.node, purpose);
         let probe = self.probe(key, instance.since, &mut own_addrs(self.app, instance))?;
-        let is_untried = instance.untried && instance.member.is_running();
+        let is_untried = instance.untried.is_some() && instance.member.is_running();
         let is_under_load = purpose == Purpose::Failed && self.own.memory.is_overloaded;
         let every = if is_untried || is_under_load { UNTRIED_EVERY } else { probe.every };
         (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })

@@ -11,7 +11,7 @@ use crate::membership::State;
 use crate::safety::hand_over::{is_out, takes_writes};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
-use crate::safety::ranking::{Instance, Rank, Verdict};
+use crate::safety::ranking::{Instance, Rank, Untried, Verdict};
 
 #[derive(Clone, Copy, Debug)]
 pub struct ServerStatus<'a> {
@@ -41,10 +41,8 @@ pub enum VerdictCause<'a> {
     Turn,
     /// Its maintenance was set on this other node.
     WithdrawnBy(&'a str),
-    /// Its node cannot start the checks.
-    Untried,
-    /// Its node's file no longer has the app.
-    Dropped,
+    /// No result of its checks is known.
+    Untried(Untried),
     /// Its checks pass, but its node has been away.
     Absence,
 }
@@ -179,9 +177,7 @@ fn cause_of(instance: &Instance) -> VerdictCause<'_> {
         None if instance.in_maintenance() && instance.has_turn => VerdictCause::Turn,
         None if instance.in_maintenance() => VerdictCause::Maintenance,
         None if instance.forced => VerdictCause::Forced,
-        None if instance.has_dropped => VerdictCause::Dropped,
-        None if instance.untried => VerdictCause::Untried,
-        None => VerdictCause::Checks,
+        None => instance.untried.map_or(VerdictCause::Checks, VerdictCause::Untried),
     }
 }
 

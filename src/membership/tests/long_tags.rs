@@ -11,6 +11,10 @@ fn announce(net: &mut Net, state: &str) {
     net.run(2 * SECOND);
 }
 
+fn is_overdue_at_a(net: &Net) -> bool {
+    net.nodes[0].member("c").expect("a member").has_overdue_tags()
+}
+
 fn seen_by_a(net: &Net) -> (Option<&str>, Knowledge) {
     let member = net.nodes[0].member("c").expect("known");
     (member.tags().get(Name::App("web")), member.knowledge())
@@ -40,7 +44,11 @@ fn a_member_that_accepts_no_stream_is_unknown_until_it_has_pushed_them() {
     assert_eq!(seen_by_a(&net), (Some("down"), Knowledge::Behind));
     net.run(2 * SECOND);
     assert_eq!(seen_by_a(&net), (Some("unknown"), Knowledge::Partial));
+    assert!(!is_overdue_at_a(&net));
+    net.run(20 * SECOND);
+    assert!(is_overdue_at_a(&net));
     net.no_streams.truncate(2);
     net.run(90 * SECOND);
+    assert!(!is_overdue_at_a(&net));
     assert_eq!(seen_by_a(&net), (Some("up"), Knowledge::Current));
 }

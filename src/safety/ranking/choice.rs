@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::instance::{Instance, Probe};
+use super::instance::{Instance, Probe, Untried};
 use super::site::can_do_without;
 use super::tags::KeptPlace;
 use crate::check::AppState;
@@ -105,7 +105,7 @@ impl Chooser<'_> {
         match (instance.member, instance.effective()) {
             _ if instance.fault.is_some() => Choice::Remove,
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
-            (State::Alive | State::Suspect, AppState::Unknown) if instance.untried => {
+            (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
                 self.choose_untried(instance)
             }
             (State::Alive | State::Suspect, AppState::Unknown) => {
@@ -184,10 +184,12 @@ impl Chooser<'_> {
         }
 
         let node = instance.node.clone();
-        Choice::Hold(
-            if instance.has_dropped { Reason::Dropped { node } } else { Reason::Untried { node } },
-            None,
-        )
+        let reason = match instance.untried {
+            Some(Untried::Dropped) => Reason::Dropped { node },
+            Some(Untried::TagsMissing) => Reason::TagsMissing { node },
+            Some(Untried::NoResources) | None => Reason::Untried { node },
+        };
+        Choice::Hold(reason, None)
     }
 
     /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
@@ -252,7 +254,13 @@ impl Chooser<'_> {
         };
         // Case `min-up-undecided`: `all_down` waits for a server that may be good in seconds, as after a restart of picored.
         let undecided = held.iter().any(|(_, reason)| {
-            !matches!(reason, Reason::StillServes { .. } | Reason::Untried { .. } | Reason::Dropped { .. })
+            !matches!(
+                reason,
+                Reason::StillServes { .. }
+                    | Reason::Untried { .. }
+                    | Reason::Dropped { .. }
+                    | Reason::TagsMissing { .. }
+            )
         });
         let all = self.addresses_of(&|server| server.is_in_service() && !server.has_lost_address());
         match &self.policy.all_down {

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use core::time::Duration;
 
-use super::instance::{Fault, Instance, Probe};
+use super::instance::{Fault, Instance, Probe, Untried};
 use super::tags::SelfReport;
 use super::{Memory, Ranking};
 use crate::check::AppState;
@@ -41,7 +41,7 @@ impl Ranking<'_> {
             Instance::all_with(self.name, self.membership.members(), &|member| self.dropped(member));
         self.time_drop(&announced, memory);
         if self.is_forced || memory.drop_is_intended_at.is_some_and(|at| at <= self.now) {
-            announced.retain(|server| !server.has_dropped);
+            announced.retain(|server| !server.has_dropped());
         }
 
         let writer = self.only_writer();
@@ -55,6 +55,9 @@ impl Ranking<'_> {
     }
 
     fn with_evidence(&self, mut announced: Instance, newest: Version, memory: &Memory) -> Instance {
+        if self.needs_probe_for_tags(&announced) {
+            announced.untried = Some(Untried::TagsMissing);
+        }
         let probed = (self.probed)(&announced);
         let tagged = core::mem::take(&mut announced.addrs);
         let addrs = self.addresses_of(&announced, tagged, probed);
@@ -89,6 +92,13 @@ impl Ranking<'_> {
             addrs.retain(|addr| Some(addr) != server.old_address.as_deref());
         }
         addrs
+    }
+
+    /// A published server whose states cannot be learnt is probed like one that cannot start its checks.
+    fn needs_probe_for_tags(&self, server: &Instance) -> bool {
+        self.policy.verify.is_some()
+            && self.membership.member(&server.node).is_some_and(Member::has_overdue_tags)
+            && self.assumed_addresses(server).is_some()
     }
 
     /// Case `missing-tags`: until a member's long tags have arrived, its published addresses stay its own.
@@ -128,7 +138,7 @@ impl Ranking<'_> {
             return probed.result;
         }
         // Case `dropped-unprobed`: without `verify`, a running server that has dropped the app counts as answering.
-        if server.has_dropped && server.member.is_running() { Probe::Answered } else { Probe::Failed }
+        if server.has_dropped() && server.member.is_running() { Probe::Answered } else { Probe::Failed }
     }
 
     fn version_of(&self, server: &Instance) -> Version {
@@ -148,7 +158,7 @@ impl Ranking<'_> {
 
     /// Case `rollout-ends`: with separate files, a minority that has dropped the app leaves after [`ROLLOUT_TIME`].
     fn time_drop(&self, servers: &[Instance], memory: &mut Memory) {
-        let dropped = servers.iter().filter(|server| server.has_dropped).count();
+        let dropped = servers.iter().filter(|server| server.has_dropped()).count();
         let serving =
             servers.iter().filter(|server| server.may_be_up() && server.member.is_running()).count();
 

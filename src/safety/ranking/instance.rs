@@ -21,10 +21,8 @@ pub struct Instance {
     /// The state in the node's last `a.APP` tag.
     pub app: AppState,
     pub forced: bool,
-    /// The state is unknown because the node cannot start a check.
-    pub untried: bool,
-    /// It is untried because the node's file no longer has the app.
-    pub has_dropped: bool,
+    /// Why its state stays unknown, so that only a probe can tell whether it serves.
+    pub untried: Option<Untried>,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
     /// Its server has the turn for a release or a reboot.
@@ -55,6 +53,16 @@ pub struct Instance {
     pub(in crate::safety) probe: Probe,
     /// That probe has found an open port, and no more.
     pub(in crate::safety) is_only_open: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Untried {
+    /// Its node cannot start a check.
+    NoResources,
+    /// Its node's file no longer has the app.
+    Dropped,
+    /// Its node's long tags do not arrive here.
+    TagsMissing,
 }
 
 /// Of several results for one node, the first in this order counts.
@@ -88,7 +96,7 @@ impl Instance {
         match self.fault {
             Some(Fault::Silent) => Verdict::Dead,
             Some(Fault::Unreachable) => Verdict::Unreachable,
-            None if self.member == State::Dead || self.untried => self.by_its_probe(),
+            None if self.member == State::Dead || self.untried.is_some() => self.by_its_probe(),
             None => self.by_its_checks(),
         }
     }
@@ -257,9 +265,13 @@ impl Instance {
         self.member != State::Left && !self.in_maintenance()
     }
 
+    pub fn has_dropped(&self) -> bool {
+        self.untried == Some(Untried::Dropped)
+    }
+
     /// Its node is running, but has no check result yet.
     pub fn awaits_check(&self) -> bool {
-        self.member.is_running() && self.app == AppState::Unknown && !self.untried
+        self.member.is_running() && self.app == AppState::Unknown && self.untried.is_none()
     }
 
     /// Returns the state, with maintenance taking precedence over the node's own tag.
@@ -270,7 +282,8 @@ impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
     /// down nor in maintenance.
     pub fn may_still_serve(&self) -> bool {
-        (self.member == State::Dead || (self.member.is_running() && self.untried)) && self.may_be_up()
+        (self.member == State::Dead || (self.member.is_running() && self.untried.is_some()))
+            && self.may_be_up()
     }
 }
 
@@ -328,7 +341,7 @@ impl Instance {
             forced,
             has_turn: tags.has(Name::Until),
             place: KeptPlace::read(member, app),
-            untried: word == view::UNTRIED && member.heard,
+            untried: (word == view::UNTRIED && member.heard).then_some(Untried::NoResources),
             last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
             old_address: has_moved.then(|| gossip.into()),
             report: SelfReport::read(member, app),
@@ -338,7 +351,7 @@ impl Instance {
 
     /// The instance of a member that has no tags for the app, but is still published at `addrs`.
     pub(super) fn dropped_by(member: &Member, addrs: Vec<IpAddr>) -> Self {
-        Self { untried: true, has_dropped: true, ..Self::plain(member, AppState::Unknown, addrs) }
+        Self { untried: Some(Untried::Dropped), ..Self::plain(member, AppState::Unknown, addrs) }
     }
 
     pub(crate) fn plain(member: &Member, app: AppState, addrs: Vec<IpAddr>) -> Self {
@@ -347,8 +360,7 @@ impl Instance {
             member: member.state,
             app,
             forced: false,
-            untried: false,
-            has_dropped: false,
+            untried: None,
             withdrawn_by: None,
             has_turn: false,
             place: None,

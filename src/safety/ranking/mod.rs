@@ -18,7 +18,7 @@ mod verdict;
 use std::rc::Rc;
 
 pub use facts::{Probed, ROLLOUT_TIME};
-pub use instance::{Fault, Instance, Probe};
+pub use instance::{Fault, Instance, Probe, Untried};
 pub use outage::OutageSigns;
 pub use publish::{Job, Scope};
 use site::{Need, SiteState};

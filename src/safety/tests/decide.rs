@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::safety::addresses::contains;
 use crate::safety::max_remove::{History, WINDOW};
+use crate::safety::ranking::Untried;
 use crate::safety::ranking::choice::withdrawal;
 
 fn failed(node: u8, since: u64, app: AppState) -> Instance {
@@ -121,7 +122,10 @@ fn a_member_that_flaps_is_held_longer_unless_min_up_needs_it() {
 
 #[test]
 fn an_instance_that_cannot_start_its_check_stays_until_its_probe_fails() {
-    let instances = [up(1), Instance { untried: true, ..instance(2, State::Alive, AppState::Unknown) }];
+    let instances = [
+        up(1),
+        Instance { untried: Some(Untried::NoResources), ..instance(2, State::Alive, AppState::Unknown) },
+    ];
 
     for (probe, wanted) in
         [(Probe::Answered, set(&[1, 2])), (Probe::Pending, set(&[1, 2])), (Probe::Failed, set(&[1]))]

@@ -18,8 +18,8 @@ use crate::membership::{Knowledge, Member, PacketLoss, State};
 use crate::safety::Reason;
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
-use crate::safety::ranking::Instance;
 use crate::safety::ranking::site::SiteState;
+use crate::safety::ranking::{Instance, Untried};
 use crate::tags::{Name, to_text};
 use crate::text::alike;
 use crate::view;
@@ -222,9 +222,9 @@ impl<'a> View<'a> {
             let is_lost = overall.desired.is_some() && !overall.desires(node);
             if matches!(status.contact, Contact::Suspected | Contact::Silent) && instance.is_up() && is_lost {
                 problems.push(Problem::Safety { app, reason: Reason::Suspected { node: node.clone() } });
-            } else if status.is_heard() && status.cause == VerdictCause::Dropped {
+            } else if status.is_heard() && status.cause == VerdictCause::Untried(Untried::Dropped) {
                 problems.push(Problem::Safety { app, reason: Reason::Dropped { node: node.clone() } });
-            } else if status.is_heard() && status.cause == VerdictCause::Untried {
+            } else if status.is_heard() && status.cause == VerdictCause::Untried(Untried::NoResources) {
                 problems.push(Problem::Untried { app, node, cause: self.cause(node, app) });
             } else if status.fails_to_start && *node != self.identity.node {
                 problems.push(Problem::NotStartedAt { app, node });

@@ -15,7 +15,7 @@ use crate::membership::Member;
 use crate::safety::addresses::{Address, contains, difference, has_node, union};
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
-use crate::safety::ranking::{Instance, Rank, Verdict};
+use crate::safety::ranking::{Instance, Rank, Untried, Verdict};
 use crate::tags::Name;
 use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
@@ -241,8 +241,9 @@ impl View<'_> {
             VerdictCause::Maintenance => format!("{words}{by}"),
             _ if !status.is_heard() => words.into(),
             VerdictCause::Forced => format!("forced {words}{by}"),
-            VerdictCause::Dropped => "its file no longer has this app".into(),
-            VerdictCause::Untried => untried_text(cause.as_deref()),
+            VerdictCause::Untried(Untried::Dropped) => "its file no longer has this app".into(),
+            VerdictCause::Untried(Untried::TagsMissing) => "the results of its checks do not arrive".into(),
+            VerdictCause::Untried(Untried::NoResources) => untried_text(cause.as_deref()),
             VerdictCause::Absence => words.into(),
             VerdictCause::Checks => [words, &self.why_checks(own, node, status, cause)].concat(),
         }
