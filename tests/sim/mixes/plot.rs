@@ -224,6 +224,9 @@ impl Plot {
             }
             Change::TakeTurn if is_running => {
                 world.ever_withdrawn.insert((name.clone(), "web".into()));
+                if world.records("web") == [name.as_str()] {
+                    world.kept_place = Some(world.nodes[server].addr.ip());
+                }
                 self.in_turn = gets_turn(world, name, secs(3)).then_some(server);
             }
             Change::EndTurn if self.in_turn == Some(server) => {
