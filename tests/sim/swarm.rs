@@ -390,6 +390,12 @@ fn a_node_that_gets_a_quorum_by_its_restart_says_so() {
     story(17_192_410, Recipe::draw(17_192_410));
 }
 
+/// Four of seven run, but one of them had been back for only 30 s when the third failed.
+#[test]
+fn a_server_that_has_just_returned_completes_no_majority() {
+    story(2_141_282, with_doors(2_141_282));
+}
+
 /// One of the servers that were to stay had stopped answering since its last regular probe.
 #[test]
 fn a_server_probes_the_others_again_before_it_withdraws() {

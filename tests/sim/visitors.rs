@@ -25,13 +25,15 @@ const REMOVAL_WINDOW: Duration = mins(5);
 const LOSS_HEAVY: f64 = 0.1;
 /// A suspicion lasts this long if its confirmations get lost.
 const SUSPICION_MAX: Duration = secs(72);
+/// A server that returns has its vote again after a stable minute, and gossip needs some time before that.
+const VOTE_AFTER: Duration = secs(75);
 /// Larger clusters are not judged, because the cost grows with the square of their size.
 const NODES_MAX: usize = 20;
 
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 15] = [
+const EXCEPTIONS: [Exception; 16] = [
     ("maintenance", |case| !case.is_healthy(case.server)),
     ("slow after a hang", |case| case.server.may_seem_to_hang(case.world.now)),
     ("handler disabled", |case| case.server.has_said_never),
@@ -45,6 +47,7 @@ const EXCEPTIONS: [Exception; 15] = [
     ("retry", |case| case.a_handler_backs_off()),
     ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
     ("suspicion", |case| case.another_suspicion_lacks_confirmations()),
+    ("no vote yet", |case| case.its_majority_needs_a_new_voter()),
     ("write forgotten", |case| case.nobody_knows_the_last_write()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
 ];
@@ -61,6 +64,8 @@ pub struct Visitors {
     acts_since: BTreeMap<usize, Instant>,
     /// When the first server last heard the second. It forgets that with its state file.
     heard_at: BTreeMap<(usize, usize), Instant>,
+    /// Since when the first server has heard the second without a break.
+    heard_since: BTreeMap<(usize, usize), Instant>,
 }
 
 /// A published address that visitors cannot reach.
@@ -155,7 +160,11 @@ fn note_contacts(world: &mut World) {
         let voters = side.iter().filter(|&&other| world.nodes[other].stale_addr.is_none()).count();
         let may_act = world.may_act(&world.nodes[index], voters);
         let (now, visitors) = (world.now, &mut world.visitors);
-        side.into_iter().for_each(|other| _ = visitors.heard_at.insert((index, other), now));
+        visitors.heard_since.retain(|(by, other), _| *by != index || side.contains(other));
+        for other in side {
+            visitors.heard_at.insert((index, other), now);
+            visitors.heard_since.entry((index, other)).or_insert(now);
+        }
         match may_act {
             true => _ = visitors.acts_since.entry(index).or_insert(now),
             false => _ = visitors.acts_since.remove(&index),
@@ -327,6 +336,26 @@ impl Case<'_> {
             node.runs.values().any(is_slow)
                 || node.run_interrupted_at.is_some_and(|at| now.since(at) < patience || waits_anew(at))
         })
+    }
+
+    /// A server had just returned when another vanished. Without its vote, the rest is no majority.
+    fn its_majority_needs_a_new_voter(&self) -> bool {
+        let Visitors { heard_at, heard_since, .. } = &self.world.visitors;
+        let index = self.server.index;
+        let missing = heard_at.iter().filter(|(pair, _)| pair.0 == index && !heard_since.contains_key(pair));
+        let Some(last_loss) = missing.map(|(_, at)| *at).max() else { return false };
+
+        // This server's own return breaks all its contacts, and then it is the only new one.
+        let own_return = heard_since.get(&(index, index));
+        let is_new = |node: &&Node| {
+            let since = heard_since.get(&(index, node.index));
+            (node.index == index || since != own_return)
+                && since.is_some_and(|at| (*at..*at + VOTE_AFTER).contains(&last_loss))
+        };
+        let new = self.side().filter(is_new).count();
+
+        self.server.agent.as_ref().is_some_and(|agent| agent.waits())
+            && 2 * (self.side().count() - new) <= self.world.nodes.len() - new
     }
 
     /// A second server has just vanished. While it is a suspect, it may be the runner, or the quorum may depend on it.
