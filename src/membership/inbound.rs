@@ -83,6 +83,11 @@ impl Membership {
         self.lost_address().filter(|_| self.inbound.has_abandoned || !self.has_running_peers())
     }
 
+    /// Takes the operator's word that an abandoned address leads here again, until a peer finds otherwise.
+    pub fn reclaim_address(&mut self) {
+        self.inbound.has_address |= self.abandoned_address().is_some();
+    }
+
     /// The payload for an ack to `asker`. Serf logs an error for any that is not a coordinate.
     pub(super) fn ack_payload(&self, asker: &str, to: SocketAddr) -> &'static [u8] {
         match self.table.get(asker).filter(|member| is_silent(member) && member.tags().has(Name::Version)) {

@@ -187,6 +187,11 @@ fn a_survivor_takes_over_once_its_address_is_back_or_the_operator_says_so() {
             world.say(1, r#"{"cmd":"app","app":"web","to":"up"}"#);
         }
         world.expect_within(secs(30), "the takeover", |world| world.outside.records("web") == [old]);
+
+        world.say(1, r#"{"cmd":"app","app":"web","to":"auto"}"#);
+        world.run_for(mins(1));
+        let status = world.ask(1, r#"{"cmd":"status"}"#).to_string();
+        assert!(!status.contains("lost its address"), "the checks count again: {status}");
     });
 }
 

@@ -75,6 +75,9 @@ impl Agent {
             let state = if to == ForceTo::Up { AppState::Up } else { AppState::Down };
             let entry = self.new_override(now, state, time, by);
             self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
+            if to == ForceTo::Up {
+                self.membership.reclaim_address();
+            }
         } else if !self.operator.overrides.unforce(name) {
             self.own_instance(name)?;
         }

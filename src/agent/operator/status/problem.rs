@@ -164,7 +164,7 @@ impl fmt::Display for Problem<'_> {
                 write!(
                     f,
                     "this server has lost the address {addr}; correct \"publish\". If the address is back, \
-                     run `picored app APP up`"
+                     run `picored app APP up --for 1m`"
                 )
             }
             Self::UdpBlocked { node, port } => {
