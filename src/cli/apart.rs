@@ -11,11 +11,14 @@ use crate::check::version::READ_FILE;
 use crate::driver::children::{AUDIT, HAND_OVER, RESOLVE, STORE};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
-use crate::tools::commands::doctor::{self, renewals};
-use crate::tools::commands::install::Sources;
-use crate::tools::commands::{self, Command, CommonOptions, check_config, last_run, records};
+use crate::tools::dispatch::{self, Command, CommonOptions};
+use crate::tools::release::visit;
+use crate::tools::setup::doctor::{self, renewals};
+use crate::tools::setup::install::Sources;
+use crate::tools::setup::{check_config, last_run, records};
+use crate::tools::web::hand_over;
+use crate::tools::web::includes;
 use crate::tools::workers::{audit, exec, resolve, store, version};
-use crate::tools::{hand_over, visit, web_files};
 
 /// See `src/shipped.rs`.
 pub type Shipped = fn() -> &'static str;
@@ -65,7 +68,7 @@ pub fn child(child: Child) -> u8 {
 pub fn tool(tool: Tool<'_>) -> u8 {
     match tool {
         Tool::Internal(command, args) => command.run(args),
-        Tool::Command(command, options, shipped) => commands::run(*command, options, Sources(shipped())),
+        Tool::Command(command, options, shipped) => dispatch::run(*command, options, Sources(shipped())),
     }
 }
 
@@ -87,7 +90,7 @@ impl Internal {
             records::RECORDS => Self::Records,
             last_run::LAST_RUN => Self::LastRun,
             renewals::RENEWALS => Self::Renewals,
-            web_files::WEB_FILES => Self::WebFiles,
+            includes::WEB_FILES => Self::WebFiles,
             doctor::TRY_HANDLER => Self::TryHandler,
             _ => return None,
         })
@@ -104,7 +107,7 @@ impl Internal {
             Self::List => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),
             Self::Records => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
             Self::LastRun => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
-            Self::WebFiles => print_or_fail(web_files::serve(), exit::REFUSED),
+            Self::WebFiles => print_or_fail(includes::serve(), exit::REFUSED),
             Self::TryHandler => doctor::try_handler(args),
             Self::Renewals => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
         }

@@ -15,7 +15,9 @@ use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::os::console::complain;
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::text::{parse_duration, shortened, typed};
-use crate::tools::commands::{Command, CommonOptions, doctor, init, install, maint_run};
+use crate::tools::dispatch::{Command, CommonOptions};
+use crate::tools::release::maint_run;
+use crate::tools::setup::{doctor, init, install};
 
 /// RFC 1035, 2.3.4.
 const HOST_MAX: usize = 253;

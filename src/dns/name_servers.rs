@@ -4,8 +4,8 @@
 
 use core::net::IpAddr;
 
-use crate::tools::dns::providers::PROXY_TTL;
-use crate::tools::dns::{Client, Kinds};
+use crate::tools::lookup::providers::PROXY_TTL;
+use crate::tools::lookup::{Client, Kinds};
 
 use crate::dns::account;
 use crate::dns::plan::{Plan, Step, Wanted, plan};

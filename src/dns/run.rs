@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::tools::dns::limits::{Cost, count_domains};
+use crate::tools::lookup::limits::{Cost, count_domains};
 
 use crate::dns::account::{self, Account, Occasion, Priority};
 use crate::dns::api::Api;

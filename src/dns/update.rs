@@ -1,6 +1,6 @@
 //! Updates the names of one zone: reads, plans, lets the provider write, and confirms the result.
 
-use crate::tools::dns::parents;
+use crate::tools::lookup::parents;
 
 use crate::dns::error::{Error, Kind, Result};
 use crate::dns::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};

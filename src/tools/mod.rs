@@ -3,13 +3,13 @@
 //! It stays out of the daemon's resident memory as long as it is called only through `cli/apart.rs`.
 
 pub mod commands;
-pub mod dns;
+pub mod dispatch;
 mod exec_failure;
-pub mod hand_over;
 mod history_files;
+pub mod lookup;
 pub mod page;
-mod status_page;
+pub mod release;
+pub mod setup;
 mod users;
-pub mod visit;
-pub mod web_files;
+pub mod web;
 pub mod workers;

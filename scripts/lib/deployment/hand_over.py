@@ -20,7 +20,7 @@ WORKING = ("on", "partly")
 
 @dataclass
 class Proof:
-    """As in src/tools/hand_over/proof.rs. Older versions lack the fields that have a default."""
+    """As in src/tools/web/hand_over/proof.rs. Older versions lack the fields that have a default."""
 
     app: str
     protection: str

@@ -14,7 +14,7 @@ ERROR = 0
 
 
 class Page(NamedTuple):
-    """`Line` in src/tools/visit/mod.rs."""
+    """`Line` in src/tools/release/visit/mod.rs."""
 
     grade: int
     fails: bool

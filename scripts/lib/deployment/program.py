@@ -127,7 +127,7 @@ class Program:
 
 
 def entry_of(node: str) -> Entry:
-    """Reads enough of `NAME=USER@ADDRESS+ADDRESS` to log in. As in src/tools/commands/init/nodes.rs."""
+    """Reads enough of `NAME=USER@ADDRESS+ADDRESS` to log in. As in src/tools/setup/init/nodes.rs."""
     left, right = node.split("=", 1)
     user_of_name, _, name = left.strip().rpartition("@")
     user, _, address = right.strip().split("+")[0].rpartition("@")

@@ -1,4 +1,4 @@
-//! Decides when the hand-over is tested, and when its marks are written. Children in `tools/hand_over/` do both.
+//! Decides when the hand-over is tested, and when its marks are written. Children in `tools/web/hand_over/` do both.
 
 use core::time::Duration;
 

@@ -6,7 +6,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::tools::dns::limits::{Cost, Limit};
+use crate::tools::lookup::limits::{Cost, Limit};
 use serde::{Deserialize, Serialize};
 
 /// Of each limit, for the resyncs and dry runs of all servers.
@@ -182,7 +182,7 @@ fn wait_for_turn(usage: &Usage, now: Duration, limit: &Limit, part: f64, task: &
 
 #[cfg(test)]
 mod tests {
-    use crate::tools::dns::limits::of_provider;
+    use crate::tools::lookup::limits::of_provider;
 
     use super::*;
 

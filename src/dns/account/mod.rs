@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Instant, SystemTime};
 
-use crate::tools::dns::limits::{self, Cost};
+use crate::tools::lookup::limits::{self, Cost};
 
 use crate::dns::environment::Environment;
 use crate::dns::error::{Error, Kind, Result};

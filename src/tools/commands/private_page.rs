@@ -18,7 +18,7 @@ use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::history::archive::page::PageData;
 use crate::tools::history_files::{self, Access, IMPORT};
-use crate::tools::status_page::{assets, removed};
+use crate::tools::workers::status_page::{assets, removed};
 
 /// An unchanged page is written again after this time, to show that it is current.
 const PAGE_AGE_MAX: Duration = Duration::from_secs(600);

@@ -11,8 +11,8 @@ use crate::config::Config;
 use crate::control::{Request, Why, WhyApp};
 use crate::driver::disk::files;
 use crate::driver::os::console::{has_colour, print};
-use crate::tools::dns::compare::Comparison;
-use crate::tools::dns::{self, Client, Managed};
+use crate::tools::lookup::compare::Comparison;
+use crate::tools::lookup::{self, Client, Managed};
 
 /// No further name is looked up after this time.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
@@ -45,7 +45,7 @@ fn answer(client: &mut Client, began: Instant, name: &Managed<'_>, app: &WhyApp)
 }
 
 fn names_of<'a>(config: &'a Config, app: &WhyApp) -> Vec<Managed<'a>> {
-    let mut names = dns::managed(config);
+    let mut names = lookup::managed(config);
     names.retain(|name| app.jobs.iter().any(|job| *job.handler == *name.handler.name));
     names
 }

@@ -10,8 +10,8 @@ use crate::driver::disk::files;
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::encoding::json;
-use crate::tools::dns::compare::Agreement;
-use crate::tools::dns::{self, Client, providers};
+use crate::tools::lookup::compare::Agreement;
+use crate::tools::lookup::{self, Client, providers};
 
 /// The daemon kills this child after a minute.
 const TIME_MAX: Duration = Duration::from_secs(45);
@@ -31,7 +31,7 @@ pub fn run(path: &Path) -> u8 {
 
 /// Finds the first of the handler's names that differs.
 fn examine(client: &mut Client, config: &Config, question: &Question) -> Option<Finding> {
-    let mut names = dns::managed(config);
+    let mut names = lookup::managed(config);
     names.retain(|name| {
         name.handler.name == question.handler && name.handler.settings_hash() == question.settings
     });

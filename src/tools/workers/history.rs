@@ -10,9 +10,9 @@ use crate::driver::disk::paths::{beside, folder, make_folder, remove};
 use crate::driver::os::console::{print, print_then};
 use crate::encoding::json;
 use crate::history::Pending;
-use crate::tools::dns;
 use crate::tools::history_files::{Access, IMPORT, error_text, load, replace};
-use crate::tools::status_page::publish;
+use crate::tools::lookup;
+use crate::tools::workers::status_page::publish;
 
 /// `__store history write|answer CONFIG`. See [`crate::agent::HistoryJob`].
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
@@ -30,7 +30,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
 /// It has the TTLs, because the peer may not ask again after this server's next write.
 fn answer(pending: &Pending, hashes: &str, config: &Path) -> Result<String, String> {
     let (mut history, _) = load(pending)?;
-    history.record(pending, &mut dns::ttls(config));
+    history.record(pending, &mut lookup::ttls(config));
     Ok(history.answer(hashes, pending.now))
 }
 
@@ -44,7 +44,7 @@ fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String>
         problem = format!("the history of uptime was damaged, and is kept as {}", kept.display());
     }
 
-    history.record(pending, &mut dns::ttls(config));
+    history.record(pending, &mut lookup::ttls(config));
     history.merge(rows, now);
     make_folder(folder(path)).map_err(|error| error_text(path, &error))?;
     replace(path, Access::Private, |out| write!(out, "{history}"))?;

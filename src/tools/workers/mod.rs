@@ -4,5 +4,6 @@ pub mod audit;
 pub mod exec;
 mod history;
 pub mod resolve;
+pub mod status_page;
 pub mod store;
 pub mod version;

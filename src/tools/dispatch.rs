@@ -1,0 +1,167 @@
+//! Leads from each of the operator's commands to its code.
+
+use core::time::Duration;
+use std::path::PathBuf;
+
+use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime, withdraw};
+use super::release::maint_run;
+use super::setup::{check_config, doctor, init, install};
+use crate::control::Request;
+use crate::driver::os::console::{complain, fail, print, print_or_fail};
+use crate::driver::os::exit;
+use crate::text::typed;
+
+/// The options that every command takes.
+#[derive(Debug, PartialEq)]
+pub struct CommonOptions {
+    pub config: PathBuf,
+    /// The file was given with `--config`, so it must exist.
+    pub is_named: bool,
+    pub socket: Option<PathBuf>,
+    pub json: bool,
+}
+
+impl CommonOptions {
+    fn control_socket(&self) -> PathBuf {
+        self.socket.clone().unwrap_or_else(|| client::named(&self.config).control)
+    }
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Command {
+    /// `run --cron`.
+    Cron,
+    /// Prints a new configuration.
+    Init(init::Options),
+    /// Sets this server up, or brings it up to date.
+    Install(install::Options),
+    Uninstall(install::Removal),
+    /// Validates the configuration. `show` prints its effective values.
+    CheckConfig {
+        show: bool,
+    },
+    /// Tries everything that a failover needs.
+    Doctor(doctor::Options),
+    /// Prints a gossip key: a random one, or the given bytes in base64.
+    Keygen {
+        from_raw: Option<String>,
+    },
+    /// Tells by its exit code whether this server holds the app.
+    Holds {
+        app: String,
+    },
+    /// The same for being its primary.
+    IsPrimary {
+        app: String,
+    },
+    /// Shows the uptime, or writes the data of a private page.
+    Uptime {
+        page: Option<String>,
+    },
+    /// `status --prometheus`.
+    Prometheus,
+    /// `maint on --wait`.
+    TakeTurn {
+        request: Request,
+        wait: Duration,
+    },
+    /// `maint run`.
+    MaintRun {
+        turn: Request,
+        options: maint_run::Options,
+    },
+    /// A request to the daemon.
+    Ask(Request),
+}
+
+/// Returns the exit code.
+pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) -> u8 {
+    let CommonOptions { ref config, is_named, json, .. } = *common;
+
+    let checks_file_itself =
+        matches!(command, Command::Cron | Command::CheckConfig { .. } | Command::Doctor(_));
+    if is_named
+        && !checks_file_itself
+        && let Err(why) = client::require_config(config)
+    {
+        let text = format!("{}: {why}; nothing was done", typed(&config.to_string_lossy()));
+        return match command {
+            Command::Ask(Request::Status { .. }) => requests::no_status(&text, json),
+            _ => fail(exit::CONFIGURATION, &text),
+        };
+    }
+
+    match command {
+        Command::Cron => cron::run(config, common.socket.as_deref()),
+        Command::Init(options) => init::init(&options),
+        Command::Install(options) => install::install(&options, sources),
+        Command::Uninstall(removal) => install::uninstall(&removal, sources),
+        Command::Doctor(options) => doctor::doctor(config, &options, json),
+        Command::CheckConfig { show } => {
+            let (text, code) = check_config::check_config(config, show);
+            print(&text).max(code)
+        }
+        Command::Keygen { from_raw } => {
+            print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
+        }
+        Command::IsPrimary { app } => requests::is_primary(&common.control_socket(), app),
+        Command::Holds { app } => requests::holds(&common.control_socket(), app),
+        Command::Prometheus => requests::prometheus(&common.control_socket(), config),
+        Command::Uptime { page: None } => {
+            requests::finish(uptime::uptime(&common.control_socket(), config, json))
+        }
+        Command::Uptime { page: Some(folder) } => {
+            requests::finish(private_page::write(&common.control_socket(), config, folder.as_ref()))
+        }
+        Command::TakeTurn { request, wait } => requests::finish(withdraw::in_turn(
+            &common.control_socket(),
+            &request.with_operator(login()),
+            wait,
+        )),
+        Command::MaintRun { turn, options } => requests::finish(maint_run::run(
+            &common.control_socket(),
+            config,
+            turn.with_operator(login()),
+            &options,
+        )),
+        Command::Ask(request) => ask_daemon(request, common),
+    }
+}
+
+fn ask_daemon(request: Request, common: &CommonOptions) -> u8 {
+    let CommonOptions { ref config, ref socket, json, .. } = *common;
+
+    // After a restart the daemon runs this program, and would exit if it rejects the configuration.
+    let has_config = socket.is_none() || config.exists();
+    let named = client::named(config);
+    if request == Request::Restart && has_config {
+        let (text, code) = check_config::check_for(socket.as_ref().unwrap_or(&named.control), config);
+        if code != exit::DONE {
+            let said = text.trim_start_matches("picored: ").trim_end();
+            return fail(code, &format!("{said}\nnothing was done; the daemon keeps running unchanged"));
+        }
+    }
+
+    let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
+    let is_stop = request == Request::Stop && is_own;
+    let socket = socket.as_ref().unwrap_or(&named.control);
+    let code = match requests::ask(socket, &request.with_operator(login()), json, config) {
+        exit::NO_DAEMON if is_stop => stuck_daemon::stop(&named),
+        code => code,
+    };
+
+    let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
+    if is_silent && let Some((pid, place)) = stuck_daemon::elsewhere(&named) {
+        complain(&format!(
+            "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
+                     Run `picored stop --socket {place}`; the next start uses the new path"
+        ));
+    }
+    code
+}
+
+/// Returns the operator's login name, looking through sudo.
+fn login() -> Option<String> {
+    let names = ["SUDO_USER", "LOGNAME", "USER"].into_iter().filter_map(std::env::var_os);
+    names.filter_map(|name| name.into_string().ok()).find(|name| !name.is_empty())
+}

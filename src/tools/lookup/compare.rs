@@ -1,0 +1,179 @@
+//! Compares what visitors get for a name with what picored has published.
+
+use core::fmt;
+use core::net::{IpAddr, SocketAddr};
+
+use super::message::{A, AAAA};
+use super::{Answer, Client, Managed, variable};
+
+pub struct Comparison {
+    name: String,
+    answer: Answer,
+    /// Those of the types that the handler manages.
+    published: Vec<String>,
+    /// How many types that are.
+    kinds: usize,
+    pub agreement: Agreement,
+    /// The answer has addresses, and none is a server's.
+    pub is_proxied: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Agreement {
+    Same,
+    /// Some name servers give each visitor only a few of the addresses.
+    Subset,
+    Differs,
+    /// The answer is a proxy's, or that of another view. It says nothing about the handler's work.
+    Hidden,
+}
+
+impl Client {
+    /// `known` has the addresses of all the app's servers. Returns `None` unless each type of address gets an answer.
+    pub fn compare(
+        &mut self,
+        name: &Managed<'_>,
+        published: &[IpAddr],
+        known: &[IpAddr],
+    ) -> Option<Comparison> {
+        let answer = self.look_up_at(name, Self::visitors_servers_of).filter(|answer| !answer.is_partial)?;
+        let has_ours = known.iter().chain(published).any(|&addr| answer.has(addr));
+
+        let managed = published.iter().filter(|addr| name.kinds().has(if addr.is_ipv4() { A } else { AAAA }));
+        let published: Vec<String> = managed.map(ToString::to_string).collect();
+
+        let mut comparison = Comparison {
+            name: name.name.clone(),
+            is_proxied: !has_ours && !answer.addresses.is_empty(),
+            answer,
+            published,
+            kinds: name.kinds().numbers().count(),
+            agreement: Agreement::Same,
+        };
+        let Comparison { answer, published, .. } = &comparison;
+
+        comparison.agreement = if comparison.wrong_hosts().is_empty() {
+            if is_same(answer, published) { Agreement::Same } else { Agreement::Subset }
+        } else if comparison.is_proxied || self.is_other_view(name, published) {
+            Agreement::Hidden
+        } else {
+            Agreement::Differs
+        };
+        Some(comparison)
+    }
+
+    /// A successful run has confirmed the records at `DNS_SERVER`, with its key. Without the key, that server may answer
+    /// from another view.
+    fn is_other_view(&mut self, name: &Managed<'_>, published: &[String]) -> bool {
+        !variable(name.handler, "DNS_SERVER").is_empty()
+            && self.look_up(name).is_some_and(|primary| !is_same(&primary, published))
+    }
+}
+
+impl Comparison {
+    pub fn lacks_all_published(&self) -> bool {
+        !self.published.iter().any(|addr| self.answer.addresses.contains(addr))
+    }
+
+    /// Such as `DNS still has 192.0.2.1 for example.com (at ns.example.net)`.
+    pub fn difference(&self) -> String {
+        let extra = without(&self.answer.addresses, &self.published);
+        let fault =
+            if extra.is_empty() { "has no address".into() } else { format!("still has {}", extra.join(" ")) };
+        format!("DNS {fault} for {} (at {})", self.name, self.wrong_hosts())
+    }
+
+    /// The name servers that give no address, or one that is not published.
+    fn wrong_hosts(&self) -> String {
+        self.hosts(|server| {
+            let given = self.answer.sources.iter().filter(|(source, _)| *source == server);
+            let given = Vec::from_iter(given.map(|(_, addr)| addr.to_string()));
+            // The answer that has its addresses may have been lost.
+            let has_answered_all = self.answers_of(server) == self.kinds;
+            let lacks_name = given.is_empty() && !self.published.is_empty() && has_answered_all;
+            lacks_name || !without(&given, &self.published).is_empty()
+        })
+    }
+
+    fn answers_of(&self, server: SocketAddr) -> usize {
+        self.answer.answered.iter().filter(|addr| **addr == server).count()
+    }
+
+    fn hosts(&self, counts: impl Fn(SocketAddr) -> bool) -> String {
+        let answering =
+            self.answer.asked.iter().filter(|server| self.answers_of(server.addr) > 0 && counts(server.addr));
+        let mut hosts: Vec<&str> = answering.map(|server| server.host.as_str()).collect();
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts.join(" ")
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        if let Some(target) = &self.answer.alias {
+            write!(f, ", a CNAME of {target},")?;
+        }
+
+        let mut addresses = self.answer.addresses.clone();
+        addresses.sort();
+        let addresses = if addresses.is_empty() { "no address".into() } else { addresses.join(" ") };
+        let remark = match self.agreement {
+            Agreement::Same => "as published",
+            Agreement::Subset => "a part of what is published",
+            Agreement::Hidden if self.answer.is_proxied => "from Cloudflare's proxy",
+            Agreement::Hidden | Agreement::Differs => "which DIFFERS",
+        };
+        write!(f, " has {addresses}, {remark}")?;
+
+        let (asked, wrong) = (self.hosts(|_| true), self.wrong_hosts());
+        if !wrong.is_empty() && wrong != asked {
+            write!(f, " at {wrong}")?;
+        }
+        write!(f, " (asked: {asked})")
+    }
+}
+
+fn is_same(answer: &Answer, published: &[String]) -> bool {
+    without(&answer.addresses, published).is_empty() && without(published, &answer.addresses).is_empty()
+}
+
+fn without<'a>(addresses: &'a [String], others: &[String]) -> Vec<&'a str> {
+    addresses.iter().filter(|address| !others.contains(address)).map(String::as_str).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::lookup::NameServer;
+
+    /// Each name server gives the addresses with these last bytes, of which 1 and 2 are published.
+    fn wrong_hosts(given: [&[u8]; 2]) -> String {
+        let mut answer = Answer::default();
+        for (number, lasts) in (1..).zip(given) {
+            let addr = SocketAddr::from(([198, 51, 100, number], 53));
+            answer.asked.push(NameServer { host: format!("ns{number}"), addr });
+            answer.answered.push(addr);
+            answer.sources.extend(lasts.iter().map(|&last| (addr, IpAddr::from([192, 0, 2, last]))));
+        }
+
+        let published = vec!["192.0.2.1".into(), "192.0.2.2".into()];
+        Comparison {
+            name: String::new(),
+            answer,
+            published,
+            kinds: 1,
+            agreement: Agreement::Same,
+            is_proxied: false,
+        }
+        .wrong_hosts()
+    }
+
+    #[test]
+    fn a_name_server_is_wrong_with_an_old_address_or_with_none_but_not_with_a_subset() {
+        assert_eq!(wrong_hosts([&[1, 2], &[1, 2, 3]]), "ns2");
+        assert_eq!(wrong_hosts([&[], &[1, 2]]), "ns1");
+        assert_eq!(wrong_hosts([&[1], &[1]]), "");
+    }
+}

@@ -1,0 +1,64 @@
+//! `--quick`: waits for the hand-over instead of DNS.
+
+use core::time::Duration;
+use std::path::Path;
+
+use crate::control::{App, Status};
+use crate::safety::hand_over::Protection;
+use crate::text::duration;
+use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::hand_over::proof::Tester;
+
+/// From the beginning of a turn until its mark is written.
+const MARKING_TIME: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub struct Quick {
+    /// The apps whose hand-over works, and has yet to begin.
+    awaited: Vec<String>,
+    /// The published apps whose visitors stay here.
+    pub unprotected: Vec<String>,
+    /// For how long some of nginx's workers may miss the mark, which no request can rule out.
+    pub delay: Duration,
+}
+
+impl Quick {
+    pub fn new(status: &Status, apps: &[String]) -> Self {
+        let is_published =
+            |app: &App| status.handlers.iter().any(|handler| handler.app.as_ref() == Some(&app.name));
+        let mut quick = Self::default();
+
+        for app in status.apps.iter().filter(|app| apps.contains(&app.name)) {
+            // With `--force`, or if all servers fail some requests, there may be none.
+            let has_taker = app.instances.iter().any(|other| other.takes_over);
+            if app.hand_over.known().is_some_and(Protection::works) && has_taker {
+                quick.awaited.push(app.name.clone());
+            } else if is_published(app) {
+                quick.unprotected.push(app.name.clone());
+            }
+        }
+        quick
+    }
+
+    /// `spent` is the time since the turn began.
+    pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
+        if let Ok(Some(plan)) = Plan::read(config) {
+            let mut tester = Tester::new(&plan);
+            for site in plan.sites.iter().filter(|site| self.awaited.contains(&site.app)) {
+                self.delay = self.delay.max(tester.mark_delay(site));
+            }
+            if !self.delay.is_zero() && spent < self.delay + MARKING_TIME {
+                return Some(format!(
+                    "nginx's open_file_cache can hide the mark for {}",
+                    duration(self.delay)
+                ));
+            }
+
+            self.awaited
+                .retain(|app| !plan.sites.iter().any(|site| site.app == *app && tester.hands_over(site)));
+        }
+        self.awaited
+            .first()
+            .map(|app| format!("the visitors of {app} are not handed over; see `picored doctor`"))
+    }
+}

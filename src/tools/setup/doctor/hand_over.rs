@@ -1,0 +1,85 @@
+//! Tests the hand-over. A fault is only a note, because failover works without it. A standby that takes writes
+//! is a failure.
+
+use std::path::Path;
+
+use super::report::{Report, Test};
+use crate::config::Config;
+use crate::safety::hand_over::Protection;
+use crate::text::alike;
+use crate::tools::web::hand_over::lines;
+use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::hand_over::proof::Tester;
+use crate::tools::web::hand_over::standby::Writes;
+
+pub fn test(report: &mut Report, path: &Path, config: &Config) {
+    report.begin(Test::HandOver, "");
+    let plan = Plan::read(path).inspect_err(|why| report.note(why)).unwrap_or_default();
+    unprepared_standbys(report, config, plan.as_ref());
+    let Some(plan) = plan else { return };
+
+    let mut tester = Tester::new(&plan);
+    let (mut lacking, mut lacks_pools) = (Vec::new(), false);
+    for site in &plan.sites {
+        let proof = tester.test(site);
+        report.begin(Test::HandOver, &site.app);
+
+        match proof.protection {
+            Protection::Off => {}
+            Protection::Broken | Protection::Partly => {
+                proof.faults.iter().for_each(|fault| report.note(fault))
+            }
+            Protection::On => {
+                let peers = Vec::from_iter(plan.peers_of(site).iter().map(|(_, peer)| &*peer.node));
+                report.ok(&format!("a request was handed over to {}", peers.join(", ")));
+            }
+        }
+        match &proof.writes {
+            Some(Writes::Refused) => report.ok("this server is read-only, and has refused a test write"),
+            Some(Writes::Unproven(why)) => {
+                report.fail(&format!("this standby may take writes: {why}"), STANDBY_ADVICE)
+            }
+            Some(Writes::Taken) | None => {}
+        }
+        lacks_pools |= proof.lacks_pools;
+        if proof.lacks_line {
+            lacking.push(proof.app);
+        }
+    }
+
+    report.begin(Test::HandOver, "");
+    if lacks_pools {
+        report.note(
+            "nginx makes a new connection for each request that it hands over; to keep them, add \
+             `include /etc/picored-web/nginx-http.conf;` to its http block",
+        );
+    }
+    if !lacking.is_empty() {
+        for line in lines() {
+            report.note(&format!(
+                "off for {}; add this line and reload {}",
+                alike::few(&lacking),
+                line.advice
+            ));
+        }
+    }
+}
+
+fn unprepared_standbys(report: &mut Report, config: &Config, plan: Option<&Plan>) {
+    for app in
+        config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby() && app.check.is_served())
+    {
+        let mut sites = plan.iter().flat_map(|plan| &plan.sites);
+        let is_prepared = sites.any(|site| *site.app == *app.check.name && site.only_writer.is_some());
+
+        if !is_prepared && app.policy.named_primary() != Some(&config.agent.membership.node) {
+            report.begin(Test::HandOver, &app.check.name);
+            report.fail(
+                "this standby may take writes: /etc/picored-web does not know that it is one",
+                STANDBY_ADVICE,
+            );
+        }
+    }
+}
+
+const STANDBY_ADVICE: &str = "run `picored install` or scripts/deploy, put picored's line first in the site's block, and reload the web server";

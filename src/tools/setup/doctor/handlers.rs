@@ -1,0 +1,176 @@
+//! The dry runs of `doctor`.
+
+use core::net::IpAddr;
+use std::path::Path;
+
+use super::aliases;
+use super::report::{FAILURES_MAX, Report, Test};
+use crate::check::attempt::Exit;
+use crate::config::Config;
+use crate::control::{Members, Request, Status};
+use crate::delivery::runs::secrets::Secrets;
+use crate::delivery::{self, Mode, retry_after, test_run};
+use crate::driver::blocking;
+use crate::driver::children::Job;
+use crate::membership::{State, Target};
+use crate::safety;
+use crate::safety::addresses::{self, Address};
+use crate::tags::{Name, to_text};
+use crate::tools::commands::{client, plan};
+use crate::tools::lookup::Client;
+use crate::tools::lookup::limits::slow_failovers;
+
+#[derive(Clone, Copy)]
+pub struct Trial {
+    /// How many test at once, as for deploy. They share the provider's limits.
+    pub servers: usize,
+    /// A handler for alerts sends a real message.
+    pub sends: bool,
+}
+
+pub fn dry_runs(report: &mut Report, config: &Config, trial: Trial) {
+    // The servers that deploy skips, and that the cluster does not know.
+    let absent = std::env::var("PICORED_ABSENT_NODES").unwrap_or_default();
+    let mut client = Client::default();
+    let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
+    let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
+    for handler in &config.agent.handlers {
+        report.begin(Test::Handler, &handler.name);
+        if handler.retest.is_none() && !plan::is_shipped(handler) {
+            report.note(
+                "not tried, because it might make real changes; set \"retest\" if it heeds PICORED_DRY_RUN",
+            );
+            continue;
+        }
+        let is_per_app = handler.mode.publishes() || handler.mode == Mode::Fence;
+        let apps = if is_per_app { &handler.apps[..] } else { &["".into()] };
+        for app in apps {
+            let mut set = wanted(config, status.as_ref(), app);
+            set.retain(|address| absent.lines().all(|node| *node != *address.node));
+            match set {
+                set if set.is_empty() && handler.mode.publishes() => {
+                    let advice = "list the servers in \"nodes\"";
+                    report.note(&format!("not tried for {app}, because no address is known; {advice}"));
+                }
+                _ if report.failures >= FAILURES_MAX => return,
+                set => {
+                    let failures = report.failures;
+                    dry_run(report, config, handler, app, &set, trial);
+                    aliases::explain(report, &mut client, config, handler, report.failures > failures);
+                }
+            }
+        }
+    }
+}
+
+/// Repeats what the daemons have found, because one look cannot tell a fault from a change that is on its way.
+pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
+    let reply = client::reply_to(Path::new(&*config.control), &Request::Members);
+    let Ok(Members { mut members }) = reply.and_then(|reply| reply.parse()) else { return };
+    members.retain(|member| member.state.known().is_some_and(State::is_running));
+
+    for handler in &config.agent.handlers {
+        let tag = Name::DnsDiffers(&handler.name).to_string();
+        let Some(fault) = members.iter().find_map(|member| member.tags.get(&tag)) else { continue };
+        let text = format!("its runs succeed, but {}", to_text(fault));
+
+        report.begin(Test::Handler, &handler.name);
+        if is_staged {
+            // The new file may be the repair.
+            report.note(&text);
+        } else {
+            report.fail(
+                &text,
+                "Failover does not work. Check that the handler updates the zone that these servers have.",
+            );
+        }
+    }
+}
+
+pub fn limits(report: &mut Report, config: &Config) {
+    report.begin(Test::Limit, "");
+    for warning in slow_failovers(config) {
+        report.note(&warning);
+    }
+}
+
+fn dry_run(
+    report: &mut Report,
+    config: &Config,
+    handler: &delivery::Config,
+    app: &str,
+    set: &[Address],
+    trial: Trial,
+) {
+    let own = &config.agent.membership;
+    let sends = trial.sends && handler.mode == Mode::Event;
+    let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set, sends);
+    if handler.mode == Mode::Sync {
+        run.set("PICORED_SHARE", format!("1/{}", trial.servers).into());
+    }
+    if handler.mode == Mode::Fence {
+        let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
+        let ports = others.flat_map(|it| safety::fence::ports(&it.check, &it.policy)).collect();
+        delivery::fence::set_ports(&mut run, config.bind.first().map_or(0, |addr| addr.port()), ports);
+    }
+    let advice = match handler.mode {
+        Mode::Fence => "This server could not refuse visitors. Correct that, or remove the handler.",
+        Mode::Event => {
+            "This server could send no alert. Correct that, and try `picored test-handler NAME --send`."
+        }
+        _ => {
+            "This server could not take over. Check the handler's \"env\", and the secrets in its \"env_file\"."
+        }
+    };
+    let (exit, output) = match blocking::run(Job::run(&mut run), handler.timeout) {
+        Ok((exit, output)) => (exit, Secrets::of(handler).mask(&output)),
+        Err(error) => return report.fail(&blocking::why(&error, handler.timeout), advice),
+    };
+    let output = String::from_utf8_lossy(&output);
+    let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
+    match exit {
+        // The rest of an alert's output is the message.
+        Exit::Code(0) if handler.mode == Mode::Event => {
+            report.ok(lines.next().unwrap_or("passed").trim_end_matches(':'))
+        }
+        Exit::Code(0) => report.plan(app, lines.next_back().unwrap_or("passed")),
+        exit if retry_after(&exit, &output).is_some() => {
+            report.untested(app, lines.next_back().unwrap_or_default())
+        }
+        exit => report.fail(lines.next_back().unwrap_or(&exit.to_string()), advice),
+    }
+}
+
+/// The addresses that this file would publish: those of its servers, except the ones that the daemon keeps out now.
+fn wanted(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
+    let shown =
+        status.and_then(|status| status.apps.iter().find(|it| it.name == app && it.publish.is_some()));
+    let instances = || shown.into_iter().flat_map(|app| &app.instances);
+    let address = |node: &str, addr: IpAddr| Address { addr, node: node.into() };
+    let mut set = Vec::new();
+    let is_wanted = |name: &str| instances().all(|seen| seen.node != name || seen.published);
+    for server in config.servers.iter().filter(|it| is_wanted(&it.name)) {
+        set.extend(server.addresses(app).iter().map(|&addr| address(&server.name, addr)));
+    }
+    if config.servers.is_empty() {
+        for instance in instances().filter(|it| it.published) {
+            let addrs = instance.addrs.iter().filter_map(|addr| addr.parse().ok());
+            set.extend(addrs.map(|addr| address(&instance.node, addr)));
+        }
+    }
+    if config.servers.is_empty() && shown.is_none() {
+        let joined = config.agent.membership.join.iter().filter_map(Target::addr).map(|addr| addr.ip());
+        let addrs = joined.chain(config.agent.publish.iter().copied());
+        set.extend(addrs.map(|addr| address(&addr.to_string(), addr)));
+    }
+    let configured = config.agent.apps.iter().find(|it| *it.check.name == *app);
+    if let Some(backup) = configured.and_then(|it| it.policy.backup.as_ref()) {
+        let mut nodes: Vec<Box<str>> = Vec::new();
+        for node in backup.prefer.iter().map(|it| &**it).chain(set.iter().map(|it| &*it.node)) {
+            let is_new = set.iter().any(|it| *it.node == *node) && nodes.iter().all(|it| **it != *node);
+            nodes.extend((is_new && nodes.len() < backup.publish_max).then(|| node.into()));
+        }
+        set.retain(|it| nodes.iter().any(|node| **node == *it.node));
+    }
+    addresses::sorted(set)
+}

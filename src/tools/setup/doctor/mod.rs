@@ -1,0 +1,233 @@
+//! `doctor`: tries everything that a failover needs, and changes nothing. It works with or without a daemon.
+
+mod address;
+mod aliases;
+mod hand_over;
+mod handlers;
+mod host;
+mod names;
+pub mod pages;
+mod ports;
+mod promotion;
+mod protections;
+pub mod renewals;
+mod report;
+mod verify;
+
+use core::time::Duration;
+use std::ffi::OsString;
+use std::path::Path;
+
+use super::check_config;
+use crate::check;
+use crate::check::attempt::Outcome;
+use crate::check::version::{self, Reading};
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::driver::disk::files::{self, LoadErrorKind};
+use crate::tools::release::visit::release::Folder;
+use handlers::Trial;
+use ports::Peers;
+use report::{FAILURES_MAX, Report};
+pub use report::{Test, Verdict};
+
+/// `__try-handler FILE NAME` tests one handler of a staged file for `install`. One for alerts sends a real message.
+pub const TRY_HANDLER: &str = "__try-handler";
+/// `install` sets this variable, because it knows nothing about the other servers.
+const ALONE: &str = "PICORED_ALONE";
+
+/// In this variable, `scripts/deploy` lists the apps that fail with the old file too.
+const BROKEN_APPS: &str = "PICORED_BROKEN_APPS";
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, PartialEq)]
+pub struct Options {
+    /// The user that the daemon will run as. By default it is looked up.
+    pub user: Option<String>,
+    /// For `scripts/deploy`: `FILE.new` stands in for each file of secrets, and all other servers must be listening.
+    pub is_staged: bool,
+    /// Only answers at the gossip port.
+    pub listens: bool,
+}
+
+/// Prints one line for each thing that was tried. Returns the exit code.
+pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
+    if options.listens {
+        return ports::listen(path, options.is_staged);
+    }
+    let mut report = Report::new(json);
+    let peers = match options.is_staged {
+        false => Peers::Installed,
+        true if std::env::var_os(ALONE).is_some() => Peers::Unknown,
+        true => Peers::Listening,
+    };
+    // deploy tests the relay and the hand-over by itself, once it has written them.
+    let renewals = (!options.is_staged).then(renewals::find);
+    // The supervisor's files may be readable only by root.
+    if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
+        && let Some(config) = file(&mut report, path, options.is_staged, &user)
+    {
+        host::rights(&mut report, &config, &user);
+        address::own(&mut report, path, &config, options.is_staged);
+        if options.is_staged {
+            promotion::test(&mut report, &config);
+        }
+        let passed = checks(&mut report, &config);
+        pages::all(&mut report, &config, &passed);
+        names::all(&mut report, &config, &passed, options.is_staged);
+        let servers = if peers == Peers::Listening { config.servers.len().max(1) } else { 1 };
+        handlers::dry_runs(&mut report, &config, Trial { servers, sends: false });
+        handlers::name_servers(&mut report, &config, options.is_staged);
+        handlers::limits(&mut report, &config);
+        witnesses(&mut report, &config);
+        ports::peers(&mut report, &config, peers);
+        verify::others(&mut report, &config);
+        if let Some(renewals) = &renewals {
+            renewals::test(&mut report, &config, renewals);
+            hand_over::test(&mut report, path, &config);
+            protections::missing(&mut report, path, &config);
+        }
+    }
+    report.finish()
+}
+
+pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let [path, name] = [args.next(), args.next()].map(Option::unwrap_or_default);
+    let mut report = Report::new(true);
+    match files::load_staged(path.as_ref()) {
+        Ok((mut config, _)) => {
+            config.agent.handlers.retain(|handler| name == *handler.name);
+            handlers::dry_runs(&mut report, &config, Trial { servers: 1, sends: true });
+        }
+        Err(error) => report.fail(&error.text(""), ""),
+    }
+    report.finish()
+}
+
+fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
+    report.begin(Test::File, "");
+    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let (mut config, programs) = match loaded.map_err(|error| error.kind) {
+        Ok(loaded) => loaded,
+        Err(kind) => {
+            let texts = match kind {
+                LoadErrorKind::Unreadable(why) => vec![format!("{}: {why}", path.display())],
+                LoadErrorKind::Problems(problems) => problems.iter().map(ToString::to_string).collect(),
+            };
+            let advice = match user {
+                "root" => "Correct that.".into(),
+                _ => format!(
+                    "Correct that. picored runs as {user}, who must be able to read each of its files."
+                ),
+            };
+            texts.iter().for_each(|text| report.fail(text.trim(), &advice));
+            return None;
+        }
+    };
+    if let Some(unlisted) = config.unlisted.take() {
+        report.fail(&format!("\"nodes\" {}", unlisted.text), "");
+        return None;
+    }
+    report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
+    programs.iter().flatten().for_each(|problem| report.fail(problem.to_string().trim(), ""));
+    host::install_folder(report, &config);
+    check_config::add_notes(&mut config, path);
+    config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
+    Some(config)
+}
+
+/// Returns the apps without a failure.
+fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config> {
+    let broken = std::env::var(BROKEN_APPS).unwrap_or_default();
+    let mut still_broken = 0;
+    let mut passed = Vec::new();
+    for app in &config.agent.apps {
+        let failures_before = report.failures;
+        report.begin(Test::Check, &app.check.name);
+        if broken.split(' ').any(|name| *name == *app.check.name) {
+            if is_repaired(report, &app.check, still_broken) {
+                passed.push(&app.check);
+            } else {
+                still_broken += 1;
+            }
+            continue;
+        }
+
+        for check in if report.failures < FAILURES_MAX { &app.check.checks[..] } else { &[] } {
+            let outcome = blocking::attempt(&check.target, check.timeout);
+            let text = format!("{}: {}", check.target, outcome.text());
+            match outcome.passed() {
+                true => report.ok(&text),
+                false => report.fail(&text, advice_for(&outcome)),
+            }
+        }
+        if report.failures == failures_before {
+            read_version(report, &app.check);
+            passed.push(&app.check);
+        }
+    }
+    passed
+}
+
+fn advice_for(outcome: &Outcome) -> &'static str {
+    match outcome {
+        Outcome::Closed(_) => "Start the web server or the app, and let it listen there.",
+        Outcome::Mismatch(..) => "Look at the page. If it is fine, correct the check.",
+        Outcome::Wrong(_) => "Repair the app, or check a page that answers 2xx without a redirect.",
+        _ => "Correct that. Until then, this server would not be published.",
+    }
+}
+
+/// An unreadable version stops no failover, and the next release may bring the file. So it is only a note.
+fn read_version(report: &mut Report, app: &check::Config) {
+    let Some(target) = &app.version else { return };
+
+    let outcome = blocking::attempt(target, version::TIMEOUT);
+    if Reading::of(&outcome) == Reading::Unreadable {
+        report
+            .note(&format!("cannot read \"version\", so an old copy would go unnoticed: {}", outcome.text()));
+    } else if let Some(id) = Folder::of(app).and_then(|folder| folder.current()) {
+        report.ok(&format!("release {id}"));
+    } else {
+        report.ok(outcome.text());
+    }
+}
+
+/// Tests an app that was broken before the deploy, so its failure is only a note. `failed` counts those so far.
+fn is_repaired(report: &Report, app: &check::Config, failed: usize) -> bool {
+    if failed >= FAILURES_MAX {
+        report.note("not tried, because it was broken before");
+        return false;
+    }
+
+    for check in &app.checks {
+        let outcome = blocking::attempt(&check.target, check.timeout);
+        let text = format!("{}: {}", check.target, outcome.text());
+        if !outcome.passed() {
+            report.note(&text);
+            return false;
+        }
+        report.ok(&text);
+    }
+    true
+}
+
+/// `witness_min` of them are enough.
+fn witnesses(report: &mut Report, config: &Config) {
+    report.begin(Test::Witness, "");
+    let safety = &config.agent.safety;
+    let outcomes: Vec<_> =
+        safety.witness.iter().map(|it| (it, blocking::attempt(it, WITNESS_TIMEOUT))).collect();
+    let are_enough = outcomes.iter().filter(|(_, outcome)| outcome.passed()).count() >= safety.witness_min;
+    for (target, outcome) in &outcomes {
+        let text = format!("{target}: {}", outcome.text());
+        match (outcome.passed(), are_enough) {
+            (true, _) => report.ok(&text),
+            (false, true) => report.note(&text),
+            (false, false) => report.fail(&text,
+                "Left alone, this server could change nothing. Allow the connection, or name another endpoint in \
+                 \"safety.witness\".",
+            ),
+        }
+    }
+}

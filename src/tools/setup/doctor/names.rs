@@ -1,0 +1,188 @@
+//! Tries each of a site's DNS names at this server's web server.
+//!
+//! A name may serve anything, or no website at all. So a fault stops a deploy only if the deploy would make it worse:
+//! another server does better, and DNS does not send the name's visitors here yet.
+
+use core::net::IpAddr;
+
+use super::report::{FAILURES_MAX, Report, Test};
+use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
+use crate::check::{self, names, redirect};
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::tools::lookup::{self, Answer, Client, Managed};
+
+/// How many other servers a fault is compared with.
+const OTHERS_MAX: usize = 3;
+
+/// `passed` has the apps whose checks pass. For the others, each name would repeat the check's fault.
+pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config], is_staged: bool) {
+    let mut tester = Tester { config, is_staged, client: Client::default(), silent: Vec::new() };
+    for app in passed {
+        let Some((_, request)) = app.site_check() else { continue };
+        report.begin(Test::Name, &app.name);
+
+        let mut good = Vec::new();
+        for name in tester.names_of(app) {
+            if names::asks_for(request, &name.name) || report.failures >= FAILURES_MAX {
+                continue;
+            }
+            match visit(request, &name.name) {
+                Ok(()) => good.push(name.name),
+                Err(fault) => tester.judge(report, &app.name, request, &name, &fault),
+            }
+        }
+        if !good.is_empty() {
+            report.ok(&format!("this server also serves {}", good.join(", ")));
+        }
+    }
+}
+
+struct Tester<'a> {
+    config: &'a Config,
+    is_staged: bool,
+    client: Client,
+    /// The other servers that did not answer. Each costs its timeout once.
+    silent: Vec<IpAddr>,
+}
+
+enum Fault {
+    Certificate(String),
+    Page(String),
+    NoAnswer(String),
+}
+
+impl<'a> Tester<'a> {
+    /// The handlers' names, and the bare domain or `www` that a CNAME ties to one of them.
+    fn names_of(&mut self, app: &check::Config) -> Vec<Managed<'a>> {
+        let mut names = lookup::managed(self.config);
+        names.retain(|name| name.handler.has_app(&app.name));
+
+        for name in names.clone() {
+            let other = name.renamed(&redirect::other_name(&name.name));
+            if name.name.starts_with('*') || names.iter().any(|known| known.name == other.name) {
+                continue;
+            }
+            let (www, bare) =
+                if other.name.len() > name.name.len() { (&other, &name) } else { (&name, &other) };
+            if self.client.look_up(www).is_some_and(|answer| answer.alias.as_ref() == Some(&bare.name)) {
+                names.push(other);
+            }
+        }
+
+        names.retain(|name| !app.names.untested.contains(&name.name.as_str().into()));
+        names
+    }
+
+    fn judge(
+        &mut self,
+        report: &mut Report,
+        app: &str,
+        request: &HttpTarget,
+        name: &Managed<'_>,
+        fault: &Fault,
+    ) {
+        let (why, remedy) = match fault {
+            Fault::Certificate(why) => (why, "Get a certificate with this name"),
+            Fault::Page(why) | Fault::NoAnswer(why) => (why, "Let the web server serve this name"),
+        };
+        let text = format!("{}: {why}", name.name);
+        let advice = format!("{remedy}, or list it in the app's \"untested_names\"");
+
+        let answer = self.client.look_up(name).unwrap_or_default();
+        if answer.is_proxied {
+            return report
+                .note(&format!("{text}. The name is proxied, and the proxy may accept that. {advice}"));
+        }
+        if self.is_staged && self.own_addresses(app).iter().any(|&addr| answer.has(addr)) {
+            return report.note(&format!("{text}. Its visitors come here already. {advice}"));
+        }
+
+        if let Some(other) = self.better_server(app, request, &name.name, &answer, fault) {
+            report.fail(
+                &text,
+                &format!("It works at {other}, but visitors who come here get an error. {advice}."),
+            );
+        } else if !self.is_staged && matches!(fault, Fault::Certificate(_)) {
+            report.fail(&text, &format!("Browsers refuse that. {advice}."));
+        } else {
+            report.note(&format!("{text}. No other server was found to do better. {advice}"));
+        }
+    }
+
+    fn own_addresses(&self, app: &str) -> &'a [IpAddr] {
+        let agent = &self.config.agent;
+        let own = self.config.servers.iter().find(|server| *server.name == *agent.membership.node);
+        own.map_or(&agent.publish, |server| server.addresses(app))
+    }
+
+    /// Looks for a server without this fault, first among those that have the name's visitors now.
+    fn better_server(
+        &mut self,
+        app: &str,
+        request: &HttpTarget,
+        name: &str,
+        answer: &Answer,
+        fault: &Fault,
+    ) -> Option<IpAddr> {
+        let in_dns = answer.addresses.iter().filter_map(|addr| addr.parse().ok());
+        let in_file = self.config.servers.iter().flat_map(|server| server.addresses(app)).copied();
+        let mut others: Vec<IpAddr> = Vec::new();
+        for addr in in_dns.chain(in_file) {
+            if ![&others, &self.silent, self.own_addresses(app)].iter().any(|list| list.contains(&addr)) {
+                others.push(addr);
+            }
+        }
+
+        for addr in others.into_iter().take(OTHERS_MAX) {
+            let mut there = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
+            there.addr.set_ip(addr);
+            match (visit(&there, name), fault) {
+                (Ok(()), _) | (Err(Fault::Page(_)), Fault::Certificate(_)) => return Some(addr),
+                (Err(Fault::NoAnswer(_)), _) => self.silent.push(addr),
+                (Err(_), _) => {}
+            }
+        }
+        None
+    }
+}
+
+fn visit(request: &HttpTarget, name: &str) -> Result<(), Fault> {
+    if request.tls.is_some() {
+        match blocking::attempt(&names::handshake(request, name), names::TIMEOUT) {
+            outcome if outcome.passed() => {}
+            Outcome::Fail(why) => return Err(Fault::Certificate(why.into())),
+            outcome => return Err(Fault::NoAnswer(outcome.text().into())),
+        }
+    }
+    // No page is known under a wildcard.
+    if name.starts_with('*') {
+        return Ok(());
+    }
+
+    match blocking::attempt(&home_page(request, name), names::TIMEOUT) {
+        outcome if outcome.passed() => Ok(()),
+        Outcome::Wrong(why)
+        | Outcome::Mismatch(why, _)
+        | Outcome::ServerError(why)
+        | Outcome::NoStatus(why) => Err(Fault::Page(why.into())),
+        outcome => Err(Fault::NoAnswer(outcome.text().into())),
+    }
+}
+
+/// A visitor's request, without the check's secrets. A redirect, a login and a rate limit pass.
+fn home_page(request: &HttpTarget, name: &str) -> Target {
+    let port = request.host.find(':').map_or("", |at| &request.host[at..]);
+    let mut page = HttpTarget {
+        host: format!("{name}{port}").into(),
+        path: "/".into(),
+        status: (200..400).chain([401, 429]).collect(),
+        body: Body::Any,
+        ..request.clone()
+    };
+    page.extras.headers = "".into();
+    if let Some(tls) = &mut page.tls {
+        tls.credentials = None;
+    }
+    Target::Http(page.into())
+}

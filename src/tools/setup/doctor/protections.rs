@@ -1,0 +1,49 @@
+//! Names each protection that the file leaves off. The notes about the file have the witness and `retest`.
+
+use std::path::Path;
+
+use super::report::{Report, Test};
+use crate::agent::AppConfig;
+use crate::config::Config;
+use crate::delivery::{self, EventKind, Mode};
+use crate::text::alike;
+use crate::tools::web::hand_over::plan::Plan;
+
+pub fn missing(report: &mut Report, path: &Path, config: &Config) {
+    let handlers = &config.agent.handlers;
+    let is_site = |app: &&AppConfig| {
+        app.check.is_served()
+            && handlers.iter().any(|one| one.mode.publishes() && one.has_app(&app.check.name))
+    };
+    let sites = Vec::from_iter(config.agent.apps.iter().filter(is_site));
+
+    report.begin(Test::Protection, "");
+    let note = |lacks: &dyn Fn(&AppConfig) -> bool, text: &str| {
+        let lacking = sites.iter().filter(|app| lacks(app));
+        let names = Vec::from_iter(lacking.map(|app| app.check.name.to_string()));
+        if !names.is_empty() {
+            report.note(&format!("off for {}: {text}", alike::few(&names)));
+        }
+    };
+
+    note(&|app| app.policy.outside.is_none(), NO_OUTSIDE);
+    note(&|app| app.check.version.is_none(), NO_VERSION);
+    note(&|app| !handlers.iter().any(|handler| tells_of_outages(handler, &app.check.name)), NO_ALERT);
+    // With a plan, the test of the hand-over names the missing line.
+    if matches!(Plan::read(path), Ok(None)) {
+        note(&|_| true, NO_HAND_OVER);
+    }
+}
+
+fn tells_of_outages(handler: &delivery::Config, app: &str) -> bool {
+    let is_wanted = |event| handler.events.is_empty() || handler.events.contains(&event);
+    handler.mode == Mode::Event
+        && handler.has_app(app)
+        && (is_wanted(EventKind::AppDown) || is_wanted(EventKind::SiteDown))
+}
+
+const NO_OUTSIDE: &str =
+    "a server whose port a firewall closes stays in DNS; add \"outside\": \"auto\" to the app";
+const NO_VERSION: &str = "an old copy is noticed only if you release with `deploy --run`; otherwise set \"version\", see releases.md";
+const NO_ALERT: &str = "nobody is told of an outage; add a handler, see alerts.md";
+const NO_HAND_OVER: &str = "the visitors of a failed application are not handed over; see hand-over.md";

@@ -1,0 +1,104 @@
+//! Runs `doctor` with the new program, handlers and files, which all lie beside the ones in use.
+
+use serde::Deserialize;
+
+use super::server::{self, INSTALLED, Server, UNPACKED};
+use super::terminal::say;
+use crate::encoding::json;
+use crate::tools::setup::doctor::{Test, Verdict};
+
+/// What `doctor --json` has said.
+pub struct Findings(pub Vec<Finding>);
+
+#[derive(Deserialize)]
+pub struct Finding {
+    pub verdict: Verdict,
+    pub test: Test,
+    pub name: String,
+    /// It is set if the text says what a handler would change.
+    pub app: String,
+    pub text: String,
+    advice: String,
+}
+
+impl Findings {
+    /// What the running daemon finds broken already does not hold up a change.
+    pub fn of_doctor(server: &mut Server) -> Result<Self, String> {
+        server.shell.run("listen; stop_listening")?;
+
+        let apps = server.status.iter().flat_map(|status| &status.apps);
+        let broken = apps.filter(|app| app.checks.iter().any(|check| check.last_passed == Some(false)));
+        let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken.map(|app| &*app.name)));
+        let Self(mut findings) = Self::read(server.shell.call(&call))?;
+
+        for dead in server::peers().iter().filter(|peer| !server::is_running(peer)) {
+            findings.retain(|finding| {
+                !matches!(finding.test, Test::Port | Test::Verify) || finding.name != dead.name
+            });
+        }
+        // The plan says which supervisor a server without one gets.
+        if server.fact("supervisor").is_empty() {
+            findings.retain(|finding| finding.test != Test::Supervisor);
+        }
+        Ok(Self(findings))
+    }
+
+    /// A dry run, or a test message from a handler for alerts.
+    pub fn of_handler(server: &mut Server, name: &str) -> Result<Self, String> {
+        Self::read(server.shell.call(&["try_handler", name]))
+    }
+
+    fn read(result: Result<String, String>) -> Result<Self, String> {
+        let (Ok(said) | Err(said)) = &result;
+        let said = said.replace(UNPACKED, INSTALLED);
+        let findings = Self(said.lines().filter_map(|line| json::read(line).ok()).collect());
+
+        if result.is_err() && findings.failures().next().is_none() {
+            return Err(format!(
+                "the tests did not finish: {}",
+                said.lines().next_back().unwrap_or_default()
+            ));
+        }
+        Ok(findings)
+    }
+
+    pub fn failures(&self) -> impl Iterator<Item = &Finding> {
+        self.0.iter().filter(|finding| finding.verdict == Verdict::Fail)
+    }
+
+    /// Makes it a failure that an address neither is on this server nor answers.
+    pub fn distrust_address(&mut self) {
+        for finding in self.0.iter_mut().filter(|finding| finding.test == Test::Address) {
+            finding.verdict = Verdict::Fail;
+            finding.advice = "If it does lead here, confirm this server's name with --node.".into();
+        }
+    }
+
+    pub fn reaches_a_web_port(&self) -> bool {
+        self.0.iter().any(|finding| (finding.test, finding.verdict) == (Test::Verify, Verdict::Ok))
+    }
+
+    /// The other servers whose picored answers.
+    pub fn running_peers(&self) -> Vec<String> {
+        let answered =
+            self.0.iter().filter(|finding| (finding.test, finding.verdict) == (Test::Port, Verdict::Ok));
+        answered.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()).collect()
+    }
+
+    /// Prints what has not passed. `picored doctor` has the rest.
+    pub fn show(&self) {
+        for Finding { verdict, test, name, text, advice, .. } in
+            self.0.iter().filter(|one| one.app.is_empty())
+        {
+            let word = match verdict {
+                Verdict::Ok => continue,
+                Verdict::Note => "note",
+                Verdict::Fail => "FAIL",
+            };
+            say(&format!("  {word}  {}: {text}", format!("{test} {name}").trim()));
+            if !advice.is_empty() {
+                say(&format!("        {advice}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! What `install` can find out before it asks.
+
+use core::net::{IpAddr, Ipv6Addr};
+use core::time::Duration;
+
+use crate::config::address::{is_private, plain_name};
+use crate::driver::net::advertise;
+use crate::tools::lookup::{Client, Kinds};
+use crate::tools::web::hand_over::WebServers;
+
+const DNS_TIME_MAX: Duration = Duration::from_secs(8);
+/// How the host names of a provider's name servers end.
+const NAME_SERVERS: [(&str, &str); 7] = [
+    (".ns.cloudflare.com", "cloudflare"),
+    (".desec.io", "desec"),
+    (".desec.org", "desec"),
+    (".digitalocean.com", "digitalocean"),
+    (".gandi.net", "gandi"),
+    (".ns.hetzner.com", "hetzner"),
+    (".ns.hetzner.de", "hetzner"),
+];
+
+/// What public DNS says about a site.
+#[derive(Default)]
+pub struct Zone {
+    pub addresses: Vec<IpAddr>,
+    pub provider: &'static str,
+    pub name_server: String,
+}
+
+impl Zone {
+    pub fn of(name: &str) -> Self {
+        let Some(answer) = Client::for_time(DNS_TIME_MAX).public_records(name, Kinds { a: true, aaaa: true })
+        else {
+            return Self::default();
+        };
+        let is_used = |end| answer.name_servers().any(|(host, _)| host.trim_end_matches('.').ends_with(end));
+        Self {
+            addresses: answer.addresses.iter().filter_map(|addr| addr.parse().ok()).collect(),
+            provider: NAME_SERVERS.into_iter().find(|(end, _)| is_used(*end)).unwrap_or_default().1,
+            name_server: answer.name_servers().next().map(|(_, addr)| addr.to_string()).unwrap_or_default(),
+        }
+    }
+
+    /// This machine's addresses that DNS has, or else its public one. It is empty behind NAT.
+    pub fn own_server(&self, host_name: &str) -> String {
+        let mut own = advertise::interface_addresses();
+        own.retain(|addr| self.addresses.contains(addr));
+        own.sort_by_key(IpAddr::is_ipv6);
+        if own.is_empty() {
+            own.extend(own_address().filter(|addr| !is_private(*addr)));
+        }
+
+        let addrs = Vec::from_iter(own.iter().map(ToString::to_string)).join("+");
+        match host_name.split('.').next().filter(|name| *name != "localhost" && plain_name(name).is_ok()) {
+            Some(name) if !own.is_empty() => format!("{name}={addrs}"),
+            _ => addrs,
+        }
+    }
+
+    /// Without this server among them, the name's addresses may be a proxy's or an old host's.
+    pub fn other_servers(&self, own: &[IpAddr]) -> String {
+        if !own.iter().any(|addr| self.addresses.contains(addr)) {
+            return String::new();
+        }
+        let others = self.addresses.iter().filter(|addr| !own.contains(addr));
+        let (first, second): (Vec<&IpAddr>, _) = others.partition(|addr| addr.is_ipv4() == own[0].is_ipv4());
+
+        // With more servers, DNS does not tell which addresses belong together.
+        match (&first[..], &second[..]) {
+            ([first], [second]) if own.len() > 1 => format!("{first}+{second}"),
+            _ => Vec::from_iter(first.iter().map(ToString::to_string)).join(", "),
+        }
+    }
+}
+
+pub fn own_address() -> Option<IpAddr> {
+    advertise::default_advertise((Ipv6Addr::UNSPECIFIED, 0).into()).map(|addr| addr.ip())
+}
+
+/// The web server's first name. If it has that both with and without www, both are the site's.
+pub fn site() -> String {
+    let names = WebServers::read().site_names();
+    let Some(first) = names.first() else { return String::new() };
+
+    let bare = first.strip_prefix("www.").unwrap_or(first);
+    Vec::from_iter([format!("www.{bare}"), bare.into()].into_iter().filter(|name| names.contains(name)))
+        .join(" ")
+}

@@ -1,0 +1,311 @@
+//! Asks for what `init` takes as options, and tests each answer at once. One that fails is asked for again.
+
+use core::net::Ipv4Addr;
+use std::net::TcpStream;
+
+use super::preflight::Findings;
+use super::proposals::{self, Zone};
+use super::server::{CONFIG, Server};
+use super::terminal::{ask, ask_secret, say};
+use super::{identity, setup_folder, wanted};
+use crate::check::attempt::{HttpTarget, Target};
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::limits::PING_TIME_MAX;
+use crate::tools::lookup;
+use crate::tools::release::visit::site::{TIMEOUT, health_pages};
+use crate::tools::setup::doctor::pages;
+use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
+use crate::tools::web::includes::Files;
+
+const NONE: &str = "none";
+pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
+    in DNS, and add the line that it prints to its web server. Get the certificate on the new server, and then install there.";
+
+/// The outer error ends the questions. The inner one says what is wrong with an answer.
+type Tested = Result<Result<(), String>, String>;
+
+struct Interview<'a> {
+    server: &'a mut Server,
+    /// The answers so far, with stand-ins for the later ones.
+    options: init::Options,
+    dns_secrets: String,
+    zone: Zone,
+}
+
+/// Writes the setup folder, and returns this server's name in its file.
+pub fn run(server: &mut Server) -> Result<String, String> {
+    say("Enter takes the answer in brackets. Nothing is installed before the last question.");
+    let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
+    let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
+    let options = init::Options { nodes, dns: Some("cloudflare".into()), ..init::Options::default() };
+    let mut interview = Interview { server, options, dns_secrets: String::new(), zone: Zone::default() };
+
+    for question in [
+        Interview::site,
+        Interview::text,
+        Interview::servers,
+        Interview::primary,
+        Interview::dns,
+        Interview::alerts,
+    ] {
+        while let Err(why) = question(&mut interview)? {
+            say(&format!("  FAIL  {why}"));
+        }
+    }
+
+    setup_folder::write(&interview.files()?)?;
+    say(&format!(
+        "\nYour answers are in the folder {}. It has secrets. Delete it once all servers run, or to be asked again.",
+        setup_folder::FOLDER
+    ));
+    Ok(interview.options.nodes.swap_remove(0).name)
+}
+
+impl Interview<'_> {
+    fn site(&mut self) -> Tested {
+        say("\nName your site, or give the URL of its health page. Add its other names after a space.");
+        let answer = ask("Site", &proposals::site())?;
+        self.options.names =
+            answer.split_whitespace().map(|name| name.trim_end_matches(',').into()).collect();
+        if self.options.names.is_empty() {
+            return Ok(Err("write a name, such as www.example.com".into()));
+        }
+
+        Ok(self.config().and_then(|config| {
+            check_site(&config).map_err(|why| {
+                format!("{why}\n        It must answer 2xx on this server. For a site without TLS, write http://NAME.")
+            })?;
+            self.zone = Zone::of(&lookup::managed(&config)[0].name);
+            Ok(())
+        }))
+    }
+
+    fn text(&mut self) -> Tested {
+        self.options.body_contains = None;
+        let Some(proposal) = pages::text_to_require(&self.config()?.agent.apps[0].check) else {
+            return Ok(Ok(()));
+        };
+
+        say("\nA broken page can have status 200, so the check can look for a text at the page's end.");
+        let answer = ask("Text, or none", proposal.unwrap_or(NONE))?;
+        if answer.eq_ignore_ascii_case(NONE) {
+            return Ok(Ok(()));
+        }
+        self.options.body_contains = Some(answer);
+        Ok(self.config().and_then(|config| check_site(&config)))
+    }
+
+    fn servers(&mut self) -> Tested {
+        say(
+            "\nGive each server's public address. Write par1=198.51.100.7 to name it, and add +2001:db8::7 for IPv6.",
+        );
+        let own = ask("This server", &self.zone.own_server(self.server.fact("host_name")))?;
+        let addrs = match parse_servers(&own).as_deref() {
+            Ok([only]) => only.addrs.clone(),
+            Ok(_) => return Ok(Err("give one server here".into())),
+            Err(why) => return Ok(Err(why.clone())),
+        };
+
+        let others = ask("The other servers", &self.zone.other_servers(&addrs))?;
+        Ok(self.test_servers(&format!("{own},{others}")))
+    }
+
+    fn test_servers(&mut self, all: &str) -> Result<(), String> {
+        self.options.nodes = parse_servers(all)?;
+        if self.options.nodes.len() < 2 {
+            return Err("a failover needs a second server".into());
+        }
+
+        let config = self.config()?;
+        identity::find(&config, self.server, Some(&self.options.nodes[0].name), None)
+            .map_err(|_| "this server has an address that you gave for another")?;
+        for other in &config.servers[1..] {
+            test_port(other)?;
+            test_copy(&config, other);
+        }
+        Ok(())
+    }
+
+    fn primary(&mut self) -> Tested {
+        let own = &self.options.nodes[0].name;
+        say(&format!(
+            "\nIf one server has the database or the uploads, name it, such as {own}. The others then only stand by, and refuse writes."
+        ));
+        let answer = ask("Primary, or none", NONE)?;
+        self.options.primary = (!answer.eq_ignore_ascii_case(NONE)).then_some(answer);
+        Ok(self.config().map(drop))
+    }
+
+    fn dns(&mut self) -> Tested {
+        say(
+            "\nWho has the site's DNS? cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
+        );
+        let earlier = self.options.dns.as_deref().filter(|_| !self.dns_secrets.is_empty());
+        let name = ask("DNS provider", earlier.unwrap_or(self.zone.provider))?.to_ascii_lowercase();
+        let Some(provider) = Provider::named(&name).ok().filter(Provider::has_known_secrets) else {
+            return Ok(Err(
+                "name one of those. A rare provider needs a file from `picored init`; see lexicon.md".into(),
+            ));
+        };
+
+        let earlier = self.options.dns_server.as_deref().filter(|_| earlier == Some(&name));
+        self.options.dns_server = match provider.handler {
+            "nsupdate" => Some(ask("Its primary name server", earlier.unwrap_or(&self.zone.name_server))?),
+            "powerdns" => Some(ask("The URL of its API", earlier.unwrap_or_default())?),
+            _ => None,
+        };
+        self.options.ttl = self.options.dns_server.is_some().then_some(30);
+
+        say(&format!("picored needs {}.", provider.source));
+        if provider.handler == "nsupdate" {
+            say("For another key, write ALGORITHM:NAME:SECRET.");
+        }
+        self.dns_secrets.clear();
+        for (variable, form) in provider.secrets.lines().filter_map(|line| line.trim().split_once('=')) {
+            self.dns_secrets += &secret_line(variable, form, &ask_secret(variable)?);
+        }
+
+        self.options.dns = Some(name);
+        Ok(self.test_handler("dns").map(|()| say("  ok    the provider accepts it")))
+    }
+
+    fn alerts(&mut self) -> Tested {
+        say(
+            "\nAlerts go to a mail address, which needs sendmail, or to the URL of a chat such as ntfy, Slack or Discord.",
+        );
+        let answer = ask("Alerts, or none", "")?;
+        self.options.mail.clear();
+        self.options.chat = None;
+
+        let handler = if answer.eq_ignore_ascii_case(NONE) {
+            return Ok(Ok(()));
+        } else if answer.contains("://") {
+            let chat = self.options.chat.insert(Chat::new(&answer));
+            if let Some(warning) = chat.warning() {
+                say(warning);
+            }
+            "chat"
+        } else if answer.contains('@') {
+            self.options.mail = list(&answer).map(String::from).collect();
+            "mail"
+        } else {
+            return Ok(Err("write a mail address, a URL such as https://ntfy.sh/TOPIC, or none".into()));
+        };
+        Ok(self.test_handler(handler).map(|()| say("  ok    sent a test alert; check that it arrives")))
+    }
+
+    fn test_handler(&mut self, name: &str) -> Result<(), String> {
+        self.config()?;
+        self.server.stage_for_tests(self.files()?)?;
+        match Findings::of_handler(self.server, name)?.failures().next() {
+            Some(failure) => Err(failure.text.clone()),
+            None => Ok(()),
+        }
+    }
+
+    fn files(&self) -> Result<Files, String> {
+        let mut files = Files::new();
+        files.insert(CONFIG.into(), init::text(&self.options)?);
+        files.insert(DNS_SECRETS.into(), self.dns_secrets.clone());
+        files.extend(self.options.chat.as_ref().map(|chat| (CHAT_SECRETS.into(), chat.secrets())));
+        Ok(files)
+    }
+
+    fn config(&self) -> Result<Config, String> {
+        let files = self.files()?;
+        wanted::parse(CONFIG.as_ref(), &files[CONFIG], &self.options.nodes[0].name, &mut |path| {
+            Ok(files[path].clone())
+        })
+    }
+}
+
+fn check_site(config: &Config) -> Result<(), String> {
+    let check = &config.agent.apps[0].check.checks[0];
+    let outcome = blocking::attempt(&check.target, check.timeout);
+    let text = format!("{}: {}", check.target, outcome.text());
+    if !outcome.passed() {
+        return Err(text);
+    }
+    say(&format!("  ok    {text}"));
+    Ok(())
+}
+
+/// Answering the questions on a second server would found a second cluster, with another key.
+fn test_port(other: &crate::config::Server) -> Result<(), String> {
+    let Some(addr) = other.gossip else { return Ok(()) };
+    match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
+        Ok(_) => {
+            return Err(format!(
+                "{addr} answers, so picored runs there already. All servers need the same file: press Control-C, copy \
+                 that server's folder {} here, and install again",
+                setup_folder::FOLDER
+            ));
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {}
+        Err(_) => say(&format!(
+            "  note  {addr} does not answer. Check the address, and open that port for TCP and UDP between the servers."
+        )),
+    }
+    Ok(())
+}
+
+/// A failure is only a note, because that server is published only once its own check passes.
+fn test_copy(config: &Config, other: &crate::config::Server) {
+    for (request, &addr) in health_pages(&config.agent.apps[0].check).zip(&other.addrs) {
+        let mut request = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
+        request.addr.set_ip(addr);
+
+        let outcome = blocking::attempt(&Target::Http(request.into()), TIMEOUT);
+        if outcome.passed() {
+            say(&format!("  ok    {} serves the site", other.name));
+        } else {
+            say(&format!("  note  {} does not serve the site yet: {}", other.name, outcome.text()));
+            say(&format!("        {CERTIFICATE_ADVICE}"));
+        }
+    }
+}
+
+fn list(answer: &str) -> impl Iterator<Item = &str> {
+    answer.split([',', ' ', '\t']).filter(|item| !item.is_empty())
+}
+
+/// A server without a name gets the first free one of `server1`, `server2` and so on, from its position.
+fn parse_servers(answer: &str) -> Result<Vec<nodes::Node>, String> {
+    let mut entries = Vec::from_iter(list(answer).map(String::from));
+    for position in 0..entries.len() {
+        let is_free = |name: &String| entries.iter().all(|entry| !entry.starts_with(name));
+        let free = (position + 1..).map(|number| format!("server{number}=")).find(is_free);
+        if !entries[position].contains('=') {
+            entries[position].insert_str(0, &free.unwrap_or_default());
+        }
+    }
+    nodes::read(&entries)
+}
+
+/// `form` is the value with a placeholder at its end. People paste the secret alone, the whole value, or the whole line.
+fn secret_line(variable: &str, form: &str, answer: &str) -> String {
+    let value = answer.strip_prefix(&format!("{variable}=")).unwrap_or(answer).trim_matches('"');
+    match form.rsplit_once(':') {
+        Some((key, _)) if !value.contains(':') => format!("{variable}={key}:{value}\n"),
+        _ => format!("{variable}={value}\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_without_a_name_gets_a_free_one() {
+        let nodes = parse_servers("server2=192.0.2.1, 192.0.2.2+2001:db8::2 192.0.2.3,").unwrap();
+        assert_eq!(Vec::from_iter(nodes.iter().map(|node| &*node.name)), ["server2", "server3", "server4"]);
+    }
+
+    #[test]
+    fn a_secret_may_be_pasted_in_any_form() {
+        for answer in ["YQ==", "\"YQ==\"", "hmac:key:YQ==", "TSIG=hmac:key:YQ=="] {
+            assert_eq!(secret_line("TSIG", "hmac:key:SECRET", answer), "TSIG=hmac:key:YQ==\n");
+        }
+    }
+}

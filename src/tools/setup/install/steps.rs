@@ -1,0 +1,324 @@
+//! One install: read the file, test, ask, change the server, and check the result.
+
+use std::path::{Path, PathBuf};
+
+use super::preflight::Findings;
+use super::questions::{self, CERTIFICATE_ADVICE};
+use super::server::{self, CONFIG, Server};
+use super::shell::command_line;
+use super::sources::Sources;
+use super::terminal::{self, say};
+use super::wanted::Wanted;
+use super::web::WebUpdate;
+use super::{outcome, reach, setup_folder};
+use crate::delivery::Mode;
+use crate::driver::disk::files;
+use crate::text::alike;
+use crate::tools::lookup::providers;
+use crate::tools::setup::doctor::Test;
+use crate::tools::setup::records;
+
+/// Another file may lack an edit that was made to the installed one.
+const EARLIER: &str = "/etc/picored/picored.json.old";
+
+#[derive(Debug, PartialEq)]
+pub struct Options {
+    pub file: Option<PathBuf>,
+    pub is_confirmed: bool,
+    pub node: Option<String>,
+}
+
+/// Why an install has not succeeded.
+pub enum Stop {
+    /// The server is as it was.
+    Unchanged(String),
+    /// The server has changed, and the operator has something to do.
+    Unfinished(String),
+}
+
+impl From<String> for Stop {
+    fn from(why: String) -> Self {
+        Self::Unchanged(why)
+    }
+}
+
+struct Install<'a> {
+    options: &'a Options,
+    server: Server,
+    path: PathBuf,
+    wanted: Wanted,
+    web: WebUpdate,
+    /// The one to set up, or empty.
+    supervisor: String,
+    /// The handlers for alerts that are new here.
+    untested_alerts: Vec<String>,
+}
+
+pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
+    let mut install = Install::prepare(options, sources)?;
+    let findings = install.test()?;
+
+    install.show_plan(&findings);
+    install.confirm("Go live?")?;
+    install.change()?;
+    say("picored runs with the new files.");
+    install.check_result(&findings).map_err(|why| Stop::Unfinished(format!("it is installed, but {why}")))
+}
+
+impl<'a> Install<'a> {
+    fn prepare(options: &'a Options, sources: Sources) -> Result<Self, String> {
+        let mut server = Server::survey(sources)?;
+        let supervisor = server.new_supervisor()?;
+        let found = find_file(options)?;
+        server.unpack(sources)?;
+
+        let answered = if found.is_none() { Some(questions::run(&mut server)?) } else { None };
+        let path = found.unwrap_or_else(setup_folder::file);
+        let wanted = Wanted::read(&path, &server, answered.as_deref().or(options.node.as_deref()))
+            .map_err(|why| about(&path, &why))?;
+        wanted.refuse_other_cluster()?;
+        let untested_alerts = if answered.is_some() { Vec::new() } else { new_alerts(&wanted, &server) };
+
+        say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
+        server.stage_for_tests(wanted.files.clone())?;
+        let web = WebUpdate::plan(&mut server.shell, &wanted.config)?;
+        Ok(Self { options, server, path, wanted, web, supervisor, untested_alerts })
+    }
+
+    fn test(&mut self) -> Result<Findings, Stop> {
+        if let Some(folder) = self.page_folder() {
+            self.server.shell.call(&["test_page_folder", &folder])?;
+        }
+        let mut findings = Findings::of_doctor(&mut self.server)?;
+        if self.options.node.is_none() && self.has_new_address() {
+            findings.distrust_address();
+        }
+        findings.show();
+        if findings.failures().next().is_none() {
+            say("All tests have passed.");
+            return Ok(findings);
+        }
+
+        if findings.failures().any(|failure| matches!(failure.test, Test::Check | Test::Name)) {
+            if self.web.is_awaited(&mut self.server.shell) {
+                self.write_web_files_ahead()?;
+                let next = "only the web server's files are written. Start or reload it, and install again";
+                return Err(Stop::Unfinished(next.into()));
+            }
+            if self.server.file.is_none() && !self.web.renews() {
+                say(CERTIFICATE_ADVICE);
+            }
+        }
+        Err(Stop::Unchanged(about(&self.path, "a test failed. Correct what FAIL says, and install again")))
+    }
+
+    fn has_new_address(&self) -> bool {
+        let Some(status) = &self.server.status else { return true };
+        self.wanted.config.advertise.is_some_and(|addr| addr.to_string() != status.address)
+    }
+
+    fn write_web_files_ahead(&mut self) -> Result<(), String> {
+        say("\nThe web server includes picored's files, and cannot start without them.");
+        self.confirm("Write them?")?;
+
+        self.server.shell.begin_changes();
+        let apply = self.web.stage(&mut self.server.shell)?;
+        if let Err(why) = self.server.shell.run(&apply) {
+            say(&why);
+        }
+        Ok(())
+    }
+
+    fn show_plan(&mut self, findings: &Findings) {
+        say("\nWhat would change:");
+        for finding in findings.0.iter().filter(|finding| !finding.app.is_empty()) {
+            say(&format!("  {} {}", finding.name, finding.text));
+        }
+        for step in self.steps() {
+            say(&format!("  {step}"));
+        }
+        if self.server.status.is_none()
+            && findings.running_peers().is_empty()
+            && self.wanted.config.servers.len() > 1
+        {
+            say(
+                "A new cluster changes DNS only once all servers have joined, and adds only those whose site works.",
+            );
+        }
+        for advice in records::look_up(&self.wanted.config).iter().flat_map(|record| &record.advice) {
+            say(&format!("Note: {advice}"));
+        }
+    }
+
+    fn steps(&mut self) -> Vec<String> {
+        let version = env!("CARGO_PKG_VERSION");
+        let mut steps = Vec::new();
+        if !self.server.has_this_program() {
+            steps.push(match self.server.shell.call(&["ask", "--version"]) {
+                Ok(old) => format!("replace {old} with this build of {version}"),
+                Err(_) => format!("install picored {version} in {}", self.server.prefix()),
+            });
+        }
+
+        steps.extend(self.wanted.changes(&self.server).iter().map(|change| format!("write {change}")));
+        steps.extend(self.wanted.retired.iter().map(|name| format!("retire {name}, which is down")));
+        steps.extend(self.web.steps());
+        if !self.supervisor.is_empty() {
+            steps.push(format!("let {} supervise picored", self.supervisor));
+        }
+        steps.push(if self.server.status.is_some() { "reload picored" } else { "start picored" }.into());
+        steps
+    }
+
+    fn confirm(&self, question: &str) -> Result<(), String> {
+        if self.options.is_confirmed { Ok(()) } else { terminal::confirm(question) }
+    }
+
+    /// After an error before `go_live` has ended, the shell takes everything back.
+    fn change(&mut self) -> Result<(), Stop> {
+        if server::installed_file() != self.server.file {
+            return Err(Stop::Unchanged(format!("{CONFIG} was edited during the tests; install again")));
+        }
+
+        let mut files = self.wanted.files.clone();
+        let earlier = self.server.file.clone().filter(|text| *text != files[CONFIG]);
+        files.extend(earlier.map(|text| (EARLIER.into(), text)));
+        self.server.stage(&files)?;
+
+        let paths = Vec::from_iter(files.keys().map(String::as_str));
+        let (prefix, page_folder) = (self.server.prefix(), self.page_folder());
+        let shell = &mut self.server.shell;
+        shell.begin_changes();
+        shell.call(&[&["remember", &prefix], &paths[..]].concat())?;
+
+        let apply_web_files = self.web.stage(shell)?;
+        if !self.server.is_package {
+            say(&shell.call(&["run_installer", &self.supervisor, "--prefix", &format!("{prefix}/")])?);
+        }
+        if let Some(folder) = page_folder {
+            shell.call(&["make_page_folder", &folder])?;
+        }
+
+        // One step, so that no interruption comes between the two.
+        let go_live = command_line(&[&["go_live", &self.supervisor], &paths[..]].concat());
+        match shell.run(&format!("{go_live}; {apply_web_files}")) {
+            Ok(_) => Ok(()),
+            Err(why) if shell.call(&["is_live"]).is_ok() => Err(Stop::Unfinished(format!(
+                "it is installed, but {why}\nRepair that web server, and install again."
+            ))),
+            Err(why) => Err(Stop::Unchanged(why)),
+        }
+    }
+
+    fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
+        let config = &self.wanted.config;
+        let mut result = outcome::join(&mut self.server, &self.wanted, &findings.running_peers());
+        let absent = outcome::absent(config);
+        if self.server.status.is_none() && absent.is_empty() && findings.reaches_a_web_port() {
+            reach::withdraw_if_blocked(&mut self.server, config)?;
+        }
+        for handler in &self.untested_alerts {
+            result = result.and(outcome::send_test_alert(&mut self.server, handler));
+        }
+
+        if absent.is_empty() {
+            result = result.and(outcome::publish(&mut self.server, config));
+            outcome::show_status();
+        }
+        self.web.report(&mut self.server.shell);
+        if !absent.is_empty() {
+            self.show_next_servers(&absent);
+        }
+        result
+    }
+
+    fn show_next_servers(&mut self, absent: &[String]) {
+        let config = &self.wanted.config;
+        say(&format!("\n{} is running, and waits for {}.", config.agent.membership.node, alike::few(absent)));
+        say("If picored runs there already, check the address, and the ports that `picored doctor` names.");
+        say(&format!("To correct a mistake, edit {0}, and run `picored install {0}`.", self.path.display()));
+
+        if self.path == setup_folder::file() {
+            setup_folder::show_commands(
+                config,
+                absent,
+                self.server.shell.call(&["pidof", "dropbear"]).is_ok(),
+            );
+        } else {
+            say(
+                "Next, copy the program, the file and its secrets to each other server, and install them there.",
+            );
+        }
+    }
+
+    fn page_folder(&self) -> Option<String> {
+        self.wanted.settings()["status_page"]["folder"].as_str().map(String::from)
+    }
+}
+
+/// An edit to the installed files is the operator's, so `install` cannot take it back.
+fn about(path: &Path, fault: &str) -> String {
+    if path != Path::new(CONFIG) {
+        return fault.into();
+    }
+    format!(
+        "{fault}\nThese are the live files. If your edit is the cause, undo it now, or the next failover may fail."
+    )
+}
+
+/// `None` if there is no file, and the operator can be asked.
+fn find_file(options: &Options) -> Result<Option<PathBuf>, String> {
+    if let Some(named) = &options.file {
+        let path = if named.is_dir() { named.join("picored.json") } else { named.clone() };
+        if path.canonicalize().is_ok_and(|real| real == Path::new(&format!("{CONFIG}.new"))) {
+            return Err(format!("install needs the name {CONFIG}.new for itself; rename that file"));
+        }
+        return Ok(Some(path));
+    }
+    if Path::new(CONFIG).exists() && !prefers_setup_folder(options) {
+        return Ok(Some(CONFIG.into()));
+    }
+    if setup_folder::exists()? {
+        say(&format!(
+            "The folder {} has your answers and secrets. Delete it here once all servers run.",
+            setup_folder::FOLDER
+        ));
+        setup_folder::protect();
+        return Ok(Some(setup_folder::file()));
+    }
+    if !terminal::exists() {
+        return Err(
+            "there is no file to install, and no terminal to ask at. Use `ssh -t`, or name a file".into()
+        );
+    }
+    Ok(None)
+}
+
+/// The operator may have corrected his answers there, or copied the folder from another server.
+fn prefers_setup_folder(options: &Options) -> bool {
+    if !setup_folder::is_newer_than(CONFIG) {
+        return false;
+    }
+    say(&format!(
+        "The folder {0} is newer than {CONFIG}. `picored install {0}` takes it.",
+        setup_folder::FOLDER
+    ));
+    !options.is_confirmed && terminal::exists() && terminal::confirm("Take it now?").is_ok()
+}
+
+/// The shipped handlers for alerts that the running daemon lacks, or that get other settings.
+fn new_alerts(wanted: &Wanted, server: &Server) -> Vec<String> {
+    let old = files::load(CONFIG.as_ref()).map(|config| config.agent.handlers).unwrap_or_default();
+    let running = || server.status.iter().flat_map(|status| &status.handlers);
+
+    let mut names = Vec::new();
+    for handler in wanted.config.agent.handlers.iter().filter(|handler| handler.mode == Mode::Event) {
+        let is_shipped = ["mail", "webhook"].contains(&providers::name(handler));
+        let is_known = running().any(|known| *known.name == *handler.name)
+            && old.iter().any(|known| known.run == handler.run && known.env == handler.env);
+        if is_shipped && !is_known {
+            names.push(handler.name.to_string());
+        }
+    }
+    names
+}

@@ -1,0 +1,172 @@
+//! Keeps the files that this server's web server includes current, and tests them.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::server::CONFIG;
+use super::shell::{Shell, command_line};
+use super::terminal::say;
+use crate::config::Config;
+use crate::encoding::json;
+use crate::safety::hand_over::Protection;
+use crate::tools::setup::doctor::renewals;
+use crate::tools::web::hand_over::proof::Tester;
+use crate::tools::web::hand_over::{self, Survey};
+use crate::tools::web::includes::{self, Files, Renewals, relay};
+
+/// nginx and Apache finish a reload after the command has returned.
+const RELOAD_TIME: Duration = Duration::from_secs(1);
+const FAULTS_SHOWN_MAX: usize = 6;
+
+pub struct WebUpdate {
+    sites: Option<Survey>,
+    renewals: Renewals,
+    changed: Files,
+    /// The running web servers that include one of those.
+    reloads: Vec<String>,
+    /// A new file for the `http` block of nginx, or empty.
+    pools_file: String,
+}
+
+/// The part of `__renewals` with the result of its test.
+#[derive(Default, Deserialize)]
+struct RelayTest {
+    faults: Vec<renewals::Fault>,
+}
+
+impl WebUpdate {
+    /// Needs the staged file, and changes nothing.
+    pub fn plan(shell: &mut Shell, config: &Config) -> Result<Self, String> {
+        let sites = hand_over::survey(config);
+        let renewals = json::read(&renewals::list(format!("{CONFIG}.new").as_ref())?).unwrap_or_default();
+        let mut changed = includes::alone(&renewals, sites.as_ref());
+        changed.retain(|path, text| fs::read_to_string(path).ok().as_ref() != Some(text));
+
+        let pools_file = sites.as_ref().and_then(|sites| sites.pools_file.as_ref()?.to_str());
+        let pools_file = pools_file.filter(|file| shell.call(&["may_add_pools", file]).is_ok());
+        let pools_file = pools_file.unwrap_or_default().to_owned();
+        let mut update = Self { sites, renewals, changed, reloads: Vec::new(), pools_file };
+
+        if !update.folders().is_empty() {
+            let users = shell.call(&[vec!["relay_users"], update.folders()].concat())?;
+            update.reloads = users.lines().map(String::from).collect();
+        }
+        if !update.pools_file.is_empty() && !update.reloads.contains(&"nginx".into()) {
+            update.reloads.push("nginx".into());
+        }
+        Ok(update)
+    }
+
+    fn folders(&self) -> Vec<&'static str> {
+        let has_change = |folder: &&str| self.changed.keys().any(|path| path.starts_with(folder));
+        [hand_over::FOLDER, relay::FOLDER].into_iter().filter(has_change).collect()
+    }
+
+    /// The lines for the plan.
+    pub fn steps(&self) -> Vec<String> {
+        let mut paths = self.folders();
+        paths.extend(Some(&*self.pools_file).filter(|file| !file.is_empty()));
+
+        let write = (!paths.is_empty()).then(|| format!("write {} for the web server", paths.join(", ")));
+        write.into_iter().chain(self.reloads.iter().map(|name| format!("test and reload {name}"))).collect()
+    }
+
+    /// A web server whose configuration was copied from another server cannot start without the files.
+    pub fn is_awaited(&self, shell: &mut Shell) -> bool {
+        let mut missing = self.folders().into_iter().filter(|folder| !Path::new(folder).exists());
+        missing.any(|folder| shell.call(&["is_included", folder]).is_ok())
+    }
+
+    /// Stages the files, and returns the commands that put them into effect.
+    pub fn stage(&self, shell: &mut Shell) -> Result<String, String> {
+        if let Some(Survey { plan, .. }) = &self.sites {
+            let folders =
+                [&plan.marks].into_iter().chain(&plan.marks_in_memory).filter_map(|path| path.to_str());
+            shell.call(&Vec::from_iter(["make_marks"].into_iter().chain(folders)))?;
+        }
+        for (path, text) in &self.changed {
+            shell.stage("stage_web_file", path, text)?;
+        }
+
+        let reloads = self.reloads.join(" ");
+        let mut apply = vec!["apply_relay", &reloads, &self.pools_file];
+        apply.extend(self.changed.keys().map(String::as_str));
+
+        let mut commands = command_line(&apply);
+        if self.folders().contains(&relay::FOLDER) {
+            commands += &format!("; {}", command_line(&["keep_only_token", &self.renewals.token]));
+        }
+        Ok(commands)
+    }
+
+    /// Whether this server renews a certificate over HTTP.
+    pub fn renews(&self) -> bool {
+        self.renewals.is_needed && !self.renewals.renewals.is_empty()
+    }
+
+    /// Tests the hand-over and the relay with real requests, and says what is left to do.
+    pub fn report(&self, shell: &mut Shell) {
+        let Some(Survey { plan, lines, .. }) = &self.sites else { return };
+        if !self.reloads.is_empty() {
+            std::thread::sleep(RELOAD_TIME);
+        }
+
+        let mut tester = Tester::new(plan);
+        let proofs = Vec::from_iter(plan.sites.iter().map(|site| tester.test(site)));
+        let (off, in_use): (Vec<_>, Vec<_>) =
+            proofs.iter().partition(|proof| proof.protection == Protection::Off);
+
+        // The operator is told now, so a line that he has removed is no alarm. The reload starts the daemon's own test.
+        let mut forget = vec!["forget_hand_over", plan.marks.to_str().unwrap_or_default()];
+        forget.extend(off.iter().map(|proof| &*proof.app));
+        let _ = shell.run(&format!("{}; ask reload", command_line(&forget)));
+
+        let faults = Vec::from_iter(in_use.iter().flat_map(|proof| proof.faults.clone()));
+        warn("not every visitor of a failed application would be handed over. See hand-over.md.", &faults);
+        if faults.is_empty() && !in_use.is_empty() {
+            say("The hand-over works: a test request was served by another server.");
+        }
+
+        for notice in BTreeSet::from_iter(proofs.iter().filter_map(|proof| proof.about_writes.as_ref())) {
+            say(notice);
+        }
+
+        if proofs.iter().any(|proof| proof.lacks_line) && !lines.is_empty() {
+            say(
+                "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add one line:",
+            );
+            say(&format!("  {}", lines.join("\n  ")));
+            say("Reload the web server. Once all servers have the line, run `picored install` on each.");
+        } else if self.renews() {
+            report_relay();
+        }
+    }
+}
+
+fn report_relay() {
+    let Ok(Ok(RelayTest { faults })) = renewals::list(CONFIG.as_ref()).map(|text| json::read(&text)) else {
+        return;
+    };
+    let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
+
+    warn(
+        "certificates may fail to renew. Each server needs the line for port 80 too. See certificates.md.",
+        &faults,
+    );
+    if faults.is_empty() {
+        say("Certificates can renew: every server passes the CA's request on to this one.");
+    }
+}
+
+fn warn(heading: &str, faults: &[String]) {
+    if !faults.is_empty() {
+        say(&format!(
+            "\nWARNING: {heading}\n  {}",
+            faults[..faults.len().min(FAULTS_SHOWN_MAX)].join("\n  ")
+        ));
+    }
+}

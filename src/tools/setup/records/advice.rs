@@ -1,0 +1,226 @@
+//! Finds the records that will spoil a failover although picored works.
+
+use crate::collections::sorted_set;
+use crate::membership::Cidr;
+use crate::tools::lookup::Answer;
+use crate::tools::lookup::others::Others;
+
+/// The default of the DNS handlers. Many providers allow no less.
+const TTL_GOOD: u64 = 60;
+const HOW_TO_ADD: &str = "Add it to DNS_NAME in the handler {handler} or to its line in \"sites\", after a space, or \
+    give it to picored init as a further name.";
+
+/// What DNS has for one name. It is a line of `__records`.
+#[derive(Default, serde::Serialize)]
+pub struct Record {
+    pub name: String,
+    /// False for a bare domain, a `www` or a wildcard that no handler has.
+    pub managed: bool,
+    pub handler: String,
+    pub types: String,
+    pub new_ttl: String,
+    /// How long a slow provider's name servers may take to show a change, or 0.
+    pub patience_secs: u64,
+    /// `null` if no server has answered.
+    pub answer: Option<Answer>,
+    #[serde(flatten)]
+    pub others: Others,
+    /// The addresses that the file's servers publish.
+    pub servers: Vec<String>,
+    /// Advice that fits several names stands only with the first.
+    pub advice: Vec<String>,
+}
+
+pub fn add(records: &mut [Record]) {
+    let updated = Vec::from_iter(records.iter().filter(|record| record.managed).map(Record::owner));
+    let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&updated)));
+
+    for (index, own) in warnings.iter().enumerate() {
+        let (earlier, later) = (&warnings[..index], index + 1..warnings.len());
+        for text in own.iter().filter(|text| !earlier.iter().any(|other| other.contains(text))) {
+            let alike = later.clone().filter(|&other| warnings[other].contains(text));
+            let names = Vec::from_iter(alike.map(|other| &*records[other].name)).join(", ");
+            let more = if names.is_empty() { names } else { format!(" The same goes for {names}.") };
+
+            let record = &mut records[index];
+            record
+                .advice
+                .push(text.replace("{name}", &record.name).replace("{handler}", &record.handler) + &more);
+        }
+    }
+}
+
+impl Record {
+    /// The name that has the addresses, after any CNAME.
+    fn owner(&self) -> &str {
+        self.answer.as_ref().and_then(|answer| answer.alias.as_ref()).unwrap_or(&self.name)
+    }
+
+    /// They have `{name}` and `{handler}` left to fill in. `updated` has the names whose addresses the handlers write.
+    fn warnings(&self, updated: &[&str]) -> Vec<String> {
+        let is_proxied = self.answer.as_ref().is_some_and(|answer| answer.is_proxied);
+        let mut found = Vec::new();
+
+        if !self.managed {
+            found.extend(self.of_unlisted_name(updated));
+        } else if !is_proxied {
+            found.extend(self.of_answer());
+            found.extend(self.of_new_ttl());
+        }
+        if updated.contains(&&*self.name) && !is_proxied {
+            found.extend(self.of_other_family());
+        }
+        if let Some(hints) = self.ours(&self.others.hints) {
+            found.push(format!(
+                "The HTTPS record of {{name}} has {hints} as a hint, which gets no failover, so browsers may try a dead \
+                 server. Remove its ipv4hint and ipv6hint."
+            ));
+        }
+        for server in &self.others.mail_servers {
+            found.extend(self.of_mail_server(&server.name, &server.addresses, updated));
+        }
+        found.extend(self.of_spf());
+        found
+    }
+
+    fn of_answer(&self) -> Option<String> {
+        let Some(Answer { ttl, .. }) = self.answer else {
+            return Some(
+                "No name server answers for {name}, so only the handler {handler} can confirm its records."
+                    .into(),
+            );
+        };
+        (ttl > TTL_GOOD).then(|| {
+            format!(
+                "{{name}} has a TTL of {ttl} s, so visitors can keep a dead address for that long. Unless the handler \
+                 changes it, lower it to {TTL_GOOD} s at your DNS provider."
+            )
+        })
+    }
+
+    fn of_new_ttl(&self) -> Option<String> {
+        let ttl: u64 = self.new_ttl.parse().ok().filter(|ttl| *ttl > TTL_GOOD)?;
+        Some(format!("DNS_TTL gives {{name}} a TTL of {ttl} s, which slows a failover by that much."))
+    }
+
+    fn of_unlisted_name(&self, updated: &[&str]) -> Option<String> {
+        if !updated.contains(&self.owner()) {
+            self.ours(&self.answer.as_ref()?.addresses)?;
+            return Some(format!("{{name}} points to these servers too, but has no failover. {HOW_TO_ADD}"));
+        }
+        let text = "{name} fails over too because of a CNAME, but the daemon does not watch its certificate.";
+        (!self.name.starts_with('*')).then(|| format!("{text} {HOW_TO_ADD}"))
+    }
+
+    fn of_other_family(&self) -> Option<String> {
+        let addresses = &self.others.other_family;
+        let (kind, family) = if addresses.first()?.contains(':') { ("AAAA", "IPv6") } else { ("A", "IPv4") };
+        Some(format!(
+            "{{name}} also has {kind} {}, which picored leaves alone, so visitors with {family} get no failover. Delete \
+             that record, or list the servers' {family} addresses in \"nodes\" and remove DNS_TYPES.",
+            listed(addresses.iter())?
+        ))
+    }
+
+    fn of_mail_server(&self, host: &str, addresses: &[String], updated: &[&str]) -> Option<String> {
+        if updated.contains(&host) {
+            return Some(format!(
+                "The MX record of {{name}} points to {host}, so its mail goes to any server that is published. Unless \
+                 all of them take mail, give the mail server a name of its own."
+            ));
+        }
+        let shared = self.ours(addresses)?;
+        Some(format!("The MX record of {{name}} points to {host} at {shared}, which gets no failover."))
+    }
+
+    fn of_spf(&self) -> Option<String> {
+        let spf = self.others.spf.to_ascii_lowercase();
+        let mut networks = Vec::new();
+        for term in spf.split_whitespace() {
+            if let Some(("ip4" | "ip6", network)) = term.trim_start_matches('+').split_once(':') {
+                networks.extend(spf_network(network));
+            }
+        }
+
+        let is_allowed =
+            |addr: &&String| addr.parse().is_ok_and(|ip| networks.iter().any(|net| net.contains(ip)));
+        Some(format!(
+            "The SPF record of {{name}} lists {}, but not {}. If the site sends mail, allow all servers there.",
+            listed(self.servers.iter().filter(is_allowed))?,
+            listed(self.servers.iter().filter(|addr| !is_allowed(addr)))?
+        ))
+    }
+
+    fn ours(&self, addresses: &[String]) -> Option<String> {
+        listed(addresses.iter().filter(|addr| self.servers.contains(addr)))
+    }
+}
+
+/// Unlike in our own file, the address may have bits beyond the prefix.
+fn spf_network(text: &str) -> Option<Cidr> {
+    let (addr, prefix) = text.split_once('/').unwrap_or((text, "128"));
+    Some(Cidr { addr: addr.parse().ok()?, prefix: prefix.parse().ok()? })
+}
+
+fn listed<'a>(addresses: impl Iterator<Item = &'a String>) -> Option<String> {
+    Some(sorted_set(addresses.cloned().collect()).join(", ")).filter(|text| !text.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::lookup::others::MailServer;
+
+    fn record(name: &str, change: impl Fn(&mut Answer)) -> Record {
+        let mut answer = Answer::default();
+        answer.addresses.push("192.0.2.1".into());
+        change(&mut answer);
+        let servers = vec!["192.0.2.1".into(), "192.0.2.2".into()];
+        Record { name: name.into(), managed: true, answer: Some(answer), servers, ..Record::default() }
+    }
+
+    fn advice<const N: usize>(mut records: [Record; N]) -> Vec<String> {
+        add(&mut records);
+        records.into_iter().flat_map(|record| record.advice).collect()
+    }
+
+    #[test]
+    fn many_names_share_one_warning() {
+        let said = advice(["a", "b", "c"].map(|name| record(name, |answer| answer.ttl = 300)));
+        assert!(said.len() == 1 && said[0].starts_with("a has a TTL of 300 s"), "{said:?}");
+        assert!(said[0].ends_with(" The same goes for b, c."));
+    }
+
+    #[test]
+    fn a_proxy_gets_no_advice() {
+        for (is_proxied, count) in [(true, 0), (false, 3)] {
+            let mut record = record("a.test", |answer| (answer.ttl, answer.is_proxied) = (300, is_proxied));
+            record.new_ttl = "300".into();
+            record.others.other_family.push("2001:db8::1".into());
+            assert_eq!(advice([record]).len(), count);
+        }
+    }
+
+    #[test]
+    fn records_of_other_hosts_get_no_advice() {
+        for (spf, count) in [
+            ("v=spf1 ip4:192.0.2.0/24 -all", 0),
+            ("v=spf1 ip4:198.51.100.1 ip6:nonsense -ip4:192.0.2.1", 0),
+            ("v=spf1 +IP4:192.0.2.1/31", 1),
+        ] {
+            let mut record = record("a.test", |_| {});
+            let addresses = vec!["198.51.100.1".into()];
+            record.others.hints = addresses.clone();
+            record.others.mail_servers.push(MailServer { name: "mx.b.test".into(), addresses });
+            record.others.spf = spf.into();
+            assert_eq!(advice([record]).len(), count, "{spf}");
+        }
+    }
+
+    #[test]
+    fn a_cname_has_the_failover_of_its_target() {
+        let www = record("www.a.test", |answer| answer.alias = Some("a.test".into()));
+        let said = advice([record("a.test", |_| {}), Record { managed: false, ..www }]);
+        assert!(said.len() == 1 && said[0].starts_with("www.a.test fails over too"), "{said:?}");
+    }
+}

@@ -1,0 +1,63 @@
+//! `picored __records FILE`: tells `scripts/deploy` what DNS answers for the configured names.
+
+mod advice;
+
+use std::path::Path;
+
+use crate::config::Config;
+use crate::driver::disk::files;
+use crate::encoding::json;
+use crate::tools::lookup::{self, Client, Managed};
+pub use advice::Record;
+
+pub const RECORDS: &str = "__records";
+
+/// Returns a line of JSON for each record.
+pub fn list(path: &Path) -> Result<String, String> {
+    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    Ok(look_up(&config).iter().map(|record| json::text(record) + "\n").collect())
+}
+
+/// Asks for each managed name, and for the names that visitors would try instead.
+pub fn look_up(config: &Config) -> Vec<Record> {
+    let managed = lookup::managed(config);
+    let related = related_names(&managed);
+    let servers: Vec<_> = lookup::server_addresses(config).iter().map(ToString::to_string).collect();
+
+    let mut client = Client::default();
+    let mut records = Vec::new();
+    for (index, name) in managed.iter().chain(&related).enumerate() {
+        records.push(Record {
+            name: name.name.clone(),
+            managed: index < managed.len(),
+            handler: name.handler.name.to_string(),
+            types: lookup::variable(name.handler, "DNS_TYPES").into(),
+            new_ttl: lookup::variable(name.handler, "DNS_TTL").into(),
+            patience_secs: lookup::providers::patience(name.handler).as_secs(),
+            answer: client.look_up(name),
+            others: client.others(name),
+            servers: servers.clone(),
+            advice: Vec::new(),
+        });
+    }
+    advice::add(&mut records);
+    records
+}
+
+/// The domains above the managed names, their `www` and their wildcards, that no handler has.
+fn related_names<'a>(managed: &[Managed<'a>]) -> Vec<Managed<'a>> {
+    let mut related = Vec::new();
+    for own in managed {
+        for domain in lookup::parents(&own.name) {
+            if domain.starts_with("www.") || domain.starts_with('*') {
+                continue;
+            }
+            for name in [domain.into(), format!("www.{domain}"), format!("*.{domain}")] {
+                if managed.iter().chain(&related).all(|known| known.name != name) {
+                    related.push(own.renamed(&name));
+                }
+            }
+        }
+    }
+    related
+}

@@ -1,0 +1,59 @@
+//! The page's files beside `status.json`. They are built in, so they fit the data however picored was installed.
+
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use crate::encoding::hash::Fnv;
+use crate::tools::history_files::{Access, head, replace};
+
+/// Near the start of every version of these files.
+pub const MARK: &str = "picored's status page";
+/// The hash of version 0.4's `index.html` from its third line on. That page has its script inside.
+const INDEX_OF_0_4: u32 = 0xf861_5f2c;
+
+const INDEX: &[u8] = include_bytes!("../../../../etc/status/index.html");
+const SCRIPT: &[u8] = include_bytes!("../../../../etc/status/picored.js");
+const STYLE: &[u8] = include_bytes!("../../../../etc/status/picored.css");
+const ICON: &[u8] = include_bytes!("../../../../etc/status/picored.svg");
+
+/// Writes the files that `index.html` loads, and replaces an unedited copy of version 0.4's page.
+pub fn update(folder: &Path) -> Result<(), String> {
+    for (name, content) in [("picored.js", SCRIPT), ("picored.css", STYLE), ("picored.svg", ICON)] {
+        let path = folder.join(name);
+        if !is_foreign(&path, MARK) && fs::read(&path).unwrap_or_default() != content {
+            write(&path, content)?;
+        }
+    }
+
+    let index = folder.join("index.html");
+    if !index.is_symlink() && is_of_0_4(&index) {
+        write(&index, INDEX)?;
+    }
+    Ok(())
+}
+
+/// An `index.html` that exists may have the operator's edits, and stays.
+pub fn create_index(path: &Path) -> Result<(), String> {
+    if has_content(path) { Ok(()) } else { write(path, INDEX) }
+}
+
+/// Whether somebody else has written this file.
+pub fn is_foreign(path: &Path, mark: &str) -> bool {
+    has_content(path) && !head(path).contains(mark)
+}
+
+/// A power cut can leave a new file empty.
+fn has_content(path: &Path) -> bool {
+    path.metadata().is_ok_and(|metadata| metadata.len() > 0)
+}
+
+fn is_of_0_4(index: &Path) -> bool {
+    let text = fs::read_to_string(index).unwrap_or_default();
+    let body = text.splitn(3, '\n').nth(2).unwrap_or_default();
+    Fnv::start().write(body.as_bytes()).hash() == INDEX_OF_0_4
+}
+
+fn write(path: &Path, content: &[u8]) -> Result<(), String> {
+    replace(path, Access::Public, |out| out.write_all(content))
+}
