@@ -127,7 +127,10 @@ class Deployment:
         apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
         reports = reach.judged(self.examine(self.cluster.skipped | apart), self.must_answer())
 
-        if not self.options.any_page and not preflight.failed_servers(reports):
+        if self.options.any_page:
+            return {name: [line for line in lines if line.test != "newcomer"] for name, lines in reports.items()}
+        # doctor has compared each newcomer over the network. This also works where a firewall admits only a CDN.
+        if not preflight.failed_servers(reports):
             new_apps = {server.name: self.new_apps(server.name) for server in self.servers}
             for name, lines in pages.of_newcomers(self.servers, self.leaving, new_apps).items():
                 reports[name] += lines

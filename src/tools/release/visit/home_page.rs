@@ -2,6 +2,7 @@
 
 use super::assets::{Assets, is_local};
 use super::cache;
+use super::outline::Outline;
 use super::site::{Browser, Caches, Site};
 use crate::limits::HTTP_BODY_MAX;
 use crate::text::shortened;
@@ -32,6 +33,7 @@ pub struct HomePage {
     /// Whether it has `</html>`. `None` for a redirect, and for a page that is too long to tell.
     has_end: Option<bool>,
     has_fatal_error: bool,
+    outline: Outline,
     /// The site's own style sheets and scripts that do not load. Their names may change with each release.
     missing: Vec<String>,
     /// How many more there was no time or no answer for.
@@ -87,6 +89,20 @@ impl HomePage {
         }
     }
 
+    /// Why a server with this page must not share the visitors of one with the `live` page.
+    pub fn mismatch(&self, live: &Self, app: &str) -> Option<Loss> {
+        if self.grade != Grade::Page || live.grade != Grade::Page {
+            return self.loss_since(live, app).filter(|_| self.grade < live.grade);
+        }
+
+        let text = format!(
+            "{} at the home page of {app}, instead of {}",
+            self.outline.describe(),
+            live.outline.describe()
+        );
+        self.outline.is_unlike(&live.outline).then_some(Loss { text, may_be_intended: true })
+    }
+
     fn load(site: &Site<'_>, caches: Caches) -> Self {
         let mut browser = site.browser(caches);
         let page = match browser.open("/") {
@@ -110,6 +126,7 @@ impl HomePage {
             home.has_end =
                 (page.body.len() < HTTP_BODY_MAX).then(|| html.to_ascii_lowercase().contains("</html>"));
             home.has_fatal_error = FATAL_ERRORS.iter().any(|text| html.contains(text));
+            home.outline = Outline::of(&html);
             home.load_assets(&browser, Assets::of(&html));
         }
         home

@@ -3,6 +3,7 @@
 mod assets;
 pub mod cache;
 pub mod home_page;
+mod outline;
 pub mod release;
 pub mod site;
 

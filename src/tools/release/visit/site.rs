@@ -8,7 +8,7 @@ use std::time::Instant;
 use crate::agent::AppConfig;
 use crate::check::attempt::{HttpTarget, Target, Tls};
 use crate::check::{self, redirect};
-use crate::config::Config;
+use crate::config::{Config, Server};
 use crate::driver::os::clock;
 use crate::tools::page::Page;
 
@@ -16,7 +16,7 @@ use crate::tools::page::Page;
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 const REDIRECTS_MAX: usize = 8;
 /// How many other servers a page is compared with.
-const OTHERS_MAX: usize = 3;
+pub const OTHERS_MAX: usize = 3;
 
 pub struct Site<'a> {
     pub app: &'a check::Config,
@@ -45,13 +45,14 @@ impl<'a> Site<'a> {
     pub fn elsewhere(&self, config: &Config) -> Vec<Self> {
         let others = config.servers.iter().filter(|server| *server.name != *config.agent.membership.node);
 
-        let mut sites = Vec::new();
-        for &addr in others.filter_map(|server| server.addresses(&self.app.name).first()).take(OTHERS_MAX) {
-            let mut request = HttpTarget { is_localhost: false, is_published: false, ..self.request.clone() };
-            request.addr.set_ip(addr);
-            sites.push(Self { app: self.app, request });
-        }
-        sites
+        others.filter_map(|server| self.on(server)).take(OTHERS_MAX).collect()
+    }
+
+    /// `None` if that server does not have the site.
+    pub fn on(&self, server: &Server) -> Option<Self> {
+        let mut request = HttpTarget { is_localhost: false, is_published: false, ..self.request.clone() };
+        request.addr.set_ip(*server.addresses(&self.app.name).first()?);
+        Some(Self { app: self.app, request })
     }
 
     /// The same site at the loopback address, if the web server has it there.

@@ -6,6 +6,7 @@ mod hand_over;
 mod handlers;
 mod host;
 mod names;
+mod newcomer;
 pub mod pages;
 mod ports;
 mod promotion;
@@ -74,6 +75,9 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         }
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
+        if options.is_staged {
+            newcomer::test(&mut report, &config, &passed);
+        }
         names::all(&mut report, &config, &passed, options.is_staged);
         let servers = if peers == Peers::Listening { config.servers.len().max(1) } else { 1 };
         handlers::dry_runs(&mut report, &config, Trial { servers, sends: false });

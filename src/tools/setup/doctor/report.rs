@@ -30,6 +30,7 @@ names! {
         Address = "address",
         Check = "check",
         Page = "page",
+        Newcomer = "newcomer",
         Name = "name",
         Handler = "handler",
         Limit = "limit",

@@ -26,6 +26,7 @@ pub struct Options {
     pub file: Option<PathBuf>,
     pub is_confirmed: bool,
     pub node: Option<String>,
+    pub admits_any_page: bool,
 }
 
 /// Why an install has not succeeded.
@@ -92,6 +93,9 @@ impl<'a> Install<'a> {
         let mut findings = Findings::of_doctor(&mut self.server)?;
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
+        }
+        if self.options.admits_any_page {
+            findings.0.retain(|finding| finding.test != Test::Newcomer);
         }
         findings.show();
         if findings.failures().next().is_none() {
