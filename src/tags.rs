@@ -71,6 +71,8 @@ pub enum Name<'a> {
     Door,
     /// Hashes of the settings that all nodes must share.
     Fingerprint,
+    /// Hashes of its `nodes`, its checks and its alerts.
+    Setup,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
     /// It differs between a member's processes, and so tells a server that was off from one that only paused.
@@ -104,6 +106,7 @@ impl<'a> Name<'a> {
             Run,
             MaintEnd,
             Fingerprint,
+            Setup,
             RetestHash,
             Door,
             Long,
@@ -171,6 +174,7 @@ impl<'a> Name<'a> {
             Self::Disk => ("t.disk", ""),
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
+            Self::Setup => ("t.setup", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
@@ -385,6 +389,7 @@ mod tests {
             (Name::MaintEnd, "t.end"),
             (Name::Retest("dns"), "w.h.dns"),
             (Name::Fingerprint, "t.file"),
+            (Name::Setup, "t.setup"),
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Run, "t.run"),

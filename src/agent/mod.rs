@@ -35,6 +35,8 @@ use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
 use inputs::own_addresses::OwnAddresses;
 use inputs::own_app::OwnApp;
+pub use inputs::setup::Setup;
+use inputs::setup::SetupAlarm;
 use inputs::transitions::Transitions;
 use logging::event_text;
 pub use logging::events::log_head;
@@ -65,6 +67,8 @@ pub struct Config {
     /// `None` if the gossip keys are in the configuration itself, or if there are none.
     pub keys_file: Option<Box<str>>,
     pub status_page: Option<Page>,
+    /// What the other servers must share. `None` if the file has no `nodes`.
+    pub setup: Option<Setup>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -150,6 +154,7 @@ pub struct Agent {
     store: state::Store,
     history: history::HistoryState,
     hand_over: HandOver,
+    setup_alarm: SetupAlarm,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -169,6 +174,7 @@ pub(crate) struct Identity {
     advertise: SocketAddr,
     publish: Vec<IpAddr>,
     tags: Vec<(Box<str>, Box<str>)>,
+    setup: Option<Setup>,
     addresses: OwnAddresses,
     /// The random value of the tag `t.start`.
     start: u16,
@@ -210,6 +216,7 @@ impl Agent {
             advertise: config.membership.advertise,
             publish: config.publish,
             tags: config.tags,
+            setup: config.setup,
             addresses: OwnAddresses::default(),
             start: seed.rng as u16,
             release: saved.as_ref().and_then(|saved| saved.release).unwrap_or(0),
@@ -250,6 +257,7 @@ impl Agent {
             store: state::Store::default(),
             history: history::HistoryState::new(config.status_page, now, unix),
             hand_over: HandOver::new(now),
+            setup_alarm: SetupAlarm::default(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -516,6 +524,7 @@ impl Agent {
             watch,
             self.history.next_pass,
             self.hand_over.next_deadline(),
+            self.setup_alarm.next_deadline(),
         ])
     }
 }

@@ -141,6 +141,7 @@ impl Agent {
         self.report_reachability(now);
         self.report_names(now);
         self.report_hand_over(now);
+        self.report_setup(now);
         self.note_servers_out(now);
         self.release_places();
         self.keep_published_members();
@@ -169,6 +170,21 @@ impl Agent {
             }
         }
         events.into_iter().for_each(|event| self.emit(event));
+    }
+
+    fn report_setup(&mut self, now: Instant) {
+        if !self.rules.has_settled {
+            return;
+        }
+        let members = Vec::from_iter(self.membership.members());
+        let retired = &self.rules.config.retired;
+        let found = self.setup_alarm.update(now, &self.identity.node, members.iter().copied(), retired);
+        let Some((kind, text)) = found else { return };
+
+        self.delivery.handle_own_state(kind, None, &text);
+        if kind.is_alarm() {
+            self.emit(Event::warn(now, kind, text));
+        }
     }
 
     /// Starts the children that write the marks and test the hand-over. After a restart, the old marks stay until this

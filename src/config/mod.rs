@@ -24,6 +24,7 @@ mod safety;
 pub mod schema;
 mod section;
 pub mod setting;
+mod setup;
 mod sites;
 mod spot;
 mod tags;
@@ -224,6 +225,7 @@ fn read(
         config.servers.push(Server::new(entry, &agent));
         report.merge(other);
     }
+    config.agent.setup = setup::read(file);
     config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced(top::NODES.name(), text));
     config
 }
@@ -254,8 +256,17 @@ fn read_node(report: &mut Report, common: &Section<'_, Top>, reader: &mut Reader
     let keys_file = root.get(&top::KEYS_FILE, &mut Report::default()).map(Into::into); // any error is already reported
     let status_page = report.nested(top::STATUS_PAGE.name(), |report| read_status_page(report, root));
     let (publish, tags) = Default::default();
-    let mut agent =
-        agent::Config { membership, apps, handlers, safety, publish, tags, keys_file, status_page };
+    let mut agent = agent::Config {
+        membership,
+        apps,
+        handlers,
+        safety,
+        publish,
+        tags,
+        keys_file,
+        status_page,
+        setup: None,
+    };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
     read_tags(report, root, reader.entry, &mut agent);

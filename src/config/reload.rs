@@ -30,6 +30,7 @@ impl Config {
             changed.extend(parts);
             (ours.tags, ours.publish) = (theirs.tags, theirs.publish);
             (ours.apps, ours.handlers) = (theirs.apps, theirs.handlers);
+            ours.setup = theirs.setup;
         } else {
             at_restart.extend(parts);
         }
@@ -55,6 +56,7 @@ impl Config {
             handlers: ours.handlers.clone(),
             safety: ours.safety.clone(),
             status_page: ours.status_page.clone(),
+            setup: ours.setup,
             log_level: self.log.level,
             changed,
             at_restart,

@@ -99,6 +99,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Disk
             | Name::Door
             | Name::Long
+            | Name::Setup
             | Name::Fingerprint,
         ) => true,
         Some(Name::Why(name)) => app(name).is_some(),

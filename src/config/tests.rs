@@ -371,7 +371,7 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "mode": "event", "events": ["app-upp"]"#,
         "\"app-upp",
-        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\", \"app-unreachable\", \"app-reachable\", \"handler-recovered\", \"witness-recovered\", \"app-removed\", \"retest-failing\", \"retest-recovered\", \"certificate-expiring\", \"certificate-renewed\", \"name-failing\", \"name-recovered\", \"copy-differs\", \"copy-recovered\", \"hand-over-failing\", \"hand-over-recovered\", \"standby-writable\", \"standby-recovered\", \"packet-loss\", \"packet-loss-over\", \"disk-failing\", \"disk-recovered\", \"site-down\", \"site-overloaded\", \"site-recovered\"; did you mean \"app-up\"?",
+        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\", \"app-unreachable\", \"app-reachable\", \"handler-recovered\", \"witness-recovered\", \"app-removed\", \"retest-failing\", \"retest-recovered\", \"certificate-expiring\", \"certificate-renewed\", \"name-failing\", \"name-recovered\", \"copy-differs\", \"copy-recovered\", \"hand-over-failing\", \"hand-over-recovered\", \"standby-writable\", \"standby-recovered\", \"packet-loss\", \"packet-loss-over\", \"disk-failing\", \"disk-recovered\", \"site-down\", \"site-overloaded\", \"site-recovered\", \"setup-differs\", \"setup-recovered\"; did you mean \"app-up\"?",
     );
     handler(
         r#""run": ["/x"], "apps": []"#,

@@ -23,7 +23,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 17] = [
+const TOPICS: [(&str, &str); 18] = [
+    ("setup-recovered", "setup-differs"),
     ("disk-recovered", "disk-failing"),
     ("hand-over-recovered", "hand-over-failing"),
     ("standby-recovered", "standby-writable"),

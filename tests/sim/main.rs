@@ -58,6 +58,7 @@ mod scale;
 mod scenarios;
 mod serving;
 mod settings;
+mod setups;
 mod site_alarms;
 mod sites;
 mod soak;

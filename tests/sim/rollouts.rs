@@ -47,6 +47,7 @@ pub fn reload(world: &mut World, node: &str, change: fn(&mut Settings)) {
         handlers: config.handlers,
         safety: config.safety,
         status_page: None,
+        setup: config.setup,
         log_level: log::LevelFilter::Info,
         changed: Vec::new(),
         at_restart: Vec::new(),

@@ -97,6 +97,7 @@ pub struct Settings {
     pub has_nodes: bool,
     /// Apps that this node's file does not have, nor their handlers.
     pub dropped: Vec<String>,
+    pub setup: Option<picored::agent::Setup>,
     /// Apps that this node knows, but does not serve.
     pub unserved: Vec<String>,
     /// Without a dot, the mails' subjects name the app.
@@ -157,6 +158,7 @@ impl Default for Settings {
             members: false,
             has_nodes: false,
             dropped: Vec::new(),
+            setup: None,
             unserved: Vec::new(),
             dns_name: "www",
             quorum: true,
@@ -288,6 +290,7 @@ impl Settings {
             tags: Vec::new(),
             keys_file: None,
             status_page: None,
+            setup: self.setup,
         }
     }
 

@@ -12,5 +12,6 @@ pub mod own_addresses;
 pub mod own_app;
 pub mod own_hand_over;
 pub mod probes;
+pub mod setup;
 pub mod suspects;
 pub mod transitions;

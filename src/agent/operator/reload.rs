@@ -28,6 +28,7 @@ pub struct Reload {
     pub handlers: Vec<delivery::Config>,
     pub safety: safety::Config,
     pub status_page: Option<Page>,
+    pub setup: Option<crate::agent::Setup>,
     /// The configured level. It replaces one set by `log-level`.
     pub log_level: log::LevelFilter,
     /// Changed settings that take effect now. The agent compares the gossip keys and their file itself.
@@ -68,6 +69,7 @@ impl Agent {
         self.rules.expected = membership.members.clone();
         self.membership.reconfigure(now, membership);
         (self.identity.tags, self.identity.publish) = (tags, publish);
+        self.identity.setup = reload.setup;
         self.reload_apps(now, apps);
         self.hand_over.test_soon(now);
         self.history.page = reload.status_page;

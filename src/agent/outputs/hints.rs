@@ -1,4 +1,4 @@
-//! The tags about this node as a whole: which servers it holds out, and whether its link or its disk fails.
+//! The tags about this node as a whole: which servers it holds out, whether its link or its disk fails, and its set-up.
 
 use crate::agent::Agent;
 use crate::safety::ranking::tags::HeldOut;
@@ -12,6 +12,7 @@ impl Agent {
         let mut hints = self.hold_hints();
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
         hints.extend(self.store.disk_tag());
+        hints.extend(self.identity.setup.map(|setup| Name::Setup.with(&setup.tag())));
         hints
     }
 

@@ -32,6 +32,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::CopyRecovered,
     EventKind::HandOverRecovered,
     EventKind::StandbyRecovered,
+    EventKind::SetupRecovered,
 ];
 
 #[derive(Default)]

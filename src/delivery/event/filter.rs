@@ -62,8 +62,12 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
         EventKind::SiteRecovered | EventKind::HandOverRecovered | EventKind::StandbyRecovered => {
             Some(EventKind::AppUp)
         }
-        EventKind::PacketLoss | EventKind::DiskFailing => Some(EventKind::NodeFailed),
-        EventKind::PacketLossOver | EventKind::DiskRecovered => Some(EventKind::NodeJoined),
+        EventKind::PacketLoss | EventKind::DiskFailing | EventKind::SetupDiffers => {
+            Some(EventKind::NodeFailed)
+        }
+        EventKind::PacketLossOver | EventKind::DiskRecovered | EventKind::SetupRecovered => {
+            Some(EventKind::NodeJoined)
+        }
         _ => None,
     }
 }

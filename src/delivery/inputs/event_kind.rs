@@ -56,6 +56,9 @@ names! {
         /// Servers that fail some requests stay published, because the others are no better.
         SiteOverloaded = "site-overloaded",
         SiteRecovered = "site-recovered",
+        /// The servers' `nodes`, checks or alerts have differed for some time, or no longer do. One node raises them.
+        SetupDiffers = "setup-differs",
+        SetupRecovered = "setup-recovered",
     }
 }
 
@@ -103,6 +106,8 @@ impl EventKind {
             Self::HandOverRecovered => (OwnApp, Up, Recovery(Self::HandOverFailing)),
             Self::StandbyWritable => (OwnApp, Up, Alarm(self)),
             Self::StandbyRecovered => (OwnApp, Up, Recovery(Self::StandbyWritable)),
+            Self::SetupDiffers => (OwnNode, Up, Alarm(self)),
+            Self::SetupRecovered => (OwnNode, Up, Recovery(Self::SetupDiffers)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -191,6 +196,8 @@ impl EventKind {
             | Self::SiteDown
             | Self::SiteOverloaded
             | Self::SiteRecovered
+            | Self::SetupDiffers
+            | Self::SetupRecovered
             | Self::RetestFailing
             | Self::RetestRecovered => MemberEvent::Update,
         }

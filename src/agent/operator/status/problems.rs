@@ -8,6 +8,7 @@ use super::problem::{HandlerFault, Problem, Severity};
 use super::view::{View, hold, refuses, unreached};
 use crate::agent::OwnApp;
 use crate::agent::inputs::observer::unreachable_text;
+use crate::agent::inputs::setup;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::fingerprint;
 use crate::check::AppState;
@@ -54,6 +55,8 @@ impl<'a> View<'a> {
         problems.extend(retests.map(|(node, handler, words)| Problem::Retest { node, handler, words }));
         problems
             .extend(fingerprint::differences(self.membership.members()).into_iter().map(Problem::Differs));
+        let setups = setup::Difference::among_running(self.membership.members(), &self.rules.config.retired);
+        problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
         self.unknown_names(&mut problems);
         self.of_sites(&mut problems);
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();

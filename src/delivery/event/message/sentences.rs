@@ -121,7 +121,7 @@ impl Message<'_> {
             EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far}{because}"),
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
             EventKind::CertificateExpiring => self.expiry(event, detail),
-            EventKind::CopyDiffers => event.why().into(),
+            EventKind::CopyDiffers | EventKind::SetupDiffers => event.why().into(),
             EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
             EventKind::StandbyWritable => format!("the standby {node} may take writes{because}"),
             EventKind::NameFailing => {
@@ -147,6 +147,7 @@ impl Message<'_> {
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
             EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
             EventKind::StandbyRecovered => format!("standby alarm ends on {node}"),
+            EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
