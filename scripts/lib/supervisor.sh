@@ -1,6 +1,9 @@
 # shellcheck shell=sh
 # What starts picored on this server. The installers include this file, and so does `picored doctor`.
 
+# Minimal images lack diffutils.
+command -v cmp >/dev/null || cmp() { [ -f "$2" ] && [ -f "$3" ] && [ "$(sha256sum <"$2")" = "$(sha256sum <"$3")" ]; } # -s A B
+
 has_cron() { command -v crontab >/dev/null 2>&1; }
 # busybox crond ignores /etc/cron.d even if it exists. The busybox shell may report crond without a path.
 reads_cron_d() {

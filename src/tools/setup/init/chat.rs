@@ -59,7 +59,9 @@ impl Chat {
     }
 
     pub fn secrets(&self) -> String {
-        format!("WEBHOOK_URL={}\n", self.url)
+        // The file's reader refuses what a shell would expand, unless it has single quotes.
+        let quote = if self.url.contains('$') { "'" } else { "" };
+        format!("WEBHOOK_URL={quote}{}{quote}\n", self.url)
     }
 
     /// A line for the operator if the service is unknown.

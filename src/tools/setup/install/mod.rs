@@ -2,8 +2,11 @@
 //!
 //! `steps.rs` has the order. The shell functions of `scripts/lib` make every change, as they do for deploy.
 
+mod changes;
+mod history;
 mod identity;
 mod json_edit;
+mod next_servers;
 mod outcome;
 mod preflight;
 mod proposals;
@@ -74,8 +77,12 @@ fn remove(removal: &Removal, sources: Sources) -> Result<(), String> {
     call.extend(removal.leaves.then_some("--leave"));
     call.extend(removal.purges.then_some("--purge"));
 
+    let folders = setup_folder::remembered();
     shell.begin_changes();
     terminal::say(&shell.call(&call)?);
+    if removal.purges {
+        folders.iter().try_for_each(|folder| setup_folder::purge(folder))?;
+    }
     Ok(())
 }
 

@@ -14,7 +14,6 @@ use crate::driver::os::console::{has_colour, print};
 use crate::encoding::json;
 use crate::membership::State;
 use crate::tags::Name;
-use crate::text::alike;
 use crate::tools::commands::screen;
 use crate::tools::lookup::{self, Client};
 
@@ -54,21 +53,17 @@ pub fn absent(config: &Config) -> Vec<String> {
     others.filter(|name| peers.iter().all(|peer| peer.name != *name)).collect()
 }
 
-/// Waits until DNS follows the file, unless that depends on another server.
-pub fn publish(server: &mut Server, config: &Config) -> Result<(), String> {
+pub fn note_unlisted(config: &Config) {
     let peers = server::peers();
     for Member { name, .. } in peers.iter().filter(|peer| !wanted::lists(config, &peer.name)) {
         say(&format!(
             "Note: {name} is a member, but not in the file. To retire it, run `picored uninstall --leave` there."
         ));
     }
+}
 
-    let behind = with_other_file();
-    if !behind.is_empty() {
-        say(&format!("Next, install the same file on {}.", alike::few(&behind)));
-        return Ok(());
-    }
-
+/// Waits until DNS follows the file.
+pub fn publish(server: &mut Server, config: &Config) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
     if !wait_for(has_settled)? {
         return Ok(());
@@ -94,16 +89,18 @@ fn wait_for(test: fn() -> Result<(), String>) -> Result<bool, String> {
     })
 }
 
-/// The running members whose settings for DNS differ from this one's.
-fn with_other_file() -> Vec<String> {
+/// The running servers of the file whose set-up or settings for DNS differ from this one's.
+pub fn with_other_file(config: &Config) -> Vec<String> {
     let Members { members } = ask_daemon(&Request::Members).unwrap_or_default();
-    let fingerprint = |member: &Member| member.tags.get(&Name::Fingerprint.to_string()).cloned();
-    let Some(own) = members.iter().find(|member| member.is_self).and_then(fingerprint) else {
-        return Vec::new();
-    };
+    let Some(own) = members.iter().find(|member| member.is_self) else { return Vec::new() };
 
-    let differs = |member: &Member| fingerprint(member).is_some_and(|other| other != own);
-    members.into_iter().filter(server::is_running).filter(differs).map(|member| member.name).collect()
+    let differs_in = |member: &Member, tag: Name<'_>| {
+        let name = tag.to_string();
+        own.tags.get(&name).zip(member.tags.get(&name)).is_some_and(|(own, other)| own != other)
+    };
+    let mut others = Vec::from_iter(members.iter().filter(|member| wanted::lists(config, &member.name)));
+    others.retain(|member| differs_in(member, Name::Fingerprint) || differs_in(member, Name::Setup));
+    others.into_iter().filter(|member| server::is_running(member)).map(|member| member.name.clone()).collect()
 }
 
 /// `sync` publishes what this server knows, so it must know all.

@@ -1,18 +1,21 @@
 //! The folder with the operator's answers. He copies it to the next server, where `install` finds it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use super::shell::Shell;
 use super::terminal::say;
-use crate::config::Config;
+use super::wanted::Wanted;
 use crate::driver::disk::files;
 use crate::tools::setup::init;
 use crate::tools::web::includes::Files;
-use crate::tools::web::includes::relay::in_url;
 
 pub const FOLDER: &str = "picored-setup";
+/// The same for a file that was edited in place, or came from elsewhere.
+const EXPORT: &str = "picored-current";
 
 pub fn file() -> PathBuf {
     Path::new(FOLDER).join("picored.json")
@@ -35,21 +38,25 @@ pub fn is_newer_than(installed: &str) -> bool {
     entries.any(|entry| modified(&entry.path()) > modified(installed.as_ref()))
 }
 
-/// A login with sudo gets the folder, so that scp can read it.
 pub fn write(contents: &Files) -> Result<(), String> {
+    write_to(FOLDER, contents)
+}
+
+/// A login with sudo gets the folder, so that scp can read it.
+fn write_to(folder: &str, contents: &Files) -> Result<(), String> {
     let give_away = |path: &Path| lchown(path, sudo_id("SUDO_UID"), sudo_id("SUDO_GID"));
     let fill = || -> io::Result<()> {
         for (installed, text) in contents {
-            let path = Path::new(FOLDER).join(Path::new(installed).file_name().unwrap_or_default());
+            let path = Path::new(folder).join(Path::new(installed).file_name().unwrap_or_default());
             init::write_private(&path, text)?;
             give_away(&path)?;
         }
-        give_away(FOLDER.as_ref())
+        give_away(folder.as_ref())
     };
 
-    let created = DirBuilder::new().mode(0o700).create(FOLDER);
-    let written = created.and_then(|()| fill().inspect_err(|_| drop(fs::remove_dir_all(FOLDER))));
-    written.map_err(|error| format!("cannot write {FOLDER}: {}", files::reason(&error)))
+    let created = DirBuilder::new().mode(0o700).create(folder);
+    let written = created.and_then(|()| fill().inspect_err(|_| drop(fs::remove_dir_all(folder))));
+    written.map_err(|error| format!("cannot write {folder}: {}", files::reason(&error)))
 }
 
 /// A copy that has passed through Windows is readable by all.
@@ -57,34 +64,73 @@ pub fn protect() {
     let _ = rustix::fs::chmod(FOLDER, rustix::fs::Mode::RWXU);
 }
 
-/// They work in any shell, also on Windows. dropbear has no SFTP, which scp uses unless it gets `-O`.
-pub fn show_commands(config: &Config, absent: &[String], has_dropbear: bool) {
-    let user = std::env::var("SUDO_USER").unwrap_or("root".into());
-    let sudo = if user == "root" { "" } else { "sudo " };
-    let scp = if has_dropbear { "scp -O -r" } else { "scp -r" };
-    let address =
-        |name: &str| config.servers.iter().find(|entry| *entry.name == *name)?.addrs.first().copied();
-
-    let own = std::env::current_exe().unwrap_or_default();
-    let program = own.file_name().unwrap_or_default().display();
-    let folder = std::path::absolute(FOLDER).unwrap_or_default();
-    let folder = folder.strip_prefix(home_of(&user).unwrap_or_default()).unwrap_or(&folder);
-
-    say("\nNext, run this on your own machine, in the folder with the program:\n");
-    if let Some(addr) = address(&config.agent.membership.node) {
-        say(&format!("  {scp} {user}@{}:{} .", in_url(addr), folder.display()));
+/// Makes [`EXPORT`] hold the files that are live here, and returns its name.
+pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String> {
+    let mut contents = wanted.files.clone();
+    for path in &wanted.kept_secrets {
+        contents.insert(path.clone(), files::read_secret(path)?);
     }
-    for addr in absent.iter().filter_map(|name| address(name)) {
-        say(&format!("  {scp} {program} {FOLDER} {user}@{}:", in_url(addr)));
-        say(&format!("  ssh -t {user}@{addr} \"chmod +x {program} && {sudo}./{program} install\""));
+
+    // It may be the folder that was just installed, with other servers' secrets and the operator's notes.
+    let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
+    if !is_source {
+        let _ = remove_files(EXPORT.as_ref());
+        write_to(EXPORT, &contents)?;
+    }
+    remember(shell, EXPORT.as_ref());
+    say(&format!(
+        "The folder {EXPORT} has this server's file and secrets. Delete it once all servers have them."
+    ));
+    Ok(EXPORT)
+}
+
+/// Notes a folder for `uninstall --purge`, if picored has written it here or on another server.
+pub fn remember(shell: &mut Shell, folder: &Path) {
+    let Ok(folder) = std::path::absolute(folder) else { return };
+    if folder.ends_with(FOLDER) || folder.ends_with(EXPORT) {
+        let mut all = remembered();
+        all.insert(folder);
+        let lines = Vec::from_iter(all.iter().map(|folder| folder.to_string_lossy()));
+        let _ = shell.call(&["mark", "folders", &lines.join("\n")]);
     }
 }
 
-/// scp's relative paths begin there. sudo has replaced `HOME`.
-fn home_of(user: &str) -> Option<String> {
-    let passwd = fs::read_to_string("/etc/passwd").ok()?;
-    let entry = passwd.lines().find(|line| line.split(':').next() == Some(user))?;
-    entry.split(':').nth(5).map(String::from)
+/// An install that was cancelled has noted nothing, so the folder in the working directory counts too.
+pub fn remembered() -> BTreeSet<PathBuf> {
+    let noted = fs::read_to_string("/etc/picored/.deployed/folders").unwrap_or_default();
+    let here = std::path::absolute(FOLDER).ok().filter(|_| exists() == Ok(true));
+    noted.lines().map(PathBuf::from).chain(here).collect()
+}
+
+pub fn purge(folder: &Path) -> Result<(), String> {
+    match remove_files(folder) {
+        Ok(()) => say(&format!("removed the file and the secrets in {}", folder.display())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            return Err(format!(
+                "cannot remove the secrets in {}: {}",
+                folder.display(),
+                files::reason(&error)
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Removes only what picored writes there, and follows no link. The folder goes too, unless the operator has added to it.
+fn remove_files(folder: &Path) -> io::Result<()> {
+    if !fs::symlink_metadata(folder)?.is_dir() {
+        return Err(io::ErrorKind::NotFound.into());
+    }
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        let is_ours = ["picored.json", "picored.keys"].iter().any(|name| path.ends_with(name));
+        if is_ours || path.extension().is_some_and(|extension| extension == "env") {
+            fs::remove_file(path)?;
+        }
+    }
+    let _ = fs::remove_dir(folder);
+    Ok(())
 }
 
 fn sudo_id(variable: &str) -> Option<u32> {

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use super::history::History;
+use super::next_servers::{NextServers, Origin};
 use super::preflight::Findings;
 use super::questions::{self, CERTIFICATE_ADVICE};
 use super::server::{self, CONFIG, Server};
@@ -27,6 +29,7 @@ pub struct Options {
     pub is_confirmed: bool,
     pub node: Option<String>,
     pub admits_any_page: bool,
+    pub goes_back: bool,
 }
 
 /// Why an install has not succeeded.
@@ -46,7 +49,6 @@ impl From<String> for Stop {
 struct Install<'a> {
     options: &'a Options,
     server: Server,
-    path: PathBuf,
     wanted: Wanted,
     web: WebUpdate,
     /// The one to set up, or empty.
@@ -62,6 +64,7 @@ pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
     install.show_plan(&findings);
     install.confirm("Go live?")?;
     install.change()?;
+    install.remember();
     say("picored runs with the new files.");
     install.check_result(&findings).map_err(|why| Stop::Unfinished(format!("it is installed, but {why}")))
 }
@@ -78,12 +81,15 @@ impl<'a> Install<'a> {
         let wanted = Wanted::read(&path, &server, answered.as_deref().or(options.node.as_deref()))
             .map_err(|why| about(&path, &why))?;
         wanted.refuse_other_cluster()?;
+        if !options.goes_back {
+            refuse_old_file(&path, &wanted, &server)?;
+        }
         let untested_alerts = if answered.is_some() { Vec::new() } else { new_alerts(&wanted, &server) };
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
         let web = WebUpdate::plan(&mut server.shell, &wanted.config)?;
-        Ok(Self { options, server, path, wanted, web, supervisor, untested_alerts })
+        Ok(Self { options, server, wanted, web, supervisor, untested_alerts })
     }
 
     fn test(&mut self) -> Result<Findings, Stop> {
@@ -113,7 +119,10 @@ impl<'a> Install<'a> {
                 say(CERTIFICATE_ADVICE);
             }
         }
-        Err(Stop::Unchanged(about(&self.path, "a test failed. Correct what FAIL says, and install again")))
+        Err(Stop::Unchanged(about(
+            &self.wanted.source,
+            "a test failed. Correct what FAIL says, and install again",
+        )))
     }
 
     fn has_new_address(&self) -> bool {
@@ -164,8 +173,13 @@ impl<'a> Install<'a> {
             });
         }
 
-        steps.extend(self.wanted.changes(&self.server).iter().map(|change| format!("write {change}")));
-        steps.extend(self.wanted.retired.iter().map(|name| format!("retire {name}, which is down")));
+        steps.extend(self.wanted.steps(&self.server));
+        steps.extend(
+            self.wanted
+                .retired
+                .iter()
+                .map(|name| format!("retire {name} from DNS, because it has left \"nodes\"")),
+        );
         steps.extend(self.web.steps());
         if !self.supervisor.is_empty() {
             steps.push(format!("let {} supervise picored", self.supervisor));
@@ -214,6 +228,14 @@ impl<'a> Install<'a> {
         }
     }
 
+    fn remember(&mut self) {
+        let replaced = self.server.settings();
+        History::read().record(&mut self.server.shell, &replaced, &self.wanted.settings());
+        if let Some(folder) = self.wanted.source.parent() {
+            setup_folder::remember(&mut self.server.shell, folder);
+        }
+    }
+
     fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
         let config = &self.wanted.config;
         let mut result = outcome::join(&mut self.server, &self.wanted, &findings.running_peers());
@@ -225,39 +247,71 @@ impl<'a> Install<'a> {
             result = result.and(outcome::send_test_alert(&mut self.server, handler));
         }
 
-        if absent.is_empty() {
-            result = result.and(outcome::publish(&mut self.server, config));
+        let next = NextServers { absent, behind: outcome::with_other_file(config) };
+        if next.absent.is_empty() {
+            outcome::note_unlisted(config);
+            if next.behind.is_empty() {
+                result = result.and(outcome::publish(&mut self.server, config));
+            }
             outcome::show_status();
         }
         self.web.report(&mut self.server.shell);
-        if !absent.is_empty() {
-            self.show_next_servers(&absent);
+        if !next.absent.is_empty() || !next.behind.is_empty() {
+            self.show_next_servers(&next);
         }
         result
     }
 
-    fn show_next_servers(&mut self, absent: &[String]) {
+    fn show_next_servers(&mut self, next: &NextServers) {
         let config = &self.wanted.config;
-        say(&format!("\n{} is running, and waits for {}.", config.agent.membership.node, alike::few(absent)));
-        say("If picored runs there already, check the address, and the ports that `picored doctor` names.");
-        say(&format!("To correct a mistake, edit {0}, and run `picored install {0}`.", self.path.display()));
-
-        if self.path == setup_folder::file() {
-            setup_folder::show_commands(
-                config,
-                absent,
-                self.server.shell.call(&["pidof", "dropbear"]).is_ok(),
-            );
-        } else {
+        if !next.absent.is_empty() {
+            let (own, absent) = (&config.agent.membership.node, alike::few(&next.absent));
+            say(&format!("\n{own} is running, and waits for {absent}."));
             say(
-                "Next, copy the program, the file and its secrets to each other server, and install them there.",
+                "If picored runs there already, check the address, and the ports that `picored doctor` names.",
             );
+            say(&format!(
+                "To correct a mistake, edit {0}, and run `picored install {0}`.",
+                self.wanted.source.display()
+            ));
+        }
+        if !next.behind.is_empty() {
+            say(&format!("\nNext, install the same file on {}.", alike::few(&next.behind)));
+        }
+
+        let folder = if self.wanted.source == setup_folder::file() {
+            Ok(setup_folder::FOLDER)
+        } else {
+            setup_folder::export(&mut self.server.shell, &self.wanted)
+        };
+        match folder {
+            Ok(folder) => {
+                let has_dropbear = self.server.shell.call(&["pidof", "dropbear"]).is_ok();
+                say(&next.commands(
+                    &self.wanted,
+                    &Origin::find(folder, self.server.fact("program"), has_dropbear),
+                ));
+            }
+            Err(why) => {
+                say(&format!("{why}\nCopy the program, the file and its secrets to those servers yourself."))
+            }
         }
     }
 
     fn page_folder(&self) -> Option<String> {
         self.wanted.settings()["status_page"]["folder"].as_str().map(String::from)
     }
+}
+
+fn refuse_old_file(path: &Path, wanted: &Wanted, server: &Server) -> Result<(), String> {
+    let Some(changes) = History::read().undone_by(&server.settings(), &wanted.settings()) else {
+        return Ok(());
+    };
+    Err(format!(
+        "{0} is an old version of {CONFIG}, which has changed since. It would {changes}.\n\
+         To keep those changes, copy {CONFIG} over {0}, and install again. To undo them, add --go-back.",
+        path.display()
+    ))
 }
 
 /// An edit to the installed files is the operator's, so `install` cannot take it back.

@@ -1,16 +1,17 @@
 //! The operator's file and the secrets beside it, as this server gets them.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use super::json_edit::{member, with_member};
 use super::server::{self, CONFIG, Server};
-use super::{identity, second_site};
+use super::{changes, identity, second_site};
 use crate::config::{Config, ReadSecret};
+use crate::control::Member;
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
-use crate::encoding::json::{self, members};
+use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::tools::lookup;
 use crate::tools::setup::check_config;
@@ -19,8 +20,11 @@ use crate::tools::web::includes::Files;
 pub struct Wanted {
     /// By their paths on the server.
     pub files: Files,
+    /// The files of secrets that stay as they are.
+    pub kept_secrets: Vec<String>,
+    pub source: PathBuf,
     pub config: Config,
-    /// The dead members that the file no longer has.
+    /// The members that the file no longer has.
     pub retired: Vec<String>,
 }
 
@@ -39,24 +43,29 @@ impl Wanted {
 
         // With "join", a file need not list all members.
         let lists_all = !listed.servers.is_empty() && written["join"].is_null();
-        let dead = server::peers().into_iter().filter(|peer| !server::is_running(peer)).map(|peer| peer.name);
-        let retired = Vec::from_iter(dead.filter(|name| lists_all && !lists(&listed, name)));
+        // A running member that no file here has listed may be a new server, whose file has not arrived yet.
+        let installed = server.settings();
+        let has_gone =
+            |peer: &Member| !server::is_running(peer) || installed["nodes"][&peer.name].is_object();
+        let gone = server::peers().into_iter().filter(has_gone).map(|peer| peer.name);
+        let retired = Vec::from_iter(gone.filter(|name| lists_all && !lists(&listed, name)));
 
         text = with_retired(&second_site::with_templates(&text)?, &listed, server, &retired);
         if written["node"].as_str().unwrap_or(host_name) != node {
             text = with_member(&text, "node", &json::text(&node));
         }
 
-        let mut files = Files::new();
+        let (mut files, mut kept_secrets) = (Files::new(), Vec::new());
         let config = parse(path, &text, &node, &mut |secret| {
             let Some(content) = secret_beside(path, &node, secret)? else {
+                kept_secrets.push(secret.into());
                 return files::read_secret(secret);
             };
             files.insert(secret.into(), content.clone());
             Ok(content)
         })?;
         files.insert(CONFIG.into(), text);
-        Ok(Self { files, config, retired })
+        Ok(Self { files, kept_secrets, source: path.into(), config, retired })
     }
 
     pub fn settings(&self) -> Value {
@@ -80,21 +89,20 @@ impl Wanted {
         }
     }
 
-    /// Names the files that differ from the server's, and the settings that do, but never a value.
-    pub fn changes(&self, server: &Server) -> Vec<String> {
-        let (old, new) = (server.settings(), self.settings());
-        let keys = BTreeSet::from_iter(members(&old).chain(members(&new)).map(|(key, _)| key));
-        let keys = Vec::from_iter(keys.into_iter().filter(|key| old.is_object() && old[key] != new[key]));
+    /// The plan's lines about the files that differ from the server's, and the settings that do.
+    pub fn steps(&self, server: &Server) -> Vec<String> {
+        let old = server.settings();
 
-        let mut changes = Vec::new();
+        let mut steps = Vec::new();
         for (path, text) in &self.files {
-            if path == CONFIG && !keys.is_empty() {
-                changes.push(format!("{path} ({})", keys.join(", ")));
-            } else if read_text(path.as_ref()).as_ref() != Ok(text) {
-                changes.push(path.clone());
+            if read_text(path.as_ref()).as_ref() != Ok(text) {
+                steps.push(format!("write {path}"));
+            }
+            if path == CONFIG && old.is_object() {
+                steps.extend(changes::between(&old, &self.settings()).iter().map(|line| format!("  {line}")));
             }
         }
-        changes
+        steps
     }
 }
 

@@ -1,0 +1,202 @@
+//! The commands with which the operator takes this server's files to the others. They work in any shell, also on Windows.
+
+use core::net::IpAddr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::setup_folder::FOLDER;
+use super::wanted::Wanted;
+use crate::tools::web::includes::relay::in_url;
+
+const SSH_PORT: u16 = 22;
+/// sudo and a shell or two stand between sshd and this program.
+const PARENTS_MAX: usize = 8;
+
+/// The servers that still need the change.
+pub struct NextServers {
+    /// No picored of theirs has joined.
+    pub absent: Vec<String>,
+    /// They run with another file.
+    pub behind: Vec<String>,
+}
+
+/// How the operator has logged in here, and where the files are. The other servers are taken to be alike.
+pub struct Origin {
+    user: String,
+    port: u16,
+    /// dropbear has no SFTP, which scp uses unless it gets `-O`.
+    has_dropbear: bool,
+    /// Its path for scp.
+    folder: PathBuf,
+    /// The program's name on the operator's machine.
+    program: String,
+    /// The installed program is running, so he may not have that file.
+    installed: Option<String>,
+}
+
+impl Origin {
+    pub fn find(folder: &str, installed: &str, has_dropbear: bool) -> Self {
+        let user = std::env::var("SUDO_USER").unwrap_or("root".into());
+        let folder = std::path::absolute(folder).unwrap_or_default();
+        let folder = folder.strip_prefix(home_of(&user).unwrap_or_default()).unwrap_or(&folder).into();
+
+        // An upgrade has replaced the file of a program that was started by the installed path.
+        let own = std::env::current_exe().unwrap_or_default().to_string_lossy().into_owned();
+        let installed = (!installed.is_empty() && own.starts_with(installed)).then(|| installed.to_owned());
+        let program = match installed {
+            Some(_) => format!("picored-{}-{}", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH),
+            None => own.rsplit('/').next().unwrap_or_default().into(),
+        };
+        Self { user, port: ssh_port().unwrap_or(SSH_PORT), has_dropbear, folder, program, installed }
+    }
+
+    /// ssh and scp with their options.
+    fn programs(&self) -> (String, String) {
+        let scp = if self.has_dropbear { "scp -O -r" } else { "scp -r" };
+        match self.port {
+            SSH_PORT => ("ssh -t".into(), scp.into()),
+            port => (format!("ssh -t -p {port}"), format!("{scp} -P {port}")),
+        }
+    }
+
+    fn folder_name(&self) -> String {
+        self.folder.file_name().unwrap_or_default().display().to_string()
+    }
+}
+
+impl NextServers {
+    pub fn commands(&self, wanted: &Wanted, origin: &Origin) -> String {
+        let (config, settings) = (&wanted.config, wanted.settings());
+        let login = |name: &str| {
+            let addr = config.servers.iter().find(|entry| *entry.name == *name)?.addrs.first().copied()?;
+            let named = settings["nodes"][name]["ssh"].as_str().and_then(|login| login.split_once('@'));
+            let user = named.map(|(user, _)| user).filter(|user| is_plain(user)).unwrap_or(&origin.user);
+            Some(Login { user: user.into(), addr })
+        };
+        let logins = |names: &[String]| Vec::from_iter(names.iter().filter_map(|name| login(name)));
+
+        let own = login(&config.agent.membership.node).map(|own| Login { user: origin.user.clone(), ..own });
+        let lines = lines(origin, own.as_ref(), &logins(&self.behind), &logins(&self.absent));
+
+        let mut text =
+            String::from("\nNext, run this on your own machine, in the folder with the program:\n");
+        text.extend(lines.iter().map(|line| format!("\n  {line}")));
+        if !self.absent.is_empty() {
+            let arch = std::env::consts::ARCH;
+            text += &format!(
+                "\n\nThis program is for {arch}. A server with another processor needs its own build."
+            );
+        }
+        text
+    }
+}
+
+struct Login {
+    user: String,
+    addr: IpAddr,
+}
+
+impl Login {
+    fn for_scp(&self) -> String {
+        format!("{}@{}:", self.user, in_url(self.addr))
+    }
+
+    fn sudo(&self) -> &'static str {
+        if self.user == "root" { "" } else { "sudo " }
+    }
+}
+
+/// The running servers come first, so that they expect the new ones.
+fn lines(origin: &Origin, own: Option<&Login>, behind: &[Login], absent: &[Login]) -> Vec<String> {
+    let (ssh, scp) = origin.programs();
+    let (folder, program) = (origin.folder_name(), &origin.program);
+
+    let mut lines = Vec::new();
+    if let Some(own) = own {
+        lines.push(format!("{scp} {}{} .", own.for_scp(), quoted(&origin.folder)));
+        if let Some(installed) = origin.installed.as_ref().filter(|_| !absent.is_empty()) {
+            lines.push(format!("{scp} {}{installed} {}", own.for_scp(), quoted(program.as_ref())));
+        }
+    }
+    for login @ Login { user, addr } in behind {
+        lines.push(format!("{scp} {folder} {}", login.for_scp()));
+        lines.push(format!("{ssh} {user}@{addr} \"{}picored install {folder}\"", login.sudo()));
+    }
+
+    // A browser may have named the download `picored (1)`.
+    let (here, there) =
+        (quoted(program.as_ref()), if is_plain(program) { program.clone() } else { format!("'{program}'") });
+    let argument = if folder == FOLDER { String::new() } else { format!(" {folder}") };
+    for login @ Login { user, addr } in absent {
+        lines.push(format!("{scp} {here} {folder} {}", login.for_scp()));
+        lines.push(format!(
+            "{ssh} {user}@{addr} \"chmod +x {there} && {}./{there} install{argument}\"",
+            login.sudo()
+        ));
+    }
+    lines
+}
+
+fn quoted(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    if is_plain(&path) { path.into() } else { format!("\"{path}\"") }
+}
+
+fn is_plain(word: &str) -> bool {
+    word.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter))
+}
+
+/// The last field of `SSH_CONNECTION`. sudo drops that variable, so it is looked for in the parents too.
+fn ssh_port() -> Option<u16> {
+    let mut process = String::from("self");
+    for _ in 0..PARENTS_MAX {
+        let environment = fs::read(format!("/proc/{process}/environ")).ok()?;
+        let environment = String::from_utf8_lossy(&environment);
+        if let Some(value) = environment.split('\0').find_map(|entry| entry.strip_prefix("SSH_CONNECTION=")) {
+            return value.rsplit(' ').next()?.parse().ok();
+        }
+
+        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        process = status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().into();
+    }
+    None
+}
+
+/// scp's relative paths begin there. sudo has replaced `HOME`.
+fn home_of(user: &str) -> Option<String> {
+    let passwd = fs::read_to_string("/etc/passwd").ok()?;
+    let entry = passwd.lines().find(|line| line.split(':').next() == Some(user))?;
+    entry.split(':').nth(5).map(String::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_third_server_comes_after_the_running_one_and_gets_the_installed_program() {
+        let origin = Origin {
+            user: "admin".into(),
+            port: 2222,
+            has_dropbear: false,
+            folder: "picored-current".into(),
+            program: "picored (1)".into(),
+            installed: Some("/opt/bin/picored".into()),
+        };
+        let login = |user: &str, addr: &str| Login { user: user.into(), addr: addr.parse().unwrap() };
+        let (own, behind, absent) =
+            (login("admin", "192.0.2.1"), login("admin", "::2"), login("root", "192.0.2.3"));
+
+        assert_eq!(
+            lines(&origin, Some(&own), &[behind], &[absent]),
+            [
+                "scp -r -P 2222 admin@192.0.2.1:picored-current .",
+                r#"scp -r -P 2222 admin@192.0.2.1:/opt/bin/picored "picored (1)""#,
+                "scp -r -P 2222 picored-current admin@[::2]:",
+                r#"ssh -t -p 2222 admin@::2 "sudo picored install picored-current""#,
+                r#"scp -r -P 2222 "picored (1)" picored-current root@192.0.2.3:"#,
+                r#"ssh -t -p 2222 root@192.0.2.3 "chmod +x 'picored (1)' && ./'picored (1)' install picored-current""#,
+            ]
+        );
+    }
+}
