@@ -281,6 +281,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         mail: args.list("mail"),
         chat: args.value("chat").map(|url| init::Chat::new(&url)),
         body_contains: None,
+        check_settings: Vec::new(),
         each: args.has("each"),
         status_page: args.value("status-page"),
         primary: args.value("primary").map(|name| name.trim().into()),

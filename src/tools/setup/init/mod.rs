@@ -50,6 +50,8 @@ pub struct Options {
     pub chat: Option<Chat>,
     /// For the check. Only `install` sets it, which can see the page.
     pub body_contains: Option<String>,
+    /// Further keys of the check, with their values as JSON. `install` finds out which the site needs.
+    pub check_settings: Vec<(&'static str, String)>,
     /// The other servers are its read-only standbys.
     pub primary: Option<String>,
     pub refuse: bool,
@@ -241,7 +243,7 @@ fn finished(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(Strin
 }}
 "#,
         entries(&options.nodes),
-        app(&checked, options.body_contains.as_deref()) + &standby(options)?,
+        app(&checked, options) + &standby(options)?,
         handlers.join(",\n    "),
         families::witnesses(&options.nodes, name_server),
     );
@@ -268,7 +270,7 @@ fn each(all: &[Site], earlier: &SiteNames) -> Result<(String, Site), String> {
         rest.retain(|site| site.bare != bare);
         let mut page = checked(&group)?.clone();
         let mut names = core::mem::replace(&mut page.name, "{host}".into());
-        if app(&page, None) != app(common.get_or_insert(page), None) {
+        if app(&page, &Options::default()) != app(common.get_or_insert(page), &Options::default()) {
             return Err(format!("{names}: with --each, give all sites the same scheme, port and path"));
         }
         for Site { name, .. } in &group {
@@ -300,7 +302,7 @@ fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
 }
 
 /// The settings of the site's app.
-fn app(site: &Site, body_contains: Option<&str>) -> String {
+fn app(site: &Site, options: &Options) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
     let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
     let url = quote(&format!("{origin}{port}{path}"));
@@ -308,9 +310,12 @@ fn app(site: &Site, body_contains: Option<&str>) -> String {
         true => format!(r#""https": {url}, "address": "{{addr}}""#),
         false => format!(r#""http": {url}, "host": "{name}{port}""#),
     };
-    let body = body_contains.map(|text| format!(r#", "body_contains": {}"#, quote(text))).unwrap_or_default();
+    let text = options.body_contains.as_deref().map(|text| ("body_contains", quote(text)));
+    let more = String::from_iter(
+        text.iter().chain(&options.check_settings).map(|(key, value)| format!(r#", "{key}": {value}"#)),
+    );
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
-    format!(r#""checks": [{{ {check}{body} }}]{verify}, "outside": "auto""#)
+    format!(r#""checks": [{{ {check}{more} }}]{verify}, "outside": "auto""#)
 }
 
 /// The further settings of an app with a primary.

@@ -12,6 +12,7 @@ mod preflight;
 mod proposals;
 mod questions;
 mod reach;
+mod remedies;
 mod second_site;
 mod server;
 mod setup_folder;

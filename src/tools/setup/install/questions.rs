@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use super::preflight::Findings;
 use super::proposals::{self, Zone};
+use super::remedies::{NONE, Remedies};
 use super::server::{CONFIG, Server};
 use super::terminal::{ask, ask_secret, say};
 use super::{identity, setup_folder, wanted};
@@ -13,12 +14,12 @@ use crate::config::Config;
 use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
 use crate::tools::lookup;
+use crate::tools::page::Page;
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
 use crate::tools::setup::doctor::pages;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::web::includes::Files;
 
-const NONE: &str = "none";
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
     in DNS, and add the line that it prints to its web server. Get the certificate on the new server, and then install there.";
 
@@ -72,13 +73,33 @@ impl Interview<'_> {
             return Ok(Err("write a name, such as www.example.com".into()));
         }
 
-        Ok(self.config().and_then(|config| {
-            check_site(&config).map_err(|why| {
-                format!("{why}\n        It must answer 2xx on this server. For a site without TLS, write http://NAME.")
-            })?;
-            self.zone = Zone::of(&lookup::managed(&config)[0].name);
-            Ok(())
-        }))
+        let mut remedies = Remedies::default();
+        let config = loop {
+            self.options.check_settings = remedies.settings();
+            let config = match self.config() {
+                Ok(config) => config,
+                Err(why) => return Ok(Err(why)),
+            };
+
+            let check = &config.agent.apps[0].check.checks[0];
+            let outcome = blocking::attempt(&check.target, check.timeout);
+            let text = format!("{}: {}", check.target, outcome.text());
+            if outcome.passed() {
+                say(&format!("  ok    {text}"));
+                break config;
+            }
+            let request =
+                health_pages(&config.agent.apps[0].check).next().expect("init writes a check of a page");
+            if !remedies.add(request, &outcome)? {
+                return Ok(Err(format!(
+                    "{text}\n        It must answer 2xx on this server. For a site without TLS, write http://NAME."
+                )));
+            }
+        };
+
+        describe_load(&config);
+        self.zone = Zone::of(&lookup::managed(&config)[0].name);
+        Ok(Ok(()))
     }
 
     fn text(&mut self) -> Tested {
@@ -107,16 +128,18 @@ impl Interview<'_> {
             Err(why) => return Ok(Err(why.clone())),
         };
 
-        let others = ask("The other servers", &self.zone.other_servers(&addrs))?;
-        Ok(self.test_servers(&format!("{own},{others}")))
+        self.options.nodes = loop {
+            let others = ask("The other servers", &self.zone.other_servers(&addrs))?;
+            match parse_servers(&format!("{own},{others}")) {
+                Ok(all) if all.len() > 1 => break all,
+                Ok(_) => say("  FAIL  a failover needs a second server"),
+                Err(why) => say(&format!("  FAIL  {why}")),
+            }
+        };
+        Ok(self.test_servers())
     }
 
-    fn test_servers(&mut self, all: &str) -> Result<(), String> {
-        self.options.nodes = parse_servers(all)?;
-        if self.options.nodes.len() < 2 {
-            return Err("a failover needs a second server".into());
-        }
-
+    fn test_servers(&mut self) -> Result<(), String> {
         let config = self.config()?;
         identity::find(&config, self.server, Some(&self.options.nodes[0].name), None)
             .map_err(|_| "this server has an address that you gave for another")?;
@@ -229,6 +252,19 @@ fn check_site(config: &Config) -> Result<(), String> {
     }
     say(&format!("  ok    {text}"));
     Ok(())
+}
+
+fn describe_load(config: &Config) {
+    let app = &config.agent.apps[0].check;
+    let secs = app.checks[0].interval.as_secs().max(1);
+    say(&format!("Each server will fetch this page every {secs} s, or {} times a day.", 86_400 / secs));
+
+    let page = health_pages(app).next().and_then(|request| Page::fetch(request, TIMEOUT).ok());
+    if page.is_some_and(|page| page.header("set-cookie").is_some()) {
+        say(
+            "  note  the page sets a cookie, so each fetch may open a session. A health page avoids that; see checks.md",
+        );
+    }
 }
 
 /// Answering the questions on a second server would found a second cluster, with another key.

@@ -1,0 +1,107 @@
+//! Settles the usual reasons for which the check of a working site fails, each with one more setting.
+
+use std::path::Path;
+
+use super::terminal::{self, ask, ask_secret, say};
+use crate::check::attempt::{HttpTarget, Outcome, Target};
+use crate::driver::blocking;
+use crate::encoding::json;
+use crate::tools::page::Page;
+use crate::tools::release::visit::site::TIMEOUT;
+use crate::wire::base64;
+
+pub const NONE: &str = "none";
+const FORWARDED: &str = "X-Forwarded-Proto";
+
+/// What a check has been given so far.
+#[derive(Default)]
+pub struct Remedies {
+    settings: Vec<(&'static str, String)>,
+    headers: serde_json::Map<String, serde_json::Value>,
+}
+
+impl Remedies {
+    /// The keys for the check, with their values as JSON.
+    pub fn settings(&self) -> Vec<(&'static str, String)> {
+        let headers = (!self.headers.is_empty()).then(|| ("headers", json::text(&self.headers)));
+        self.settings.iter().cloned().chain(headers).collect()
+    }
+
+    /// Returns whether it has added something that may let the `request` pass. Each remedy is added only once.
+    pub fn add(&mut self, request: &HttpTarget, outcome: &Outcome) -> Result<bool, String> {
+        // A failure of TLS names the key that would settle it.
+        let names = |key: &str| outcome.text().contains(&json::text(&key));
+        let tls = request.tls.as_deref();
+        let status = Page::fetch(request, TIMEOUT).ok().map(|page| page.status);
+
+        if tls.is_some_and(|tls| tls.ca_file.is_none() && !tls.any_certificate) && names("ca_file") {
+            self.trust(outcome)
+        } else if tls.is_some_and(|tls| tls.client_cert.is_none()) && names("client_cert") {
+            say(&format!("  note  {}", outcome.text()));
+            self.add_file("client_cert", "File with a client certificate and its key, or none")
+        } else if status == Some(401) && !self.headers.contains_key("Authorization") {
+            self.log_in()
+        } else if tls.is_none() && matches!(status, Some(300..400)) && !self.headers.contains_key(FORWARDED) {
+            Ok(self.pose_as_proxy(request))
+        } else {
+            Ok(false)
+        }
+    }
+
+    fn trust(&mut self, outcome: &Outcome) -> Result<bool, String> {
+        say(&format!("  note  {}", outcome.text()));
+        if self.add_file("ca_file", "File with the CA's certificate, or none")? {
+            return Ok(true);
+        }
+
+        say(
+            "Without it, failover and alerts work. But picored cannot warn of an expiry, or hand visitors over.",
+        );
+        let accepts = terminal::confirm("Accept any certificate?").is_ok();
+        self.settings.extend(accepts.then(|| ("any_certificate", "true".into())));
+        Ok(accepts)
+    }
+
+    fn add_file(&mut self, key: &'static str, question: &str) -> Result<bool, String> {
+        loop {
+            let answer = ask(question, NONE)?;
+            if answer.eq_ignore_ascii_case(NONE) {
+                return Ok(false);
+            }
+
+            let path = std::path::absolute(Path::new(&answer)).unwrap_or_default();
+            if path.is_file() {
+                say(&format!("Each server needs that file at {}.", path.display()));
+                self.settings.push((key, json::text(&path.to_string_lossy())));
+                return Ok(true);
+            }
+            say(&format!("  FAIL  {} is not a file", path.display()));
+        }
+    }
+
+    fn log_in(&mut self) -> Result<bool, String> {
+        say("  note  the page asks for a login");
+        let login = ask_secret("Login as USER:PASSWORD, or nothing")?;
+        if !login.is_empty() {
+            self.headers
+                .insert("Authorization".into(), format!("Basic {}", base64::encode(login.as_bytes())).into());
+        }
+        Ok(!login.is_empty())
+    }
+
+    /// Behind a proxy that speaks plain HTTP, an application redirects unless it hears that the visitor came by HTTPS.
+    fn pose_as_proxy(&mut self, request: &HttpTarget) -> bool {
+        let mut request = request.clone();
+        request.extras.headers = format!("{}{FORWARDED}: https\r\n", request.extras.headers).into();
+
+        let outcome = blocking::attempt(&Target::Http(request.clone().into()), TIMEOUT);
+        let helps = outcome.passed() || Page::fetch(&request, TIMEOUT).is_ok_and(|page| page.status == 401);
+        if helps {
+            say(&format!(
+                "  note  the site expects a proxy's header {FORWARDED}, so the check sends that too"
+            ));
+            self.headers.insert(FORWARDED.into(), "https".into());
+        }
+        helps
+    }
+}
