@@ -51,6 +51,10 @@ impl Agent {
         match event {
             Gossip::Joined { node, returned } => {
                 self.compare_app_tags(now, &node);
+                // A new server gets its line as it joins.
+                if self.apps.iter().any(|own| own.hand_over.needs_watching()) {
+                    self.hand_over.test_soon(now);
+                }
                 // Members that this node finds while it starts did not just join.
                 if returned || self.rules.has_settled {
                     self.node_news(EventKind::NodeJoined, &node);

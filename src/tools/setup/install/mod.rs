@@ -5,6 +5,7 @@
 mod changes;
 mod history;
 mod identity;
+mod include;
 mod json_edit;
 mod next_servers;
 mod outcome;

@@ -12,13 +12,14 @@ use super::sources::Sources;
 use super::terminal::{self, say};
 use super::wanted::Wanted;
 use super::web::WebUpdate;
-use super::{outcome, reach, setup_folder};
+use super::{include, outcome, reach, setup_folder};
 use crate::delivery::Mode;
 use crate::driver::disk::files;
 use crate::text::alike;
 use crate::tools::lookup::providers;
 use crate::tools::setup::doctor::Test;
 use crate::tools::setup::records;
+use crate::tools::web::hand_over::site_edit::SiteEdit;
 
 /// Another file may lack an edit that was made to the installed one.
 const EARLIER: &str = "/etc/picored/picored.json.old";
@@ -62,11 +63,15 @@ pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
     let findings = install.test()?;
 
     install.show_plan(&findings);
+    let edits = install.offer_line();
     install.confirm("Go live?")?;
     install.change()?;
     install.remember();
     say("picored runs with the new files.");
-    install.check_result(&findings).map_err(|why| Stop::Unfinished(format!("it is installed, but {why}")))
+
+    let added = install.add_line(&edits);
+    let result = install.check_result(&findings).and(added);
+    result.map_err(|why| Stop::Unfinished(format!("it is installed, but {why}")))
 }
 
 impl<'a> Install<'a> {
@@ -88,7 +93,7 @@ impl<'a> Install<'a> {
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
-        let web = WebUpdate::plan(&mut server.shell, &wanted.config)?;
+        let web = WebUpdate::plan(&mut server.shell, &wanted.config, &format!("{CONFIG}.new"))?;
         Ok(Self { options, server, wanted, web, supervisor, untested_alerts })
     }
 
@@ -228,6 +233,23 @@ impl<'a> Install<'a> {
         }
     }
 
+    /// `--yes` agrees to no edit of the operator's own files.
+    fn offer_line(&mut self) -> Vec<SiteEdit> {
+        match self.web.sites() {
+            Some(plan) if !self.options.is_confirmed && terminal::exists() => {
+                include::offer(&mut self.server.shell, plan)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn add_line(&mut self, edits: &[SiteEdit]) -> Result<(), String> {
+        let Some(plan) = self.web.sites().filter(|_| !edits.is_empty()) else { return Ok(()) };
+        self.web = include::add(&mut self.server.shell, &self.wanted.config, plan, edits)?;
+        say("nginx has the line, and the site answers as before.");
+        Ok(())
+    }
+
     fn remember(&mut self) {
         let replaced = self.server.settings();
         History::read().record(&mut self.server.shell, &replaced, &self.wanted.settings());
@@ -255,7 +277,7 @@ impl<'a> Install<'a> {
             }
             outcome::show_status();
         }
-        self.web.report(&mut self.server.shell);
+        self.web.report(&mut self.server.shell, !next.absent.is_empty());
         if !next.absent.is_empty() || !next.behind.is_empty() {
             self.show_next_servers(&next);
         }

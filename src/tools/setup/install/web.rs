@@ -14,12 +14,14 @@ use crate::config::Config;
 use crate::encoding::json;
 use crate::safety::hand_over::Protection;
 use crate::tools::setup::doctor::renewals;
+use crate::tools::web::hand_over::plan::Plan;
 use crate::tools::web::hand_over::proof::Tester;
+use crate::tools::web::hand_over::site_edit::SiteEdit;
 use crate::tools::web::hand_over::{self, Survey};
 use crate::tools::web::includes::{self, Files, Renewals, relay};
 
 /// nginx and Apache finish a reload after the command has returned.
-const RELOAD_TIME: Duration = Duration::from_secs(1);
+pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 const FAULTS_SHOWN_MAX: usize = 6;
 
 pub struct WebUpdate {
@@ -39,10 +41,10 @@ struct RelayTest {
 }
 
 impl WebUpdate {
-    /// Needs the staged file, and changes nothing.
-    pub fn plan(shell: &mut Shell, config: &Config) -> Result<Self, String> {
+    /// `file` has the `config`. It changes nothing.
+    pub fn plan(shell: &mut Shell, config: &Config, file: &str) -> Result<Self, String> {
         let sites = hand_over::survey(config);
-        let renewals = json::read(&renewals::list(format!("{CONFIG}.new").as_ref())?).unwrap_or_default();
+        let renewals = json::read(&renewals::list(file.as_ref())?).unwrap_or_default();
         let mut changed = includes::alone(&renewals, sites.as_ref());
         changed.retain(|path, text| fs::read_to_string(path).ok().as_ref() != Some(text));
 
@@ -55,10 +57,20 @@ impl WebUpdate {
             let users = shell.call(&[vec!["relay_users"], update.folders()].concat())?;
             update.reloads = users.lines().map(String::from).collect();
         }
-        if !update.pools_file.is_empty() && !update.reloads.contains(&"nginx".into()) {
-            update.reloads.push("nginx".into());
+        if !update.pools_file.is_empty() {
+            update.reload("nginx");
         }
         Ok(update)
+    }
+
+    pub fn reload(&mut self, web_server: &str) {
+        if self.reloads.iter().all(|name| name != web_server) {
+            self.reloads.push(web_server.into());
+        }
+    }
+
+    pub fn sites(&self) -> Option<&Plan> {
+        self.sites.as_ref().map(|survey| &survey.plan)
     }
 
     fn folders(&self) -> Vec<&'static str> {
@@ -108,8 +120,9 @@ impl WebUpdate {
         self.renewals.is_needed && !self.renewals.renewals.is_empty()
     }
 
-    /// Tests the hand-over and the relay with real requests, and says what is left to do.
-    pub fn report(&self, shell: &mut Shell) {
+    /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while
+    /// another server `is_awaited`, so they are not reported then.
+    pub fn report(&self, shell: &mut Shell, is_awaited: bool) {
         let Some(Survey { plan, lines, .. }) = &self.sites else { return };
         if !self.reloads.is_empty() {
             std::thread::sleep(RELOAD_TIME);
@@ -126,9 +139,13 @@ impl WebUpdate {
         let _ = shell.run(&format!("{}; ask reload", command_line(&forget)));
 
         let faults = Vec::from_iter(in_use.iter().flat_map(|proof| proof.faults.clone()));
-        warn("not every visitor of a failed application would be handed over. See hand-over.md.", &faults);
         if faults.is_empty() && !in_use.is_empty() {
             say("The hand-over works: a test request was served by another server.");
+        } else if !is_awaited {
+            warn(
+                "not every visitor of a failed application would be handed over. See hand-over.md.",
+                &faults,
+            );
         }
 
         for notice in BTreeSet::from_iter(proofs.iter().filter_map(|proof| proof.about_writes.as_ref())) {
@@ -140,8 +157,11 @@ impl WebUpdate {
                 "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add one line:",
             );
             say(&format!("  {}", lines.join("\n  ")));
+            for edit in SiteEdit::all(plan) {
+                say(&format!("\n{}", edit.diff.trim_end()));
+            }
             say("Reload the web server. Once all servers have the line, run `picored install` on each.");
-        } else if self.renews() {
+        } else if self.renews() && !is_awaited {
             report_relay();
         }
     }

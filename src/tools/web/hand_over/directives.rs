@@ -15,6 +15,16 @@ pub struct Directive {
     /// As they are written, with any quotes.
     pub words: Vec<String>,
     pub block: Vec<Directive>,
+    /// Only a `server` block has it.
+    pub place: Option<Place>,
+}
+
+/// The position after the brace that opens a block.
+#[derive(Clone, Debug)]
+pub struct Place {
+    pub file: PathBuf,
+    /// The number of bytes from there to the end of the file.
+    pub bytes_left: usize,
 }
 
 /// The name of a directive that stands for a file which this user may not read.
@@ -40,7 +50,7 @@ impl Directive {
     pub fn read(path: &Path, syntax: Syntax) -> Self {
         let folder = path.parent().unwrap_or(path).into();
         let mut reader = Reader { syntax, folder, files: 0, snippets: Vec::new() };
-        Self { words: Vec::new(), block: reader.file(path, 0) }
+        Self { words: Vec::new(), block: reader.file(path, 0), place: None }
     }
 
     /// Without quotes. It is empty past the end.
@@ -69,10 +79,10 @@ impl Directive {
 impl Reader {
     fn file(&mut self, path: &Path, depth: usize) -> Vec<Directive> {
         self.files += 1;
-        self.block(&mut text_of(path).chars().peekable(), depth)
+        self.block(path, &mut text_of(path).chars().peekable(), depth)
     }
 
-    fn block(&mut self, text: &mut Peekable<Chars<'_>>, depth: usize) -> Vec<Directive> {
+    fn block(&mut self, path: &Path, text: &mut Peekable<Chars<'_>>, depth: usize) -> Vec<Directive> {
         let (mut block, mut open) = (Vec::new(), Directive::default());
 
         while depth < DEPTH_MAX
@@ -80,7 +90,15 @@ impl Reader {
         {
             match &*token {
                 "}" => break,
-                "{" => open.block = self.block(text, depth + 1),
+                "{" => {
+                    if open.word(0) == "server" {
+                        open.place = Some(Place {
+                            file: path.into(),
+                            bytes_left: text.clone().map(char::len_utf8).sum(),
+                        });
+                    }
+                    open.block = self.block(path, text, depth + 1);
+                }
                 "\n" if open.words.last().is_some_and(|word| word.ends_with(',')) => continue,
                 ";" | "\n" => {}
                 _ => {

@@ -9,6 +9,7 @@ pub mod marks;
 pub mod plan;
 pub mod proof;
 mod request;
+pub mod site_edit;
 pub mod standby;
 mod survey;
 mod trust;

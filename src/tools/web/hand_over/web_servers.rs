@@ -114,7 +114,7 @@ impl WebServers {
         }
     }
 
-    fn at(nginx: &Path, caddy: &Path) -> Self {
+    pub(super) fn at(nginx: &Path, caddy: &Path) -> Self {
         let (nginx, caddy) = (Directive::read(nginx, Syntax::Nginx), Directive::read(caddy, Syntax::Caddy));
         Self {
             has_unreadable_file: [&nginx, &caddy].iter().any(|tree| !tree.find(UNREADABLE).is_empty()),
@@ -171,6 +171,21 @@ impl WebServers {
         let names =
             words.iter().map(|word| word.trim_start_matches("https://").trim_matches([',', '"', '.']));
         names.filter(is_name).map(str::to_ascii_lowercase).collect()
+    }
+
+    /// The `server` blocks of nginx that name one of these `names`, and lack the line.
+    pub fn lacking_line(&self, names: &[&str]) -> Vec<&Directive> {
+        let has_name = |server: &Directive| {
+            let words = server.children("server_name").into_iter().flat_map(|list| &list.words[1..]);
+            words
+                .map(|word| word.trim_matches(['"', '\'', '.']).to_ascii_lowercase())
+                .any(|word| names.contains(&&*word))
+        };
+        let mut servers = self.nginx.children("server");
+        servers.retain(|server| {
+            has_name(server) && !server.all().iter().any(|one| one.mentions("/etc/picored-"))
+        });
+        servers
     }
 
     /// Whether Apache has the line.

@@ -1,0 +1,112 @@
+//! Offers to add picored's line to the site's own files of nginx, and takes it out again if the site answers differently.
+
+use std::fs;
+
+use super::server::CONFIG;
+use super::shell::Shell;
+use super::terminal::{self, say};
+use super::web::{RELOAD_TIME, WebUpdate};
+use crate::check::attempt::HttpTarget;
+use crate::config::Config;
+use crate::tools::page::Page;
+use crate::tools::release::visit::home_page::{Grade, HomePage};
+use crate::tools::release::visit::site::{Site, TIMEOUT};
+use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::hand_over::site_edit::SiteEdit;
+
+/// What visitors get from this server.
+struct Answers<'a> {
+    pages: Vec<(Site<'a>, HomePage)>,
+    /// Each name's status at port 80, which usually redirects.
+    plain: Vec<(HttpTarget, Option<u16>)>,
+}
+
+/// Returns the edits that the operator has agreed to. There are none unless an nginx of this machine runs.
+pub fn offer(shell: &mut Shell, plan: &Plan) -> Vec<SiteEdit> {
+    let edits = SiteEdit::all(plan);
+    if edits.is_empty() || shell.call(&["can_test_nginx"]).is_err() {
+        return Vec::new();
+    }
+
+    say(
+        "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, nginx needs one line:\n",
+    );
+    edits.iter().for_each(|edit| say(&edit.diff));
+    if terminal::confirm("Add it?").is_ok() { edits } else { Vec::new() }
+}
+
+/// Returns the web server's files as they are with the line. After an error, the operator's files are as before.
+pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+    let before = Answers::of(config, plan);
+    let result = write(shell, config, edits).and_then(|update| {
+        std::thread::sleep(RELOAD_TIME);
+        before.compare().map(|()| update)
+    });
+
+    match result {
+        Ok(update) => shell.call(&["keep_edits"]).map(|_| update),
+        Err(why) => match shell.call(&["undo_edits"]) {
+            Ok(_) => Err(format!("the line was taken out of nginx again: {why}")),
+            Err(also) => Err(format!("{why}\nThe line could not be taken out of nginx again: {also}")),
+        },
+    }
+}
+
+fn write(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+    for SiteEdit { path, before, after, .. } in edits {
+        if fs::read_to_string(path).ok().as_ref() != Some(before) {
+            return Err(format!("{} has changed meanwhile", path.display()));
+        }
+        let staged = shell.call(&["edit_path"])?;
+        shell.stage("stage", &staged, after)?;
+        shell.call(&["edit_site", &path.to_string_lossy()])?;
+    }
+
+    // What nginx gets from picored depends on the blocks that have the line.
+    let mut update = WebUpdate::plan(shell, config, CONFIG)?;
+    update.reload("nginx");
+    let apply = update.stage(shell)?;
+    shell.run(&apply).map(|_| update)
+}
+
+impl<'a> Answers<'a> {
+    fn of(config: &'a Config, plan: &Plan) -> Self {
+        let sites = config.agent.apps.iter().filter_map(|app| Site::of(config, app));
+        let mut pages = Vec::new();
+        for site in sites {
+            let page = HomePage::visit(&site);
+            pages.push((site, page));
+        }
+
+        let mut plain = Vec::new();
+        for site in &plan.sites {
+            for name in &site.names {
+                let request =
+                    HttpTarget { is_published: true, ..HttpTarget::new((site.addr, 80).into(), name, "/") };
+                let status = status_of(&request);
+                plain.push((request, status));
+            }
+        }
+        Self { pages, plain }
+    }
+
+    /// Asks again.
+    fn compare(&self) -> Result<(), String> {
+        for (site, before) in self.pages.iter().filter(|(_, page)| page.grade != Grade::Error) {
+            let after = HomePage::visit(site);
+            if let Some(loss) =
+                after.loss_since(before, &site.app.name).or(after.mismatch(before, &site.app.name))
+            {
+                return Err(loss.text);
+            }
+        }
+        match self.plain.iter().find(|(request, before)| before.is_some() && status_of(request) != *before) {
+            Some((request, _)) => Err(format!("http://{} has answered with another status", request.host)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn status_of(request: &HttpTarget) -> Option<u16> {
+    Page::fetch(request, TIMEOUT).ok().map(|page| page.status)
+}
