@@ -53,14 +53,14 @@ _picored() {
     maint:--wait) all="15m 1h 8h 1d" ;;
     maint:--drain) all="15m 1h 8h 1d" ;;
     maint:--skip) all="$(_picored_names members)" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered setup-differs setup-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        install) all="--yes --node $global" ;;
+        install) all="--yes --node --any-page --go-back $global" ;;
         uninstall) all="--yes --leave --purge $global" ;;
         init) all="--dns --dns-server --zone --ttl --mail --chat --primary --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;

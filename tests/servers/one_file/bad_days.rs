@@ -10,7 +10,7 @@ use crate::certificates::moving::wait_for_dns;
 use crate::machines::{Machine, Net, wait_for};
 use crate::site::{self, FILTER};
 
-const INSTALL: &str = "cd; ./picored install --yes picored.json";
+pub const INSTALL: &str = "cd; ./picored install --yes picored.json";
 /// Stands in for `mv`, and runs the script /tmp/fault before the call with the number in /tmp/due.
 const FAULTY_MV: &str = r#"#!/bin/sh
 read -r due </tmp/due; echo $((due - 1)) >/tmp/due
@@ -137,7 +137,7 @@ fn neither_a_mistyped_address_nor_a_blocked_web_port_ends_up_in_dns() {
 
     // The first server has the typo already. A corrected folder must not be ignored.
     fra1.run(&format!("cd; {typo}; mkdir picored-setup; cp picored.json dns.env picored-setup"));
-    converse(fra1, "picored install", &[("Take it now?", "y"), ("Go live?", "y")]);
+    converse(fra1, "picored install", &[("Take it now?", "y"), ("Add it?", "n"), ("Go live?", "y")]);
 
     par1.run(&format!("{FILTER} iif eth0 tcp dport 443 drop"));
     let (code, said) = par1.code(INSTALL);
@@ -149,7 +149,7 @@ fn neither_a_mistyped_address_nor_a_blocked_web_port_ends_up_in_dns() {
 }
 
 /// Two servers with the program, a file and its secret in root's home.
-fn pair() -> Option<Net> {
+pub fn pair() -> Option<Net> {
     let net = site::with_bind(PAIR, "")?;
     let desk = net.at("desk");
     site::init(desk, "www.example.com", &format!("fra1={FRA1},par1={PAR1}"));
@@ -165,7 +165,7 @@ fn edited(script: &str) -> String {
     format!("cd; sed '{script}' picored.json >other.json; ./picored install --yes other.json")
 }
 
-fn is_refused(server: &Machine, command: &str, cause: &str) {
+pub fn is_refused(server: &Machine, command: &str, cause: &str) {
     let before = state(server);
     let (code, said) = server.code(command);
     assert!(code == 1 && said.contains(cause), "{command}: {said}");

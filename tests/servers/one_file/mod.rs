@@ -1,6 +1,7 @@
 //! Follows the README on two servers, from a laptop that has only the program, ssh and scp.
 
 mod bad_days;
+mod first_months;
 mod long_page;
 mod stage;
 mod terminal;
@@ -47,6 +48,7 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
         ("This server", "198.51.100.7"),
         ("The other servers", FRA1),
         ("This server", ""),
+        ("The other servers", "par1=198.51.100"),
         ("The other servers", "par1=198.51.100.7"),
         ("Primary, or none", "nyc1"),
         ("Primary, or none", ""),
@@ -62,9 +64,9 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
     ];
 
     let screen = install_on_both(&net, Login::Root, &dialogue);
-    assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 7);
+    assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 8);
     fail_over(&net, &SERVERS, "/var/mail/root");
-    add_the_line_and_renew(&net);
+    renew_on_both(&net);
 }
 
 #[test]
@@ -76,7 +78,7 @@ fn at_cloudflare_a_login_with_sudo_is_enough_and_both_servers_renew() {
     at_cloudflare(&net, Login::Sudo);
 
     assert!(net.at("par1").run("cat /etc/cron.d/picored").contains(blocks("text")[1]));
-    add_the_line_and_renew(&net);
+    renew_on_both(&net);
 }
 
 #[test]
@@ -119,7 +121,7 @@ fn install_on_both(net: &Net, login: Login, answers: &[(&str, &str)]) -> String 
         panic!("the README must have five commands: {commands}")
     };
     let password = Vec::from_iter((login == Login::Sudo).then_some(("password for", PASSWORD)));
-    let dialogue = |answers| [&password[..], answers, &[("Go live?", "y")]].concat();
+    let dialogue = |answers| [&password[..], answers, &[("Add it?", "y"), ("Go live?", "y")]].concat();
 
     converse(desk, copy, &[]);
     let screen = converse(desk, first, &dialogue(answers));
@@ -131,7 +133,11 @@ fn install_on_both(net: &Net, login: Login, answers: &[(&str, &str)]) -> String 
 
     converse(desk, fetch, &[]);
     converse(desk, copy_again, &[]);
-    assert!(converse(desk, second, &dialogue(&[])).contains("PICORED OK - par1: 2 of 2"));
+    let said = converse(desk, second, &dialogue(&[]));
+    assert!(said.contains("PICORED OK - par1: 2 of 2") && said.contains("The hand-over works"));
+    wait_for("fra1 to prove its hand-over by itself", || {
+        net.at("fra1").try_run(r#"picored status --json | grep '"hand_over":"on"'"#).then_some(())
+    });
     wait_for_dns(net, &SERVERS);
     screen
 }
@@ -152,15 +158,10 @@ fn fail_over(net: &Net, machines: &[&str], mailbox: &str) {
     wait_for_dns(net, &SERVERS);
 }
 
-fn add_the_line_and_renew(net: &Net) {
+fn renew_on_both(net: &Net) {
     let servers = SERVERS.map(|name| net.at(name));
     for server in servers {
         server.run("umount /usr/bin/curl");
-        Web::Nginx.include_hand_over(server);
-    }
-    for server in servers {
-        let said = server.run("picored install --yes");
-        assert!(said.contains("The hand-over works") && said.contains("Certificates can renew"), "{said}");
     }
 
     // The CA can ask only the other server.
