@@ -73,6 +73,8 @@ pub enum Name<'a> {
     Fingerprint,
     /// Hashes of its `nodes`, its checks and its alerts.
     Setup,
+    /// When the settings or the secrets of one of its handlers last changed, in seconds since 1970.
+    Changed,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
     /// It differs between a member's processes, and so tells a server that was off from one that only paused.
@@ -107,6 +109,7 @@ impl<'a> Name<'a> {
             MaintEnd,
             Fingerprint,
             Setup,
+            Changed,
             RetestHash,
             Door,
             Long,
@@ -175,6 +178,7 @@ impl<'a> Name<'a> {
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Setup => ("t.setup", ""),
+            Self::Changed => ("t.changed", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
@@ -390,6 +394,7 @@ mod tests {
             (Name::Retest("dns"), "w.h.dns"),
             (Name::Fingerprint, "t.file"),
             (Name::Setup, "t.setup"),
+            (Name::Changed, "t.changed"),
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Run, "t.run"),

@@ -100,6 +100,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Door
             | Name::Long
             | Name::Setup
+            | Name::Changed
             | Name::Fingerprint,
         ) => true,
         Some(Name::Why(name)) => app(name).is_some(),

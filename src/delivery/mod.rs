@@ -356,6 +356,11 @@ impl Delivery {
         })
     }
 
+    /// When the settings or the secrets of a handler with `retest` last changed here, in seconds since 1970.
+    pub fn last_change(&self) -> Option<u64> {
+        self.handlers.iter().filter_map(|handler| handler.retest.as_ref()?.changed_unix).max()
+    }
+
     /// The name and the words of each handler whose dry runs fail here.
     pub fn failed_retests(&self) -> impl Iterator<Item = (&str, &str)> {
         self.handlers

@@ -66,6 +66,9 @@ impl Delivery {
 
     /// Starts the dry runs of `retest` that are due. They wait for a handler that is idle, and for addresses to publish.
     pub(super) fn start_retests(&mut self, now: Instant, world: &World<'_>) {
+        let changes = world.others().filter_map(|member| member.tags().get(Name::Changed)?.parse().ok());
+        let last_change = changes.max().unwrap_or(0);
+
         for index in 0..self.handlers.len() {
             let handler = &mut self.handlers[index];
             if self.lifecycle != Lifecycle::Running {
@@ -77,8 +80,11 @@ impl Delivery {
                 retest.take().iter_mut().for_each(|retest| retest.cancel(&mut self.out));
                 continue;
             }
-            let due =
-                retest.get_or_insert_default().poll(&mut Pass { now, world, out: &mut self.out }, config);
+            let due = retest.get_or_insert_default().poll(
+                &mut Pass { now, world, out: &mut self.out },
+                config,
+                last_change,
+            );
             let Some(app) = due else { continue };
             if child.is_some() || !world.is_past_settle {
                 continue;

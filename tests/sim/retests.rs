@@ -56,6 +56,22 @@ fn each_node_tests_after_its_start_and_at_the_interval_and_a_restart_keeps_the_s
 }
 
 #[test]
+fn a_change_on_one_node_makes_the_others_test_once() {
+    for_seeds(3, |seed| {
+        let mut world = cluster(seed);
+        crate::rollouts::reload(&mut world, "n2", |settings| settings.retest = Some(hours(7)));
+        world.run_for(secs(30));
+        assert_eq!(["n1", "n2", "n3"].map(|node| dry_runs(&world, node)), [2; 3]);
+
+        world.run_for(mins(1));
+        world.crash("n3", Down::Process);
+        world.start("n3");
+        world.run_for(hours(1));
+        assert_eq!(["n1", "n2", "n3"].map(|node| dry_runs(&world, node)), [2; 3]);
+    });
+}
+
+#[test]
 fn a_failure_shows_on_all_nodes_is_an_alarm_and_outlasts_a_restart() {
     for_seeds(3, |seed| {
         let mut world = cluster(seed);

@@ -13,6 +13,7 @@ impl Agent {
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
         hints.extend(self.store.disk_tag());
         hints.extend(self.identity.setup.map(|setup| Name::Setup.with(&setup.tag())));
+        hints.extend(self.delivery.last_change().map(|at| Name::Changed.with(&at.to_string())));
         hints
     }
 

@@ -43,6 +43,10 @@ pub struct Retest {
     cause: u32,
     postponed: Option<Box<Postponed>>,
     pub last: SavedRetest,
+    /// When this process has found new settings or secrets, in seconds since 1970.
+    pub changed_unix: Option<u64>,
+    /// The latest such time of another node.
+    peers_changed_unix: u64,
 }
 
 struct Postponed {
@@ -65,20 +69,36 @@ objects! {
 
 impl Retest {
     /// Returns the position of the app to test now, if a dry run is due.
-    pub fn poll(&mut self, pass: &mut Pass<'_>, config: &Config) -> Option<usize> {
+    pub fn poll(&mut self, pass: &mut Pass<'_>, config: &Config, peers_changed_unix: u64) -> Option<usize> {
         let every = config.retest?;
         let settings = settings_hash(config);
         if settings != self.last.settings {
             self.cancel(pass.out);
             let failure = self.last.failure.take();
-            *self = Self { last: SavedRetest { settings, passed: None, failure }, ..Self::default() };
+            let changed_unix = (self.last.settings != 0).then_some(pass.world.unix_now);
+            *self = Self {
+                last: SavedRetest { settings, passed: None, failure },
+                changed_unix,
+                ..Self::default()
+            };
         }
+        self.follow_change(peers_changed_unix);
+
         let age =
             self.last.passed.and_then(|at| pass.world.unix_now.checked_sub(at)).map(Duration::from_secs);
         let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
         let spread = SPREAD.min(every / 2);
         let due = *self.due.get_or_insert_with(|| pass.now + left + pass.out.rng.duration_below(spread));
         (self.child.is_none() && pass.has_reached(due)).then_some(self.next_app)
+    }
+
+    /// A new token on another server may mean that this server's has been revoked.
+    fn follow_change(&mut self, changed_unix: u64) {
+        if changed_unix > self.peers_changed_unix && self.last.passed.is_some_and(|at| at <= changed_unix) {
+            self.last.passed = None;
+            self.due = None;
+        }
+        self.peers_changed_unix = self.peers_changed_unix.max(changed_unix);
     }
 
     pub fn start(&mut self, pass: &mut Pass<'_>, config: &Config, run: Run) {
