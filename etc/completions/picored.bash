@@ -60,7 +60,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        install) all="--yes --node --any-page --go-back $global" ;;
+        install) all="--yes --node --any-page --go-back --no-cron $global" ;;
         uninstall) all="--yes --leave --purge $global" ;;
         init) all="--dns --dns-server --zone --ttl --mail --chat --primary --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;

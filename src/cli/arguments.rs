@@ -165,6 +165,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
             file: words.first().map(PathBuf::from),
             is_confirmed: args.has("yes"),
             node: args.value("node"),
+            no_cron: args.has("no-cron"),
             goes_back: args.has("go-back"),
             admits_any_page: args.has("any-page"),
         }),

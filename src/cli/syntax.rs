@@ -8,12 +8,13 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 51] = [
+pub const OPTIONS: [CommandOption; 52] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "install", long: "yes", short: None, has_value: false },
     CommandOption { command: "install", long: "node", short: None, has_value: true },
     CommandOption { command: "install", long: "any-page", short: None, has_value: false },
     CommandOption { command: "install", long: "go-back", short: None, has_value: false },
+    CommandOption { command: "install", long: "no-cron", short: None, has_value: false },
     CommandOption { command: "uninstall", long: "yes", short: None, has_value: false },
     CommandOption { command: "uninstall", long: "leave", short: None, has_value: false },
     CommandOption { command: "uninstall", long: "purge", short: None, has_value: false },
@@ -67,7 +68,7 @@ pub const WITH_JSON: [&str; 9] =
 
 /// The commands that take words.
 pub const USAGES: [(&str, &str); 12] = [
-    ("install", "[FILE] [--yes] [--node NAME] [--any-page] [--go-back]"),
+    ("install", "[FILE] [--yes] [--node NAME] [--any-page] [--go-back] [--no-cron]"),
     ("init", "SITE --dns PROVIDER --nodes NAME=ADDR,... [--mail ADDRESS]"),
     ("ping", "[NODE] [--json]"),
     ("join", "ADDR..."),

@@ -95,6 +95,18 @@ fn a_line_that_nginx_refuses_is_taken_out_again_and_yes_adds_none() {
     assert_eq!(files(), before);
 }
 
+#[test]
+fn a_daemon_in_the_foreground_gets_no_change_unless_the_operator_vouches_for_its_supervisor() {
+    let Some(net) = pair() else { return };
+    let server = net.at("fra1");
+    server.run(&format!("{INSTALL} && rm /etc/cron.d/picored && picored stop"));
+    server.run("setsid picored run >/dev/null 2>&1 &");
+    wait_for("picored", || server.try_run("picored members").then_some(()));
+
+    is_refused(server, INSTALL, "runs in the foreground");
+    server.run(&format!("{INSTALL} --no-cron && test ! -e /etc/cron.d/picored"));
+}
+
 fn serve(server: &Machine, page: &str) {
     server.run(&format!(r#"sed -i 's|200 OK|200 "{page}"|' /etc/nginx/nginx.conf"#));
     server.reload("nginx");

@@ -96,12 +96,23 @@ impl Server {
         json::read(self.file.as_deref().unwrap_or_default()).unwrap_or_default()
     }
 
-    /// The supervisor to set up. It is empty if the server has one.
-    pub fn new_supervisor(&self) -> Result<String, String> {
-        if !self.fact("supervisor").is_empty() {
-            return Ok(String::new());
+    /// The supervisor to set up. It is empty if the server has one, or with `no_cron` may have one of the operator's own.
+    pub fn new_supervisor(&self, no_cron: bool) -> Result<String, String> {
+        match self.fact("supervisor") {
+            "foreground" if !no_cron => {
+                return Err(
+                    "picored runs in the foreground. If a supervisor of your own restarts it, use --no-cron"
+                        .into(),
+                );
+            }
+            "" => {}
+            _ => return Ok(String::new()),
         }
+
         let mut offered = self.fact("offered").split_whitespace();
+        if no_cron {
+            return Ok(offered.find(|kind| *kind != "cron").unwrap_or_default().into());
+        }
         if self.is_package {
             let other = offered.find(|kind| *kind != "cron").map(String::from);
             return other.ok_or("nothing would start picored: cron does not have the package's line".into());

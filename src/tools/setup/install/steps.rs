@@ -31,6 +31,7 @@ pub struct Options {
     pub node: Option<String>,
     pub admits_any_page: bool,
     pub goes_back: bool,
+    pub no_cron: bool,
 }
 
 /// Why an install has not succeeded.
@@ -77,7 +78,7 @@ pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
 impl<'a> Install<'a> {
     fn prepare(options: &'a Options, sources: Sources) -> Result<Self, String> {
         let mut server = Server::survey(sources)?;
-        let supervisor = server.new_supervisor()?;
+        let supervisor = server.new_supervisor(options.no_cron)?;
         let found = find_file(options)?;
         server.unpack(sources)?;
 
