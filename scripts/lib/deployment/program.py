@@ -15,9 +15,9 @@ from dataclasses import dataclass
 
 from . import Failure, printable
 from .package import Package, archive_of
-from .server import Server
-from .shell import MARK, Lost
-from .ssh import Ssh
+from .ssh.client import Ssh
+from .ssh.server import Server
+from .ssh.shell import MARK, Lost
 from .wanted import Entry, read_entries, unchecked_listing
 
 # The operator's file on the server. No other word of a message has this name in it.

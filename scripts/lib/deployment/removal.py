@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import Failure, Options, confirm, plan, say, verdict, wait_for_none
-from .cluster import Cluster, at_once, begin_job
+from . import Failure, Options, confirm, say, wait_for_none
 from .package import Package
-from .server import Server
+from .setup import plan, verdict
+from .ssh.cluster import Cluster, at_once, begin_job
+from .ssh.server import Server
 from .wanted import CONFIG
 
 # For a server that has just returned, and a handler's run.

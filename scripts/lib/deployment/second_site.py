@@ -12,7 +12,7 @@ from typing import Any
 
 from . import Failure
 from .json_edit import members_of, with_member
-from .zone import split_names
+from .setup.zone import split_names
 
 # These are true of the first site only. Without them, the handler finds each name's zone.
 OF_ONE_ZONE = ("DNS_ZONE", "CLOUDFLARE_ZONE_ID")

@@ -3,15 +3,16 @@
 import pathlib
 from typing import Any
 
-from . import Failure, publish_notes, say
-from .cluster import at_once, log_in
-from .journal import Journal
-from .ledger import Ledger
-from .recipe import Recipe, file_beside, read, roots_in
+from . import Failure, say
+from .release import publish_notes
+from .release.journal import Journal
+from .release.ledger import Ledger
+from .release.recipe import Recipe, file_beside, read, roots_in
+from .release.site_folder import SiteFolder
 from .second_site import with_templates
-from .server import Server
-from .site_folder import SiteFolder
-from .ssh import Ssh
+from .ssh.client import Ssh
+from .ssh.cluster import at_once, log_in
+from .ssh.server import Server
 from .wanted import CONFIG, Files, read_entries, settings
 
 # As for a Nagios plugin.

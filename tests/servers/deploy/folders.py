@@ -11,7 +11,8 @@ import unittest
 
 from local_site import LocalSite, put
 
-from deployment import Failure, recipe
+from deployment import Failure
+from deployment.release import recipe
 
 BUSYBOX = pathlib.Path(__file__).resolve().parents[3] / "target/tools/busybox-static"
 NAMES = ["a.php", "lib/b.php", "lib/deep/it's c", "-rf", "back\\slash", "Icon\r", "é  $(x)"]

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
 from deployment import Failure, Options
-from deployment.publish import Order, Publication
-from deployment.recipe import Recipe
-from deployment.server import FUNCTIONS, Server
-from deployment.shell import Lost, Shell
+from deployment.release.publish import Order, Publication
+from deployment.release.recipe import Recipe
+from deployment.ssh.server import FUNCTIONS, Server
+from deployment.ssh.shell import Lost, Shell
 from deployment.wanted import CONFIG, Wanted
 
 TO = "/srv/the-site"

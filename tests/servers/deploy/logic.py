@@ -11,18 +11,19 @@ from types import SimpleNamespace
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
-from deployment import Failure, hand_over, json_edit, plan, reach, sites, sync, verdict
-from deployment.broken import Broken
+from deployment import Failure, json_edit
 from deployment.facts import Facts
-from deployment.journal import Job, Journal, in_few_turns
 from deployment.package import Package
-from deployment.preflight import Line
-from deployment.relay import Relay
-from deployment.rolling import Rolling, is_out
+from deployment.release.journal import Job, Journal, in_few_turns
+from deployment.release.rolling import Rolling, is_out
+from deployment.release.turn import Turn
 from deployment.second_site import with_templates
-from deployment.shell import Shell
-from deployment.steps import send_test_mail
-from deployment.turn import Turn
+from deployment.setup import hand_over, plan, reach, sites, sync, verdict
+from deployment.setup.broken import Broken
+from deployment.setup.preflight import Line
+from deployment.setup.relay import Relay
+from deployment.setup.steps import send_test_mail
+from deployment.ssh.shell import Shell
 from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
 
 

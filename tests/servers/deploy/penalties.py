@@ -14,9 +14,9 @@ import unittest
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
-from deployment.login import Login
-from deployment.shell import Lost
-from deployment.ssh import Denied, Ssh
+from deployment.ssh.client import Denied, Ssh
+from deployment.ssh.login import Login
+from deployment.ssh.shell import Lost
 from deployment.wanted import Entry
 
 ADDRESS = "203.0.113.10"

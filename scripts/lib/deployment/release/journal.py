@@ -13,8 +13,8 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-from . import Failure, date
-from .wanted import parsed
+from .. import Failure, date
+from ..wanted import parsed
 
 RELEASES_MAX = 100
 STORED = ("command", "reboots", "number", "after")

@@ -6,8 +6,8 @@ import os
 import pathlib
 import re
 
+from ..wanted import CONFIG, Files, Wanted, gossip_keys, secret_paths
 from .recipe import file_beside
-from .wanted import CONFIG, Files, Wanted, gossip_keys, secret_paths
 
 # As `picored init` names it.
 DNS_SECRETS = "dns.env"

@@ -10,9 +10,9 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
-from . import Failure
-from .json_edit import members_of
-from .wanted import BAD_CONFIGURATION, Files, expanded
+from .. import Failure
+from ..json_edit import members_of
+from ..wanted import BAD_CONFIGURATION, Files, expanded
 
 IN_CURRENT = "/current/.version"
 TEXTS, LISTS = ("from", "to", "before", "run", "user"), ("exclude", "shared", "caches")

@@ -8,10 +8,10 @@ import pathlib
 import time
 import urllib.parse
 
-from .facts import Facts
+from ..facts import Facts
+from ..wanted import Entry
+from .client import DENIALS, Denied, Ssh, addresses_of
 from .shell import Lost, Shell
-from .ssh import DENIALS, Denied, Ssh, addresses_of
-from .wanted import Entry
 
 # The defaults of PerSourcePenalties in sshd_config(5): "authfail", and "min" less a second for rounding.
 REFUSAL_SECS = 5

@@ -6,12 +6,13 @@ import secrets
 import shlex
 from typing import Any
 
-from . import say, verdict, wait_for_none
-from .broken import old_copies
+from .. import say, wait_for_none
+from ..setup import verdict
+from ..setup.broken import old_copies
+from ..ssh.client import Ssh
+from ..ssh.server import Server
+from ..ssh.shell import Lost
 from .journal import Job
-from .server import Server
-from .shell import Lost
-from .ssh import Ssh
 
 # For a reboot, the checks and `hold_up`.
 RETURN_SECS = 900

@@ -6,29 +6,16 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import (
-    Failure,
-    Options,
-    broken,
-    confirm,
-    hand_over,
-    pages,
-    plan,
-    preflight,
-    reach,
-    say,
-    sync,
-    verdict,
-    wait_for_none,
-)
-from .cluster import Cluster, at_once, begin_job, unreachable
+from .. import Failure, Options, confirm, say, wait_for_none
+from ..facts import Facts
+from ..package import Package
+from ..ssh.cluster import Cluster, at_once, begin_job, unreachable
+from ..ssh.server import Server
+from ..wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys, word
+from . import broken, hand_over, pages, plan, preflight, reach, sync, verdict
 from .departures import Departures
-from .facts import Facts
-from .package import Package
 from .relay import Relay
-from .server import Server
 from .sites import apps_of
-from .wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys, word
 
 # For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
 PATIENCE_SECS = 150

@@ -6,12 +6,12 @@ import shlex
 import time
 from typing import IO, Any
 
-from . import ROOT, Failure, say
-from .facts import Facts
+from .. import ROOT, Failure, say
+from ..facts import Facts
+from ..wanted import CONFIG, Entry, Files, parsed, settings
+from .client import Ssh
 from .login import Login
 from .shell import MARK, Lost
-from .ssh import Ssh
-from .wanted import CONFIG, Entry, Files, parsed, settings
 
 FUNCTIONS = b"".join(
     (ROOT / "scripts/lib" / name).read_bytes() for name in ("supervisor.sh", "deploy-here", "relay-here")

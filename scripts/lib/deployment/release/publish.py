@@ -9,21 +9,23 @@ import shlex
 import time
 from dataclasses import dataclass
 
-from . import Failure, Options, obstacles, pages, publish_notes, say
-from .cluster import Cluster, at_once, begin_job
+from .. import Failure, Options, say
+from ..setup import pages
+from ..ssh.cluster import Cluster, at_once, begin_job
+from ..ssh.server import Server
+from ..ssh.shell import MARK, Lost
+from ..wanted import CONFIG, secret_paths
+from . import obstacles, publish_notes
 from .contents import has_private_name, is_id, is_script, with_nuls
 from .journal import Job, ends_with_reboot
 from .ledger import FAILING, KEPT, PARTLY, TAKEN_BACK, WORKED, Ledger
 from .own_secrets import OwnSecrets
 from .recipe import IN_CURRENT, Recipe, file_beside, roots_in
 from .rolling import Rolling
-from .server import Server
-from .shell import MARK, Lost
 from .site_folder import VARIABLE, SiteFolder, in_own_shell
 from .source import Source
 from .transfer import Transfer
 from .turn import turns
-from .wanted import CONFIG, secret_paths
 
 
 @dataclass

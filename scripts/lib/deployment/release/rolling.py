@@ -6,12 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, Options, broken, confirm, hand_over, pages, say, wait_for_none
+from .. import Failure, Options, confirm, say, wait_for_none
+from ..setup import broken, hand_over, pages
+from ..ssh.cluster import Cluster, at_once, begin_job
+from ..ssh.server import Server
+from ..ssh.shell import MARK
 from .absentees import Absentees
-from .cluster import Cluster, at_once, begin_job
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
-from .server import Server
-from .shell import MARK
 from .turn import Turn, broken_apps, last_stage, turns
 
 # For the checks of an app that the last turn has repaired.

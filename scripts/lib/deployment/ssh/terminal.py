@@ -14,7 +14,7 @@ import tempfile
 import threading
 import time
 
-from . import ROOT, printable
+from .. import ROOT, printable
 
 # From OpenSSH's sshconnect2.c. Any other answer, such as a one-time code, is used only once.
 LASTING_SECRETS = ("Enter passphrase for key", "'s password:")

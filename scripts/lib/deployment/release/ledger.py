@@ -6,7 +6,7 @@ import json
 import time
 from dataclasses import asdict, dataclass, field
 
-from .wanted import parsed
+from ..wanted import parsed
 
 KEPT = 5
 ENTRIES_MAX = 20

@@ -10,12 +10,13 @@ import json
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from . import Failure, say, sites, wait_for_none, zone
-from .cluster import at_once
-from .facts import Facts
-from .server import Server
+from .. import Failure, say, wait_for_none
+from ..facts import Facts
+from ..ssh.cluster import at_once
+from ..ssh.server import Server
+from ..wanted import CONFIG, Files, parsed
+from . import sites, zone
 from .sites import Departure, Name
-from .wanted import CONFIG, Files, parsed
 
 NOTE = "/etc/picored/.deployed/departures"
 EARLIER = "/etc/picored/.deploy/earlier.json"

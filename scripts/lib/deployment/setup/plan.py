@@ -6,11 +6,11 @@ import hashlib
 import json
 from dataclasses import dataclass, field
 
-from . import Failure
-from .facts import Facts
-from .package import Package
+from .. import Failure
+from ..facts import Facts
+from ..package import Package
+from ..wanted import CONFIG, Entry, Files, Wanted, entries_in, expanded, gossip_keys, settings
 from .sites import dns_names
-from .wanted import CONFIG, Entry, Files, Wanted, entries_in, expanded, gossip_keys, settings
 
 
 @dataclass

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 
-from . import date, say
+from .. import date, say
 from .contents import is_script
 from .ledger import FAILING, PARTLY, TAKEN_BACK, WORKED, Ledger
 from .ownership import Listed

@@ -8,7 +8,7 @@ import threading
 from dataclasses import dataclass
 from typing import IO
 
-from . import Failure
+from .. import Failure
 from .contents import PROGRAM, listing_of, with_nuls
 from .site_folder import SiteFolder
 from .source import Source

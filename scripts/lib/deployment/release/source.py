@@ -15,7 +15,7 @@ import unicodedata
 from collections.abc import Callable
 from typing import IO
 
-from . import Failure
+from .. import Failure
 from .contents import FILE, FOLDER, LINK, PROGRAM, VERSION_FILE, Item, has_private_name, id_of, is_dependency
 from .recipe import Recipe
 

@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable
 from typing import IO
 
-from . import Failure
+from .. import Failure
 
 # The longest silence of a command, such as a restart that waits for a handler.
 SILENCE_SECS = 900

@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from typing import TypeVar
 
-from . import Failure, say
+from .. import Failure, say
+from ..wanted import Entry, Wanted
+from .client import Ssh
 from .server import Server
 from .shell import Lost
-from .ssh import Ssh
-from .wanted import Entry, Wanted
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")

@@ -8,10 +8,11 @@ import os
 import shlex
 from typing import IO
 
-from . import ROOT, Failure, contents, say
+from .. import ROOT, Failure, say
+from ..ssh.server import Server
+from . import contents
 from .ownership import Listed, Ownership
 from .recipe import Recipe
-from .server import Server
 
 FUNCTIONS = (ROOT / "scripts/lib/publish-here").read_text()
 # A turn gets them in this variable.

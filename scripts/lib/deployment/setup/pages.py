@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from .cluster import at_once
+from ..ssh.cluster import at_once
+from ..ssh.server import Server
+from ..wanted import CONFIG
 from .preflight import Line
-from .server import Server
-from .wanted import CONFIG
 
 # The grade of a 5xx, which nobody intends.
 ERROR = 0

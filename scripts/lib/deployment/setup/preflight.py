@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure, say
-from .cluster import at_once
-from .json_edit import with_strings
-from .package import Archive
-from .server import Server
-from .wanted import CONFIG, Files, parsed
+from .. import Failure, say
+from ..json_edit import with_strings
+from ..package import Archive
+from ..ssh.cluster import at_once
+from ..ssh.server import Server
+from ..wanted import CONFIG, Files, parsed
 
 INSTALLED = "/etc/picored/"
 # As in deploy-here.

@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from . import Failure
-from .wanted import Files, expanded, settings, word
+from .. import Failure
+from ..wanted import Files, expanded, settings, word
 from .zone import is_proxied, listed, split_names
 
 

@@ -1,0 +1,1 @@
+"""Runs commands and publishes folders, on one server after the other."""

@@ -1,0 +1,1 @@
+"""Installs or changes picored on all servers. `steps` has the order."""

@@ -1,0 +1,1 @@
+"""Logs in to the servers, and calls the shell functions there."""
