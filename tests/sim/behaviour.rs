@@ -4,10 +4,11 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use crate::node::Health;
-use crate::table::{Detection, kill_and_watch, quantile};
-use crate::world::World;
-use crate::{failover, mins, secs};
+use crate::engine::node::Health;
+use crate::engine::world::World;
+use crate::stories::failover;
+use crate::stories::table::{Detection, kill_and_watch, quantile};
+use crate::{mins, secs};
 
 const KILLS: usize = 12;
 

@@ -5,85 +5,14 @@
 //! repeats one run exactly, `SEEDS=1000 cargo test --test sim swarm` tries many. This file holds what
 //! the tests share: seeds, units, printing.
 
-mod addresses;
-mod alarms;
-mod alerts;
-mod audits;
-mod backup;
 mod behaviour;
-mod children;
-mod copies;
-mod disk;
-mod doors;
-mod electorate;
 mod engine;
-mod excuses;
-mod failover;
-mod faults;
-mod fences;
-mod fetching;
-mod flaky;
-mod hand_over;
-mod handlers;
-mod history;
-mod holds;
-mod hostile;
-mod invariants;
-mod last_server;
-mod leases;
-mod load;
-mod mailbox;
-mod missing_text;
+mod judges;
 mod mixes;
-mod model;
-mod net;
-mod node;
-mod observe;
-mod observers;
-mod outside;
-mod person;
-mod pool;
-mod predictions;
-mod public;
-mod readme;
-mod records;
-mod release_mails;
-mod resync;
-mod retests;
-mod rolling;
-mod rollouts;
-mod rules;
-mod rush;
-mod scale;
-mod scenarios;
-mod serving;
-mod settings;
-mod setups;
-mod site_alarms;
-mod sites;
 mod soak;
 mod splits;
-mod standby;
-mod starts;
-mod status;
-mod steadiness;
 mod stories;
-mod stories_count;
-mod stories_memory;
-mod stories_newcomers;
-mod stories_rules;
-mod stories_safety;
-mod streams;
 mod swarm;
-mod table;
-mod told;
-mod trace;
-mod verdicts;
-mod verify;
-mod versions;
-mod visitors;
-mod warnings;
-mod world;
 
 use std::io::Write as _;
 use std::ops::Range;
@@ -92,7 +21,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use excuses::Tally;
+use judges::excuses::Tally;
 
 pub const fn millis(n: u64) -> Duration {
     Duration::from_millis(n)

@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
-use crate::faults::{Faults, play, stop_faults};
+use crate::engine::faults::{Faults, play, stop_faults};
+use crate::engine::world::World;
+use crate::judges::mailbox;
 use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, is_right};
-use crate::world::World;
-use crate::{first_seed, hours, mailbox, mins, number_from_environment, say};
+use crate::{first_seed, hours, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
 /// The allowed growth per node, in bytes. The texts about failures and the last runs vary in length.

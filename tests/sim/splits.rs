@@ -1,15 +1,17 @@
 //! Clusters that are split, and servers that are up by turns. The faults last for minutes and the timing is the
-//! default, so [`crate::visitors`] sees what DNS answers meanwhile.
+//! default, so [`crate::judges::visitors`] sees what DNS answers meanwhile.
 
 use std::time::Duration;
 
 use picored::safety::ranking::backup::Backup;
 
-use crate::failover::at_rest;
-use crate::node::Health;
+use crate::engine::node::Health;
+use crate::engine::world::{Down, World};
+use crate::judges::mailbox;
+use crate::stories::failover::at_rest;
+use crate::stories::readme;
 use crate::swarm::{Recipe, is_right};
-use crate::world::{Down, World};
-use crate::{for_seeds, mailbox, mins, readme, search, secs};
+use crate::{for_seeds, mins, search, secs};
 
 const NODES_MAX: usize = 9;
 

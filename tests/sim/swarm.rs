@@ -10,11 +10,14 @@ use picored::safety::outside::Outside;
 use picored::safety::ranking::backup::Backup;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
-use crate::disk::Memory;
-use crate::faults::{Faults, play, stop_faults};
-use crate::settings::{Joins, Protocol};
-use crate::world::{Down, World};
-use crate::{doors, for_seeds, mailbox, mins, readme, search, secs};
+use crate::engine::disk::Memory;
+use crate::engine::faults::{Faults, play, stop_faults};
+use crate::engine::settings::{Joins, Protocol};
+use crate::engine::world::{Down, World};
+use crate::judges::doors;
+use crate::judges::mailbox;
+use crate::stories::readme;
+use crate::{for_seeds, mins, search, secs};
 
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
 /// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
@@ -192,7 +195,7 @@ fn restarts_change_nothing(world: &mut World) {
     world.start_index_with(index, memory);
     world.run_for(mins(2));
     // Peers have no record of a `where: all` handler.
-    let fresh = |start: &&crate::outside::Start| start.told.handler != "hosts";
+    let fresh = |start: &&crate::engine::outside::Start| start.told.handler != "hosts";
     let runs = world.outside.starts_since(since).filter(fresh).count();
     // The Forgotten run rule causes one run for each app.
     let allowed = if memory == Memory::Kept { 0 } else { world.settings.apps.len() };
@@ -201,7 +204,8 @@ fn restarts_change_nothing(world: &mut World) {
     let has_closed = world.outside.starts_since(since).any(|start| start.told.event == "quorum");
     let is_news = memory != Memory::Kept && lacked_quorum && has_closed && runs == allowed + 1;
     assert!(
-        crate::excuses::is_excused("restarts", &[("quorum by new voters", is_news)]) || runs <= allowed,
+        crate::judges::excuses::is_excused("restarts", &[("quorum by new voters", is_news)])
+            || runs <= allowed,
         "{what}\n{}{}",
         mailbox::list(&world.outside.mails),
         world.full_picture()
@@ -224,7 +228,7 @@ fn story(seed: u64, recipe: Recipe) {
     let since = world.now;
     world.run_for(QUIET_FOR);
     // A maintenance that goes on is told after 15 minutes and the handler's `group` time, which is just after `since`.
-    let is_due = |start: &&crate::outside::Start| start.told.is_planned && start.at < since + mins(1);
+    let is_due = |start: &&crate::engine::outside::Start| start.told.is_planned && start.at < since + mins(1);
     let runs = world.outside.starts_since(since).filter(|start| !is_due(start)).count();
     assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
     assert!(is_right(&world), "{}", world.blame("the records did not stay right"));

@@ -6,11 +6,11 @@ use std::time::Duration;
 use picored::time::Instant;
 
 use super::plot::{Plot, places};
-use crate::excuses::{FaultClock, is_excused};
-use crate::load::PROOF_TIME;
-use crate::node::{Health, Node};
+use crate::engine::load::PROOF_TIME;
+use crate::engine::node::{Health, Node};
+use crate::engine::world::World;
+use crate::judges::excuses::{FaultClock, is_excused};
 use crate::secs;
-use crate::world::World;
 
 const WORSE_MAX: Duration = secs(90);
 /// A server that has a fault this soon after a release, or no quorum this shortly before it, may have been out for it.
@@ -313,7 +313,7 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     }
 
     if let Some(what) = wrong_alarm(world, plot) {
-        return Some(format!("{what}:\n{}", crate::mailbox::list(&world.outside.mails)));
+        return Some(format!("{what}:\n{}", crate::judges::mailbox::list(&world.outside.mails)));
     }
     if is_short && world.outside.mails.last().is_none_or(|mail| mail.told.summary.contains("all is well")) {
         return Some(format!("DNS has only {in_dns:?}, but no mail says so"));

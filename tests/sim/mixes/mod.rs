@@ -12,11 +12,12 @@ use std::sync::Mutex;
 
 use picored::safety::ranking::backup::Backup;
 
-use crate::failover::at_rest;
-use crate::load::Traffic;
-use crate::node::Health;
-use crate::world::{Down, World};
-use crate::{for_seeds, mins, readme, sample, say, search, search_fixed, secs};
+use crate::engine::load::Traffic;
+use crate::engine::node::Health;
+use crate::engine::world::{Down, World};
+use crate::stories::failover::at_rest;
+use crate::stories::readme;
+use crate::{for_seeds, mins, sample, say, search, search_fixed, secs};
 use judge::Judge;
 use plot::{AFTERMATH, FEATURES, Feature, Plot};
 
@@ -183,7 +184,7 @@ fn a_lasting_overload_does_not_keep_going_round_the_backups() {
             *settings = readme::settings(false);
             settings.hands_over = true;
             settings.backup = match seed % 4 {
-                0 | 1 => crate::standby::read_only("n1"),
+                0 | 1 => crate::stories::standby::read_only("n1"),
                 _ => Some(Backup::new(1, vec!["n1".into()])),
             };
         }));
@@ -267,7 +268,7 @@ fn a_server_that_recovers_alone_is_relieved_at_once_and_costs_one_ttl() {
 #[test]
 fn dns_does_not_shrink_to_a_last_server_that_has_begun_to_fail() {
     for_seeds(12, |seed| {
-        let mut world = crate::hand_over::cluster(seed);
+        let mut world = crate::stories::hand_over::cluster(seed);
         world.set_health("n1", "web", Health::Wrong);
         world.run_for(secs(30));
         world.always("two addresses stay", |world| world.outside.records("web").len() >= 2);
@@ -283,7 +284,7 @@ fn dns_does_not_shrink_to_a_last_server_that_has_begun_to_fail() {
 #[test]
 fn a_last_server_that_is_slow_after_a_long_hang_replaces_the_dead_ones() {
     for_seeds(4, |seed| {
-        let mut world = crate::hand_over::cluster(seed);
+        let mut world = crate::stories::hand_over::cluster(seed);
         for name in world.names() {
             world.set_health(&name, "web", Health::Hang);
         }
@@ -300,7 +301,7 @@ fn a_last_server_that_is_slow_after_a_long_hang_replaces_the_dead_ones() {
 #[test]
 fn dns_keeps_hanging_servers_beside_one_that_gives_errors_but_no_stopped_one() {
     for_seeds(12, |seed| {
-        let mut world = crate::hand_over::cluster(seed);
+        let mut world = crate::stories::hand_over::cluster(seed);
         for name in ["n1", "n2", "n3"] {
             world.set_health(name, "web", Health::Hang);
         }
@@ -318,7 +319,7 @@ fn dns_keeps_hanging_servers_beside_one_that_gives_errors_but_no_stopped_one() {
 #[test]
 fn a_server_without_its_picored_does_not_get_all_visitors_in_a_shared_hang() {
     for_seeds(12, |seed| {
-        let mut world = crate::hand_over::cluster(seed);
+        let mut world = crate::stories::hand_over::cluster(seed);
         world.crash("n3", Down::Process);
         world.run_for(secs(60 + 20 * (seed % 12)));
 
@@ -329,7 +330,7 @@ fn a_server_without_its_picored_does_not_get_all_visitors_in_a_shared_hang() {
         world.run_for(secs(90));
 
         assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
-        assert!(crate::mailbox::list(&world.outside.mails).contains("SITE DOWN"));
+        assert!(crate::judges::mailbox::list(&world.outside.mails).contains("SITE DOWN"));
     });
 }
 
@@ -432,7 +433,7 @@ fn start(mut world: World, features: &[Feature]) -> World {
         }
         if features.contains(&Feature::Standby) {
             settings.hands_over = true;
-            settings.backup = crate::standby::read_only("n1");
+            settings.backup = crate::stories::standby::read_only("n1");
         }
     }))
 }

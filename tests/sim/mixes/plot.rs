@@ -6,10 +6,10 @@ use std::time::Duration;
 use picored::time::Instant;
 use serde_json::json;
 
-use crate::addresses::{change_address, restore_address};
-use crate::node::Health;
-use crate::rolling::gets_turn;
-use crate::world::{Down, World};
+use crate::engine::node::Health;
+use crate::engine::world::{Down, World};
+use crate::stories::addresses::{change_address, restore_address};
+use crate::stories::rolling::gets_turn;
 use crate::{mins, secs};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

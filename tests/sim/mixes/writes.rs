@@ -4,10 +4,10 @@ use picored::time::Instant;
 
 use super::judge::is_in_maintenance;
 use super::plot::Plot;
-use crate::excuses::is_excused;
+use crate::engine::node::{Health, Node};
+use crate::engine::world::World;
+use crate::judges::excuses::is_excused;
 use crate::mins;
-use crate::node::{Health, Node};
-use crate::world::World;
 
 /// How many more writes may be refused after a fault than without picored.
 const EXCESS_MAX: u32 = 15;

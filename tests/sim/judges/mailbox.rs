@@ -1,0 +1,182 @@
+//! The messages of `event` handlers as a recipient gets them, and the promise that they are judged by: once things are
+//! calm, the last word about each subject is true.
+
+use std::collections::BTreeMap;
+
+use picored::delivery::{Config, Mode, Place};
+use picored::time::Instant;
+
+use crate::engine::node::Health;
+use crate::engine::outside::Start;
+use crate::engine::told::Told;
+use crate::engine::world::World;
+use crate::judges::excuses::is_excused;
+use crate::{mins, secs};
+
+pub struct Mail {
+    pub at: Instant,
+    pub by: String,
+    pub told: Told,
+}
+
+/// The alarm that stands for a subject, its app and its node.
+pub type Subject = (String, String, String);
+
+/// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
+const TOPICS: [(&str, &str); 18] = [
+    ("setup-recovered", "setup-differs"),
+    ("disk-recovered", "disk-failing"),
+    ("hand-over-recovered", "hand-over-failing"),
+    ("standby-recovered", "standby-writable"),
+    ("site-recovered", "site-down"),
+    ("site-overloaded", "site-down"),
+    ("packet-loss-over", "packet-loss"),
+    ("certificate-renewed", "certificate-expiring"),
+    ("retest-recovered", "retest-failing"),
+    ("app-up", "app-down"),
+    ("app-maint", "app-down"),
+    ("app-removed", "app-down"),
+    ("app-reachable", "app-unreachable"),
+    ("node-joined", "node-failed"),
+    ("node-left", "node-failed"),
+    ("quorum", "no-quorum"),
+    ("handler-recovered", "handler-failing"),
+    ("witness-recovered", "witness-failing"),
+];
+
+impl Mail {
+    /// Each subject of the message, and whether its alarm is open afterwards.
+    fn words(&self) -> Vec<(Subject, bool)> {
+        let Told { event, app, node, subjects, summary, .. } = &self.told;
+        if summary.is_empty() {
+            let topic = TOPICS.iter().find(|(name, _)| name == event).map_or(&**event, |(_, topic)| topic);
+            let is_open = (topic == event || event == "app-maint" || event == "site-overloaded")
+                && event != "node-address";
+            return vec![((topic.into(), app.clone(), node.clone()), is_open)];
+        }
+        let word = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+            [state, topic, app, node, _] => {
+                ((topic.into(), app.into(), node.into()), ["alarm", "planned"].contains(&state))
+            }
+            _ => panic!("not a subject: {line}"),
+        };
+        subjects.lines().map(word).collect()
+    }
+}
+
+/// The handler `mail`, with one of the ways to set it up.
+pub fn handler(world: &World, seed: u64) -> Config {
+    let (mode, name, min_interval) = (Mode::Event, "mail".into(), secs(0));
+    let mail = Config { name, mode, min_interval, place: Place::OnePerSide, ..world.settings.handler() };
+    match seed % 4 {
+        0 => mail,
+        1 => Config { group: Some(secs(20)), ..mail },
+        2 => Config { place: Place::One, ..mail },
+        _ => Config { group: (seed % 8 == 3).then_some(secs(20)), after: mins(2), ..mail },
+    }
+}
+
+/// Puts a message into the mailbox.
+pub fn deliver(world: &mut World, mail: Mail) {
+    assert!(mail.told.summary.chars().count() <= 63, "too long for a subject: {}", mail.told.summary);
+    let last = &mut world.outside.last_words;
+    if mail.told.event == "node-left" && mail.told.summary.is_empty() {
+        last.retain(|(_, _, node), _| *node != mail.told.node);
+    }
+    last.extend(mail.words().into_iter().map(|(subject, is_open)| (subject, (is_open, mail.by.clone()))));
+    world.outside.mails.push(mail);
+}
+
+/// Empties the mailbox, except for the last message of each open alarm. The judge needs its sender and its time.
+pub fn keep_open_alarms(world: &mut World) {
+    let open = world.outside.last_words.iter().filter(|(_, (is_open, _))| *is_open);
+    let mut open = Vec::from_iter(open.map(|(subject, _)| subject.clone()));
+
+    for mail in std::mem::take(&mut world.outside.mails).into_iter().rev() {
+        let (words, before) = (mail.words(), open.len());
+        open.retain(|subject| words.iter().all(|(its, _)| its != subject));
+        if open.len() < before {
+            world.outside.mails.insert(0, mail);
+        }
+    }
+}
+
+/// Judges a cluster that is calm: all its servers see each other, and none is in maintenance.
+pub fn judge(world: &World) {
+    let last = &world.outside.last_words;
+    let mut truth: BTreeMap<Subject, bool> = last.keys().map(|subject| (subject.clone(), false)).collect();
+    for node in &world.nodes {
+        if let Some(agent) = node.agent.as_ref().filter(|_| node.is_running()) {
+            // A server that is gone for good may be half of this node's voters.
+            if agent.waits() {
+                truth.remove(&("no-quorum".into(), String::new(), node.name.clone()));
+            }
+            for (app, health) in world.settings.apps.iter().zip(&node.health) {
+                truth.insert(("app-down".into(), app.clone(), node.name.clone()), *health != Health::Up);
+                // Nobody tries to reach an app that is down.
+                if *health != Health::Up {
+                    truth.remove(&("app-unreachable".into(), app.clone(), node.name.clone()));
+                }
+            }
+            continue;
+        }
+        let running = world.nodes.iter().filter(|it| it.is_running());
+        let views = running.map(|it| world.view(it.index).into_iter().find(|seen| seen.name == node.name));
+        let has_failed: Vec<bool> =
+            views.map(|seen| seen.is_some_and(|seen| seen.state == "failed")).collect();
+        if has_failed.contains(&true) {
+            // Nobody knows the state of its apps. If some nodes never saw it or saw it leave, both words are true.
+            truth.retain(|(_, _, name), _| *name != node.name);
+            let subject = ("node-failed".into(), String::new(), node.name.clone());
+            truth.extend((!has_failed.contains(&false)).then_some((subject, true)));
+        }
+    }
+    add_sites(world, &mut truth);
+    for (subject, is_open) in truth {
+        let is_wrong = last.get(&subject).is_some_and(|(told, _)| *told) != is_open;
+        let mail = world.outside.mails.iter().rfind(|mail| mail.words().iter().any(|word| word.0 == subject));
+        let excuses = [
+            ("sender gone", is_wrong && mail.is_some_and(|mail| world.node(&mail.by).gone_for_good)),
+            ("sender lost its state", is_wrong && mail.is_some_and(|mail| is_forgotten(world, mail))),
+        ];
+        if !is_excused("last messages about a subject", &excuses) && is_wrong {
+            let what =
+                format!("the alarm {subject:?} should be open: {is_open}\n{}", list(&world.outside.mails));
+            panic!("{}", world.blame(&what));
+        }
+    }
+}
+
+/// A site's alarm is open if none of its servers serves.
+fn add_sites(world: &World, truth: &mut BTreeMap<Subject, bool>) {
+    let is_for_people = |mail: &Config| mail.group.is_some() || mail.place == Place::OnePerSide;
+    if !world.settings.handlers.iter().any(|mail| mail.mode == Mode::Event && is_for_people(mail)) {
+        return;
+    }
+
+    for (index, app) in world.settings.apps.iter().enumerate() {
+        let subject = ("site-down".into(), app.clone(), String::new());
+        let serves = world.nodes.iter().any(|node| node.is_running() && node.health[index] == Health::Up);
+        truth.insert(subject, !serves);
+    }
+}
+
+/// Whether the cluster cannot know of the message, because its sender has lost its state since the run began.
+fn is_forgotten(world: &World, mail: &Mail) -> bool {
+    let is_its_run = |start: &&Start| start.by == mail.by && start.told == mail.told && start.at <= mail.at;
+    let began = world.outside.starts.iter().rfind(is_its_run).map_or(mail.at, |start| start.at);
+    world.node(&mail.by).lost_state_at >= Some(began)
+}
+
+/// One line for each message.
+pub fn list(mails: &[Mail]) -> String {
+    let line = |mail: &Mail| {
+        let Mail { at, by, told } = mail;
+        let text = match told.summary.is_empty() {
+            true => format!("{} {} {}: {}", told.event, told.app, told.node, told.why),
+            false => format!("{} {:?}", told.summary, mail.words()),
+        };
+        format!("  {at:?} {by} ({}, {}): {text}\n", told.lc, told.reason)
+    };
+    mails.iter().map(line).collect()
+}

@@ -1,0 +1,228 @@
+//! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
+
+use picored::agent::{HandOverJob, READ_ONLY};
+use picored::safety::ranking::backup::Backup;
+
+use crate::engine::event_loop::What;
+use crate::engine::node::{Health, Input, Node};
+use crate::engine::world::{Down, World};
+use crate::stories::failover::at_rest;
+use crate::stories::readme;
+use crate::{for_seeds, millis, mins, secs};
+
+/// Those of the first app. They outlast their daemon.
+#[derive(Clone, Debug, Default)]
+pub struct Marks {
+    pub is_out: bool,
+    pub passes: bool,
+    pub passes_writes: bool,
+    pub is_read_only: bool,
+    pub takers: Vec<String>,
+}
+
+impl World {
+    /// `Health::Down` is a stopped web server.
+    pub fn run_hand_over(&mut self, index: usize, job: HandOverJob, input: &str) {
+        let node = &mut self.nodes[index];
+        if let Some(line) = input.lines().next() {
+            let fields: Vec<String> = line.split('\t').map(Into::into).collect();
+            let takers = fields[3..].iter().take(fields[2].parse().expect("a number")).cloned().collect();
+            node.marks = Marks {
+                is_out: fields[1] == "out",
+                passes: ["doubt", "out"].contains(&&*fields[1]),
+                passes_writes: fields[1] != "in",
+                is_read_only: input.contains(READ_ONLY),
+                takers,
+            };
+        }
+
+        let is_open =
+            |node: &Node| node.powered && node.health.first() != Some(&Health::Down) && !node.has_broken_line;
+        let works = is_open(node) && self.nodes.iter().filter(|node| is_open(node)).count() > 1;
+        let node = &self.nodes[index];
+
+        let refuses = node.marks.is_read_only && is_open(node);
+        let output = match job {
+            HandOverJob::Prove if refuses && !works => "web\tbroken\tworked\nweb\tread-only\n",
+            HandOverJob::Prove if refuses => "web\ton\tworked\nweb\tread-only\n",
+            HandOverJob::Prove if self.settings.hands_over && !works => "web\tbroken\tworked\n",
+            HandOverJob::Prove if self.settings.hands_over => "web\ton\tworked\n",
+            _ => "",
+        };
+        let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
+        let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };
+        self.push(self.now + takes, input);
+    }
+
+    /// The servers whose applications share the visitors of this one.
+    pub fn serving_for(&self, node: &Node) -> Vec<usize> {
+        self.route(node, node.marks.passes)
+    }
+
+    /// The server that stores a write to this one's address, if `publish_max` is 1.
+    pub fn storing_for(&self, node: &Node) -> Option<usize> {
+        let server = &self.nodes[self.route(node, node.marks.passes_writes || node.marks.is_read_only)[0]];
+        (server.powered && server.health[0] == Health::Up && !server.marks.is_read_only)
+            .then_some(server.index)
+    }
+
+    fn route(&self, node: &Node, passes: bool) -> Vec<usize> {
+        let is_reached = |node: &Node| node.powered && !self.visitors.cut_off.contains(&node.index);
+        let accepts =
+            |other: &&Node| is_reached(other) && other.health[0] != Health::Down && !other.marks.is_out;
+
+        let takers = node.marks.takers.iter().map(|name| self.node(name)).filter(accepts);
+        let takers = Vec::from_iter(takers.take(2).map(|other| other.index));
+        let passes = self.settings.hands_over && passes && is_reached(node);
+        if passes && !takers.is_empty() { takers } else { vec![node.index] }
+    }
+}
+
+pub fn cluster(seed: u64) -> World {
+    at_rest(World::new(seed).nodes(3).with(|settings| {
+        *settings = readme::settings(false);
+        settings.hands_over = true;
+    }))
+}
+
+#[test]
+fn a_hanging_server_is_marked_within_35_s_and_gets_no_visitors() {
+    for_seeds(20, |seed| {
+        let mut world = cluster(seed);
+        world.run_for(secs(seed % 10));
+        world.set_health("n1", "web", Health::Hang);
+        world.expect_within(secs(35), "the mark", |world| world.node("n1").marks.is_out);
+        assert_eq!(world.node("n1").marks.takers, ["n2", "n3"]);
+        world.expect_within(secs(3), "n2 leaves it out", |world| world.node("n2").marks.takers == ["n3"]);
+    });
+}
+
+#[test]
+fn the_first_failed_check_passes_the_visitors_on_and_the_next_pass_ends_that() {
+    for_seeds(20, |seed| {
+        for (health, limit) in [(Health::Hang, 16), (Health::Wrong, 11)] {
+            let mut world = cluster(seed);
+            world.run_for(secs(seed % 10));
+            world.always("DNS stays", |world| world.outside.records("web").len() == 3);
+
+            world.set_health("n1", "web", health);
+            world.expect_within(secs(limit), "the mark", |world| world.node("n1").marks.passes);
+            assert!(!world.node("n1").marks.is_out);
+            world.set_health("n1", "web", Health::Up);
+            world.expect_within(secs(7), "no mark", |world| !world.node("n1").marks.passes);
+        }
+    });
+}
+
+#[test]
+fn a_server_that_was_getting_slow_keeps_its_visitors_until_its_verdict() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed);
+        world.node_mut("n1").slowness = secs(3);
+        world.run_for(secs(20));
+
+        world.node_mut("n1").slowness = secs(7);
+        world.expect_within(secs(40), "the mark", |world| world.node("n1").marks.passes);
+        assert!(world.node("n1").marks.is_out);
+    });
+}
+
+#[test]
+fn a_primary_waits_for_its_verdict_and_has_only_the_first_backup() {
+    for_seeds(8, |seed| {
+        let mut world = at_rest(World::new(seed).nodes(3).with(|settings| {
+            *settings = readme::settings(false);
+            settings.hands_over = true;
+            settings.backup = Some(Backup::new(1, ["n1", "n3", "n2"].map(Into::into).into()));
+        }));
+        world.always("only n3 gets its visitors", |world| world.node("n1").marks.takers == ["n3"]);
+        assert_eq!(world.node("n2").marks.takers, ["n1"]);
+
+        world.set_health("n1", "web", Health::Wrong);
+        world.expect_within(secs(30), "the mark", |world| world.node("n1").marks.passes);
+        assert!(world.node("n1").marks.is_out);
+        world.expect_within(secs(30), "the backup", |world| world.records("web") == ["n3"]);
+    });
+}
+
+#[test]
+fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        let mails = |world: &World| {
+            world.outside.mails.iter().filter(|mail| mail.told.summary.contains("hand-over")).count()
+        };
+
+        for stopped in [&["n1"][..], &["n2", "n3"]] {
+            for health in [Health::Down, Health::Up] {
+                stopped.iter().for_each(|node| world.set_health(node, "web", health));
+                world.run_for(mins(15));
+            }
+        }
+        assert_eq!(mails(&world), 0);
+
+        for (is_broken, expected) in [(true, 1), (false, 2)] {
+            world.node_mut("n1").has_broken_line = is_broken;
+            world.run_for(mins(14));
+            assert_eq!(mails(&world), expected, "{}", crate::judges::mailbox::list(&world.outside.mails));
+        }
+    });
+}
+
+#[test]
+fn the_next_daemon_removes_a_mark_that_was_left_behind() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.set_health("n1", "web", Health::Wrong);
+        world.run_for(mins(1));
+        world.crash("n1", Down::Machine);
+        assert!(world.node("n1").marks.is_out);
+
+        world.set_health("n1", "web", Health::Up);
+        world.start("n1");
+        world.expect_within(secs(30), "no mark", |world| !world.node("n1").marks.is_out);
+    });
+}
+
+#[test]
+fn errors_after_a_reboot_are_handed_over_during_grace() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed);
+        world.crash("n1", Down::Machine);
+        world.run_for(mins(1));
+        world.set_health("n1", "web", Health::Wrong);
+        world.start("n1");
+
+        world.run_for(secs(4));
+        assert_eq!(world.serving_for(world.node("n1")), [1, 2]);
+        assert_eq!(world.node("n2").marks.takers, ["n3"]);
+        assert!(world.ask(1, r#"{"cmd":"status"}"#).to_string().contains("web has not come up at n1"));
+
+        world.set_health("n1", "web", Health::Up);
+        world.expect_within(secs(15), "no mark", |world| !world.node("n1").marks.passes);
+    });
+}
+
+#[test]
+fn the_first_test_of_many_sites_delays_no_mark() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.settings.hand_over_test = mins(2);
+        world.crash("n1", Down::Process);
+        world.start("n1");
+        world.run_for(secs(30));
+
+        world.set_health("n1", "web", Health::Hang);
+        world.expect_within(secs(35), "the mark", |world| world.node("n1").marks.is_out);
+    });
+}
+
+#[test]
+fn strained_servers_do_not_pass_their_load_around() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        world.nodes.iter_mut().for_each(|node| node.slowness = secs(7));
+        world.run_for(mins(3));
+        assert!(world.nodes.iter().all(|node| !node.marks.is_out && node.marks.takers.is_empty()));
+    });
+}
