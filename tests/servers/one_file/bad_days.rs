@@ -117,8 +117,10 @@ fn it_follows_edits_and_retires_a_dead_server() {
     fra1.run("picored install --yes");
 
     site::edit(fra1, |file| file["nodes"] = json!({ "fra1": file["nodes"]["fra1"] }));
-    for _ in 0..2 {
-        fra1.run(INSTALL);
+    // That copy lacks the second site.
+    is_refused(fra1, INSTALL, "--go-back");
+    for option in ["--go-back", ""] {
+        fra1.run(&format!("{INSTALL} {option}"));
         fra1.run(r#"grep '"retired": \["par1"\]' /etc/picored.json"#);
     }
     assert!(!fra1.try_run(&format!("grep -r {PAR1} /etc/picored-web /etc/picored-acme")));

@@ -53,12 +53,21 @@ fn a_forgotten_server_shows_and_an_old_folder_undoes_nothing() {
     assert!(screen.contains("add apps.web.checks[0].rise: 3") && screen.contains("PICORED OK"));
 
     is_refused(fra1, from_folder, "It would remove apps.web.checks[0].rise");
-    fra1.run(&format!("{from_folder} --go-back && ! grep rise /etc/picored.json"));
+    let said = fra1.run(&format!("{from_folder} --go-back && ! grep rise /etc/picored.json"));
+    assert!(said.contains("picored install --go-back picored-setup"), "{said}");
+    par1.run(&format!("{from_folder} --go-back"));
+
+    // No tag shows a secret, so the other server is named in any case.
+    let said = fra1.run(&format!("echo A=1 >>~/picored-setup/dns.env; {from_folder}"));
+    assert!(said.contains("install the same change on par1"), "{said}");
+    fra1.run("echo B=2 >>/etc/picored/dns.env; echo mine >~/picored-setup/shop.env");
+    is_refused(fra1, from_folder, "put an earlier secret back into /etc/picored/dns.env");
 
     for server in [fra1, par1] {
         server.run("cd /; picored uninstall --yes --purge");
         assert_eq!(server.code("grep -rl DNS_TSIG= ~/picored-*/").1.matches("dns.env").count(), 0);
     }
+    assert_eq!(fra1.run("ls ~/picored-setup").trim(), "shop.env");
 }
 
 #[test]
@@ -93,6 +102,9 @@ fn a_line_that_nginx_refuses_is_taken_out_again_and_yes_adds_none() {
         screen.contains("the line was taken out of nginx again") && screen.contains("duplicate location")
     );
     assert_eq!(files(), before);
+
+    server.run("sed -i 's|access_log off;|& error_page 404 /missing.html;|' /etc/nginx/nginx.conf");
+    assert!(converse(server, "picored install", &[("Go live?", "y")]).contains("would hide the error_page"));
 }
 
 #[test]

@@ -1,46 +1,119 @@
-//! Remembers which settings have been live on this server, so that an old copy of the file cannot undo later changes.
+//! Remembers which files have been live on this server, so that an old copy cannot undo later changes.
+//!
+//! A version of a file is a set of hashes: one for each setting, or one for a whole file of secrets.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::changes;
+use super::server::CONFIG;
 use super::shell::Shell;
+use super::wanted::Wanted;
 use crate::encoding::hash::Fnv;
-use crate::encoding::json;
+use crate::encoding::json::{self, members};
 use crate::text::alike;
 
-/// A mark of deploy-here, with one hash in each line and the newest last.
-const MARK: &str = "settings";
-const PATH: &str = "/etc/picored/.deployed/settings";
-const ENTRIES_MAX: usize = 100;
+const PATH: &str = "/etc/picored/.deployed/history";
+const VERSIONS_MAX: usize = 100;
 
-pub struct History(Vec<String>);
+type Version = BTreeSet<u32>;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct History {
+    /// Each with the installed file's path, the newest last.
+    versions: Vec<(String, Version)>,
+    /// The last copy that was installed, and its settings.
+    source: Option<(PathBuf, Version)>,
+}
 
 impl History {
+    /// A missing or damaged one is empty.
     pub fn read() -> Self {
-        Self(fs::read_to_string(PATH).unwrap_or_default().lines().map(String::from).collect())
+        json::read(&fs::read_to_string(PATH).unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Names the changes that `new` would make, if it has been live before and was replaced since.
-    pub fn undone_by(&self, live: &Value, new: &Value) -> Option<String> {
-        let is_old = live.is_object() && hash(new) != hash(live) && self.0.contains(&hash(new));
-        is_old.then(|| alike::few(&changes::between(&shared(live), &shared(new))))
-    }
-
-    /// A full disk only loses this guard.
-    pub fn record(mut self, shell: &mut Shell, replaced: &Value, live: &Value) {
-        for entry in [replaced, live].into_iter().filter(|file| file.is_object()).map(hash) {
-            self.0.retain(|earlier| *earlier != entry);
-            self.0.push(entry);
+    /// Says what `wanted` would undo, if one of its files goes back to an earlier version.
+    pub fn undone_by(&self, live: &Value, wanted: &Wanted) -> Option<String> {
+        let new = wanted.settings();
+        if live.is_object() && self.is_old(&absolute(&wanted.source), &of_settings(live), &of_settings(&new))
+        {
+            return Some(alike::few(&changes::between(&shared(live), &shared(&new))));
         }
-        let newest = &self.0[self.0.len().saturating_sub(ENTRIES_MAX)..];
-        let _ = shell.call(&["mark", MARK, &newest.join("\n")]);
+
+        let (path, _) = secrets(wanted).find(|(path, text)| {
+            fs::read_to_string(path).is_ok_and(|live| live != **text)
+                && self.versions.contains(&(path.to_string(), of_text(text)))
+        })?;
+        Some(format!("put an earlier secret back into {path}"))
+    }
+
+    /// An edited copy is old if an earlier version is closer to it than the live one. That test is skipped for the copy that
+    /// the live settings came from, because there it would refuse to replace a server that was just added.
+    fn is_old(&self, source: &Path, live: &Version, new: &Version) -> bool {
+        let distance = |version: &Version| version.symmetric_difference(new).count();
+        let is_working_copy = self.source.as_ref().is_some_and(|(path, then)| path == source && then == live);
+
+        let earlier =
+            self.versions.iter().filter(|(path, _)| path == CONFIG).map(|(_, version)| distance(version));
+        earlier.min().is_some_and(|closest| closest < distance(live) && (closest == 0 || !is_working_copy))
+    }
+
+    /// A full disk only loses this guard. The file is private, because its hashes could confirm a guessed secret.
+    pub fn record(mut self, shell: &mut Shell, replaced: &Value, wanted: &Wanted) {
+        let live = of_settings(&wanted.settings());
+        if wanted.source != Path::new(CONFIG) {
+            self.source = Some((absolute(&wanted.source), live.clone()));
+        }
+
+        let settings = replaced.is_object().then(|| of_settings(replaced)).into_iter().chain([live]);
+        let secrets = secrets(wanted).map(|(path, text)| (path.clone(), of_text(text)));
+        for entry in settings.map(|version| (CONFIG.to_owned(), version)).chain(secrets) {
+            self.versions.retain(|earlier| *earlier != entry);
+            self.versions.push(entry);
+        }
+        self.versions.drain(..self.versions.len().saturating_sub(VERSIONS_MAX));
+
+        if shell.stage("stage", PATH, &json::text(&self)).is_ok() {
+            let _ = fs::rename(format!("{PATH}.new"), PATH);
+        }
     }
 }
 
-fn hash(settings: &Value) -> String {
-    format!("{:08x}", Fnv::start().write(json::text(&shared(settings)).as_bytes()).hash())
+fn secrets(wanted: &Wanted) -> impl Iterator<Item = (&String, &String)> {
+    wanted.files.iter().filter(|(path, _)| *path != CONFIG)
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_default()
+}
+
+fn of_text(text: &str) -> Version {
+    [Fnv::start().write(text.as_bytes()).hash()].into()
+}
+
+fn of_settings(settings: &Value) -> Version {
+    let mut version = Version::new();
+    add_hashes("", &shared(settings), &mut version);
+    version
+}
+
+fn add_hashes(path: &str, value: &Value, version: &mut Version) {
+    match value {
+        Value::Object(_) => {
+            version.extend(of_text(path));
+            members(value).for_each(|(key, inner)| add_hashes(&format!("{path}/{key}"), inner, version));
+        }
+        Value::Array(items) => {
+            for (position, item) in items.iter().enumerate() {
+                add_hashes(&format!("{path}/{position}"), item, version);
+            }
+        }
+        _ => version.extend(of_text(&format!("{path}={value}"))),
+    }
 }
 
 /// Without what `install` adds for one server.
@@ -62,14 +135,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_file_that_was_replaced_is_old() {
-        let first = json!({ "handlers": {} });
-        let live = json!({ "node": "a", "handlers": { "mail": {} }, "safety": { "retired": ["b"] } });
-        let history = History(vec![hash(&first), hash(&live)]);
+    fn a_copy_is_old_if_it_comes_from_an_earlier_version() {
+        let first = of_settings(&json!({ "nodes": { "a": {} } }));
+        let live = json!({ "node": "a", "nodes": { "a": {}, "b": {} }, "safety": { "retired": ["z"] } });
+        let live = of_settings(&live);
+        let versions = vec![(CONFIG.into(), first), (CONFIG.into(), live.clone())];
+        let history = History { versions, source: Some(("/working".into(), live.clone())) };
 
-        assert_eq!(history.undone_by(&live, &first).as_deref(), Some("remove handlers.mail"));
-        assert_eq!(history.undone_by(&live, &json!({ "handlers": { "mail": {} } })), None);
-        assert_eq!(history.undone_by(&live, &json!({ "handlers": { "chat": {} } })), None);
-        assert_eq!(history.undone_by(&Value::Null, &first), None, "a damaged file may be replaced");
+        for (source, new, is_old) in [
+            ("/backup", json!({ "nodes": { "a": {} } }), true),
+            ("/working", json!({ "nodes": { "a": {} } }), true),
+            ("/backup", json!({ "nodes": { "a": {} }, "rise": 3 }), true),
+            ("/backup", json!({ "nodes": { "a": {}, "b": {} } }), false),
+            ("/backup", json!({ "nodes": { "a": {}, "b": {} }, "rise": 3 }), false),
+            ("/working", json!({ "nodes": { "a": {}, "c": {} } }), false),
+        ] {
+            assert_eq!(history.is_old(source.as_ref(), &live, &of_settings(&new)), is_old, "{source} {new}");
+        }
     }
 }

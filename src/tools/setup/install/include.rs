@@ -27,6 +27,12 @@ pub fn offer(shell: &mut Shell, plan: &Plan) -> Vec<SiteEdit> {
     if edits.is_empty() || shell.call(&["can_test_nginx"]).is_err() {
         return Vec::new();
     }
+    if edits.iter().any(|edit| edit.hides_pages) {
+        say(
+            "Note: picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.",
+        );
+        return Vec::new();
+    }
 
     say(
         "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, nginx needs one line:\n",

@@ -79,11 +79,11 @@ fn remove(removal: &Removal, sources: Sources) -> Result<(), String> {
     call.extend(removal.leaves.then_some("--leave"));
     call.extend(removal.purges.then_some("--purge"));
 
-    let folders = setup_folder::remembered();
+    let copies = setup_folder::remembered();
     shell.begin_changes();
     terminal::say(&shell.call(&call)?);
     if removal.purges {
-        folders.iter().try_for_each(|folder| setup_folder::purge(folder))?;
+        copies.iter().try_for_each(|copy| setup_folder::purge(copy))?;
     }
     Ok(())
 }

@@ -18,6 +18,9 @@ pub struct NextServers {
     pub absent: Vec<String>,
     /// They run with another file.
     pub behind: Vec<String>,
+    /// They may lack a change that their tags do not show, such as a new token.
+    pub unsure: Vec<String>,
+    pub goes_back: bool,
 }
 
 /// How the operator has logged in here, and where the files are. The other servers are taken to be alike.
@@ -76,7 +79,9 @@ impl NextServers {
         let logins = |names: &[String]| Vec::from_iter(names.iter().filter_map(|name| login(name)));
 
         let own = login(&config.agent.membership.node).map(|own| Login { user: origin.user.clone(), ..own });
-        let lines = lines(origin, own.as_ref(), &logins(&self.behind), &logins(&self.absent));
+        let running = logins(&[&self.behind[..], &self.unsure].concat());
+        let options = if self.goes_back { " --go-back" } else { "" };
+        let lines = lines(origin, own.as_ref(), &running, &logins(&self.absent), options);
 
         let mut text =
             String::from("\nNext, run this on your own machine, in the folder with the program:\n");
@@ -107,7 +112,13 @@ impl Login {
 }
 
 /// The running servers come first, so that they expect the new ones.
-fn lines(origin: &Origin, own: Option<&Login>, behind: &[Login], absent: &[Login]) -> Vec<String> {
+fn lines(
+    origin: &Origin,
+    own: Option<&Login>,
+    running: &[Login],
+    absent: &[Login],
+    options: &str,
+) -> Vec<String> {
     let (ssh, scp) = origin.programs();
     let (folder, program) = (origin.folder_name(), &origin.program);
 
@@ -118,9 +129,9 @@ fn lines(origin: &Origin, own: Option<&Login>, behind: &[Login], absent: &[Login
             lines.push(format!("{scp} {}{installed} {}", own.for_scp(), quoted(program.as_ref())));
         }
     }
-    for login @ Login { user, addr } in behind {
+    for login @ Login { user, addr } in running {
         lines.push(format!("{scp} {folder} {}", login.for_scp()));
-        lines.push(format!("{ssh} {user}@{addr} \"{}picored install {folder}\"", login.sudo()));
+        lines.push(format!("{ssh} {user}@{addr} \"{}picored install{options} {folder}\"", login.sudo()));
     }
 
     // A browser may have named the download `picored (1)`.
@@ -188,12 +199,12 @@ mod tests {
             (login("admin", "192.0.2.1"), login("admin", "::2"), login("root", "192.0.2.3"));
 
         assert_eq!(
-            lines(&origin, Some(&own), &[behind], &[absent]),
+            lines(&origin, Some(&own), &[behind], &[absent], " --go-back"),
             [
                 "scp -r -P 2222 admin@192.0.2.1:picored-current .",
                 r#"scp -r -P 2222 admin@192.0.2.1:/opt/bin/picored "picored (1)""#,
                 "scp -r -P 2222 picored-current admin@[::2]:",
-                r#"ssh -t -p 2222 admin@::2 "sudo picored install picored-current""#,
+                r#"ssh -t -p 2222 admin@::2 "sudo picored install --go-back picored-current""#,
                 r#"scp -r -P 2222 "picored (1)" picored-current root@192.0.2.3:"#,
                 r#"ssh -t -p 2222 root@192.0.2.3 "chmod +x 'picored (1)' && ./'picored (1)' install picored-current""#,
             ]

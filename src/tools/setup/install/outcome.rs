@@ -89,6 +89,12 @@ fn wait_for(test: fn() -> Result<(), String>) -> Result<bool, String> {
     })
 }
 
+/// The other servers of the file that run.
+pub fn running_servers(config: &Config) -> Vec<String> {
+    let running = server::peers().into_iter().filter(server::is_running).map(|peer| peer.name);
+    running.filter(|name| !config.servers.is_empty() && wanted::lists(config, name)).collect()
+}
+
 /// The running servers of the file whose set-up or settings for DNS differ from this one's.
 pub fn with_other_file(config: &Config) -> Vec<String> {
     let Members { members } = ask_daemon(&Request::Members).unwrap_or_default();

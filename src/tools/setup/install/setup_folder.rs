@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use super::server::CONFIG;
 use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
@@ -47,7 +48,7 @@ fn write_to(folder: &str, contents: &Files) -> Result<(), String> {
     let give_away = |path: &Path| lchown(path, sudo_id("SUDO_UID"), sudo_id("SUDO_GID"));
     let fill = || -> io::Result<()> {
         for (installed, text) in contents {
-            let path = Path::new(folder).join(Path::new(installed).file_name().unwrap_or_default());
+            let path = copy_of(installed, folder.as_ref());
             init::write_private(&path, text)?;
             give_away(&path)?;
         }
@@ -74,63 +75,62 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
     // It may be the folder that was just installed, with other servers' secrets and the operator's notes.
     let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
     if !is_source {
-        let _ = remove_files(EXPORT.as_ref());
+        let earlier = remembered()
+            .into_iter()
+            .filter(|copy| copy.parent() == std::path::absolute(EXPORT).ok().as_deref());
+        for copy in earlier.chain(contents.keys().map(|path| copy_of(path, EXPORT.as_ref()))) {
+            let _ = remove(&copy);
+        }
         write_to(EXPORT, &contents)?;
     }
-    remember(shell, EXPORT.as_ref());
+    remember(shell, EXPORT.as_ref(), &contents);
     say(&format!(
         "The folder {EXPORT} has this server's file and secrets. Delete it once all servers have them."
     ));
     Ok(EXPORT)
 }
 
-/// Notes a folder for `uninstall --purge`, if picored has written it here or on another server.
-pub fn remember(shell: &mut Shell, folder: &Path) {
+/// Notes the copies of the `installed` files for `uninstall --purge`, if picored has written their folder here or elsewhere.
+pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files) {
     let Ok(folder) = std::path::absolute(folder) else { return };
     if folder.ends_with(FOLDER) || folder.ends_with(EXPORT) {
         let mut all = remembered();
-        all.insert(folder);
-        let lines = Vec::from_iter(all.iter().map(|folder| folder.to_string_lossy()));
-        let _ = shell.call(&["mark", "folders", &lines.join("\n")]);
+        all.extend(installed.keys().map(|path| copy_of(path, &folder)));
+        let lines = Vec::from_iter(all.iter().map(|path| path.to_string_lossy()));
+        let _ = shell.call(&["mark", "copies", &lines.join("\n")]);
     }
 }
 
-/// An install that was cancelled has noted nothing, so the folder in the working directory counts too.
+/// An install that was cancelled has noted nothing, so what the questions write to the working directory counts too.
 pub fn remembered() -> BTreeSet<PathBuf> {
-    let noted = fs::read_to_string("/etc/picored/.deployed/folders").unwrap_or_default();
-    let here = std::path::absolute(FOLDER).ok().filter(|_| exists() == Ok(true));
-    noted.lines().map(PathBuf::from).chain(here).collect()
+    let noted = fs::read_to_string("/etc/picored/.deployed/copies").unwrap_or_default();
+    let mut all = BTreeSet::from_iter(noted.lines().map(PathBuf::from));
+    if let (Ok(folder), Ok(true)) = (std::path::absolute(FOLDER), exists()) {
+        all.extend([CONFIG, init::DNS_SECRETS, init::CHAT_SECRETS].map(|path| copy_of(path, &folder)));
+    }
+    all
 }
 
-pub fn purge(folder: &Path) -> Result<(), String> {
-    match remove_files(folder) {
-        Ok(()) => say(&format!("removed the file and the secrets in {}", folder.display())),
+pub fn purge(copy: &Path) -> Result<(), String> {
+    match remove(copy) {
+        Ok(()) => say(&format!("removed {}", copy.display())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => {
-            return Err(format!(
-                "cannot remove the secrets in {}: {}",
-                folder.display(),
-                files::reason(&error)
-            ));
-        }
+        Err(error) => return Err(format!("cannot remove {}: {}", copy.display(), files::reason(&error))),
     }
     Ok(())
 }
 
-/// Removes only what picored writes there, and follows no link. The folder goes too, unless the operator has added to it.
-fn remove_files(folder: &Path) -> io::Result<()> {
-    if !fs::symlink_metadata(folder)?.is_dir() {
-        return Err(io::ErrorKind::NotFound.into());
-    }
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        let is_ours = ["picored.json", "picored.keys"].iter().any(|name| path.ends_with(name));
-        if is_ours || path.extension().is_some_and(|extension| extension == "env") {
-            fs::remove_file(path)?;
-        }
-    }
+/// It follows no link in place of the folder, and removes that once it is empty.
+fn remove(copy: &Path) -> io::Result<()> {
+    let folder = copy.parent().filter(|folder| folder.symlink_metadata().is_ok_and(|found| found.is_dir()));
+    let folder = folder.ok_or(io::ErrorKind::NotFound)?;
+    fs::remove_file(copy)?;
     let _ = fs::remove_dir(folder);
     Ok(())
+}
+
+fn copy_of(installed: &str, folder: &Path) -> PathBuf {
+    folder.join(Path::new(installed).file_name().unwrap_or_default())
 }
 
 fn sudo_id(variable: &str) -> Option<u32> {

@@ -57,6 +57,8 @@ struct Install<'a> {
     supervisor: String,
     /// The handlers for alerts that are new here.
     untested_alerts: Vec<String>,
+    /// It changes a setting or a secret of a running server. The others' tags do not show whether they have each of those.
+    is_change: bool,
 }
 
 pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
@@ -88,14 +90,16 @@ impl<'a> Install<'a> {
             .map_err(|why| about(&path, &why))?;
         wanted.refuse_other_cluster()?;
         if !options.goes_back {
-            refuse_old_file(&path, &wanted, &server)?;
+            refuse_old_file(&wanted, &server)?;
         }
         let untested_alerts = if answered.is_some() { Vec::new() } else { new_alerts(&wanted, &server) };
+
+        let is_change = server.status.is_some() && wanted.is_change(&server);
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
         let web = WebUpdate::plan(&mut server.shell, &wanted.config, &format!("{CONFIG}.new"))?;
-        Ok(Self { options, server, wanted, web, supervisor, untested_alerts })
+        Ok(Self { options, server, wanted, web, supervisor, untested_alerts, is_change })
     }
 
     fn test(&mut self) -> Result<Findings, Stop> {
@@ -253,9 +257,9 @@ impl<'a> Install<'a> {
 
     fn remember(&mut self) {
         let replaced = self.server.settings();
-        History::read().record(&mut self.server.shell, &replaced, &self.wanted.settings());
+        History::read().record(&mut self.server.shell, &replaced, &self.wanted);
         if let Some(folder) = self.wanted.source.parent() {
-            setup_folder::remember(&mut self.server.shell, folder);
+            setup_folder::remember(&mut self.server.shell, folder, &self.wanted.files);
         }
     }
 
@@ -270,7 +274,10 @@ impl<'a> Install<'a> {
             result = result.and(outcome::send_test_alert(&mut self.server, handler));
         }
 
-        let next = NextServers { absent, behind: outcome::with_other_file(config) };
+        let behind = outcome::with_other_file(config);
+        let mut unsure = if self.is_change { outcome::running_servers(config) } else { Vec::new() };
+        unsure.retain(|name| !behind.contains(name));
+        let next = NextServers { absent, behind, unsure, goes_back: self.options.goes_back };
         if next.absent.is_empty() {
             outcome::note_unlisted(config);
             if next.behind.is_empty() {
@@ -279,7 +286,7 @@ impl<'a> Install<'a> {
             outcome::show_status();
         }
         self.web.report(&mut self.server.shell, !next.absent.is_empty());
-        if !next.absent.is_empty() || !next.behind.is_empty() {
+        if [&next.absent, &next.behind, &next.unsure].iter().any(|names| !names.is_empty()) {
             self.show_next_servers(&next);
         }
         result
@@ -300,6 +307,13 @@ impl<'a> Install<'a> {
         }
         if !next.behind.is_empty() {
             say(&format!("\nNext, install the same file on {}.", alike::few(&next.behind)));
+        }
+
+        if !next.unsure.is_empty() {
+            say(&format!(
+                "\nUnless you have done so, install the same change on {}.",
+                alike::few(&next.unsure)
+            ));
         }
 
         let folder = if self.wanted.source == setup_folder::file() {
@@ -326,14 +340,12 @@ impl<'a> Install<'a> {
     }
 }
 
-fn refuse_old_file(path: &Path, wanted: &Wanted, server: &Server) -> Result<(), String> {
-    let Some(changes) = History::read().undone_by(&server.settings(), &wanted.settings()) else {
-        return Ok(());
-    };
+fn refuse_old_file(wanted: &Wanted, server: &Server) -> Result<(), String> {
+    let Some(changes) = History::read().undone_by(&server.settings(), wanted) else { return Ok(()) };
     Err(format!(
-        "{0} is an old version of {CONFIG}, which has changed since. It would {changes}.\n\
-         To keep those changes, copy {CONFIG} over {0}, and install again. To undo them, add --go-back.",
-        path.display()
+        "{} goes back to an earlier version of this server's files. It would {changes}.\n\
+         If you mean that, add --go-back. Otherwise start again from copies of {CONFIG} and its secrets.",
+        wanted.source.display()
     ))
 }
 

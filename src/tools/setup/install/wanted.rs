@@ -89,6 +89,12 @@ impl Wanted {
         }
     }
 
+    pub fn is_change(&self, server: &Server) -> bool {
+        let mut secrets = self.files.iter().filter(|(path, _)| *path != CONFIG);
+        self.settings() != server.settings()
+            || secrets.any(|(path, text)| read_text(path.as_ref()).as_ref() != Ok(text))
+    }
+
     /// The plan's lines about the files that differ from the server's, and the settings that do.
     pub fn steps(&self, server: &Server) -> Vec<String> {
         let old = server.settings();

@@ -19,6 +19,8 @@ pub struct SiteEdit {
     pub before: String,
     pub after: String,
     pub diff: String,
+    /// A block would lose the `error_page` of the `http` block.
+    pub hides_pages: bool,
 }
 
 impl SiteEdit {
@@ -26,7 +28,10 @@ impl SiteEdit {
     pub fn all(plan: &Plan) -> Vec<Self> {
         let names = plan.sites.iter().flat_map(|site| site.names.iter().chain(&site.aliases));
         let web_servers = WebServers::read();
-        Self::of(&web_servers.lacking_line(&Vec::from_iter(names.map(String::as_str))))
+        let blocks = web_servers.lacking_line(&Vec::from_iter(names.map(String::as_str)));
+
+        let hides_pages = blocks.iter().any(|block| web_servers.inherits_error_pages(block));
+        Self::of(&blocks).into_iter().map(|edit| Self { hides_pages, ..edit }).collect()
     }
 
     fn of(blocks: &[&Directive]) -> Vec<Self> {
@@ -58,7 +63,7 @@ impl SiteEdit {
             diff.extend(rest[skipped..].lines().take(CONTEXT).map(|line| format!("  {line}\n")));
         }
         after += &before[copied..];
-        Some(Self { path, before, after, diff })
+        Some(Self { path, before, after, diff, hides_pages: false })
     }
 }
 

@@ -279,15 +279,13 @@ impl WebServers {
         let is_on = |name| self.is_on(server, name);
         let is_unbuffered =
             |one: &&Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
-        let has_other_pages = server.children("error_page").is_empty()
-            && self.nginx.children("error_page").iter().any(|page| statuses(page) != ["502"]);
         let above_line = || server.block.iter().take_while(|one| !one.mentions(FOLDER));
 
         [
             (Flaw::NotFirst, above_line().any(|one| one.word(0) == "rewrite")),
             (Flaw::PageFirst, above_line().any(|one| page_for_502(one).is_some())),
             (Flaw::LocationPages, server.find("location").into_iter().any(hides_our_page)),
-            (Flaw::HiddenPages, has_other_pages),
+            (Flaw::HiddenPages, self.inherits_error_pages(server)),
             (
                 Flaw::FrontController,
                 server.find("error_page").into_iter().any(is_front_controller)
@@ -301,6 +299,12 @@ impl WebServers {
             (Flaw::ClientCertificates, is_on("ssl_verify_client")),
             (Flaw::RuleForPeer, addresses::nginx_uses_connection(&self.nginx, server)),
         ]
+    }
+
+    /// The line has an `error_page`, so the block would no longer inherit any.
+    pub fn inherits_error_pages(&self, server: &Directive) -> bool {
+        server.children("error_page").is_empty()
+            && self.nginx.children("error_page").iter().any(|page| statuses(page) != ["502"])
     }
 
     fn is_on(&self, server: &Directive, name: &str) -> bool {
