@@ -27,7 +27,8 @@ pub fn php_stops(net: &Net) {
     let [mail, status, why, doctor] = blocks.try_into().expect("the test uses every block");
     let [fra1, par1] = ["fra1", "par1"].map(|name| net.at(name));
 
-    par1.run("kill -QUIT $(cat /run/php/*.pid)");
+    // While it stops, PHP-FPM still queues connections, and then resets them. A request that was sent is never repeated.
+    par1.run("rm /run/php/php[0-9]*-fpm.sock; kill -QUIT $(cat /run/php/*.pid)");
     wait_for_dns(net, &["fra1", "nyc1"]);
     let mailbox = wait_for("the mail", || {
         let mailboxes = SERVERS.map(|name| net.at(name).code("cat /var/mail/root").1);
