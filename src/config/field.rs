@@ -133,12 +133,13 @@ impl Field<'_, '_, Option<u64>> {
         let mut number = default;
         if let Some(spot) = self.spot() {
             let Range { min, max } = self.key.of.range();
-            match (spot.value.whole(), &spot.value.kind) {
+            let out_of_range =
+                |digits: &str| format!("must be a whole number from {min} to {max}, not {}", quoted(digits));
+
+            match (spot.value.count(), &spot.value.kind) {
                 (Some(read), _) if (min..=max).contains(&read) => number = read,
-                (_, Kind::Number(digits)) => {
-                    let digits = quoted(digits);
-                    report.at(spot, format!("must be a whole number from {min} to {max}, not {digits}"));
-                }
+                (_, Kind::Number(digits)) => report.at(spot, out_of_range(digits)),
+                (Some(_), Kind::Text(digits)) => report.at(spot, out_of_range(digits)),
                 _ => report.wrong_bare_type(spot, "a whole number"),
             }
         }

@@ -65,6 +65,12 @@ impl Value<'_> {
         if let Kind::Number(digits) = self.kind { units::whole(digits) } else { None }
     }
 
+    /// Also takes `"1"` and `1.0`, as templates and other programs write them.
+    pub fn count(&self) -> Option<u64> {
+        let written = if let Kind::Number(digits) = self.kind { digits } else { self.text()? };
+        units::whole(written.strip_suffix(".0").unwrap_or(written))
+    }
+
     pub fn text(&self) -> Option<&str> {
         if let Kind::Text(text) = &self.kind { Some(text) } else { None }
     }

@@ -209,11 +209,7 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     );
     one(r#""publish": "1.2.3.4""#, "\"1.2", "publish: must be a list, not \"1.2.3.4\"; write [\"1.2.3.4\"]");
     one(r#""join": "a, b""#, "\"a", "join: must be a list, not \"a, b\"; write [\"a\", \"b\"]");
-    one(
-        r#""gossip_nodes": "3""#,
-        "\"3",
-        "gossip_nodes: must be a whole number, not \"3\"; leave out the quotes",
-    );
+    one(r#""gossip_nodes": "300""#, "\"3", "gossip_nodes: must be a whole number from 1 to 100, not \"300\"");
     one(r#""join": ["10.0.0.256"]"#, "\"10", "join[0]: \"10.0.0.256\" is not an IP address");
     one(
         r#""allow": ["203.0.113.5/24"]"#,
