@@ -281,6 +281,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         ttl: ttl.map_err(|_| "--ttl takes whole seconds, such as 30")?,
         mail: args.list("mail"),
         chat: args.value("chat").map(|url| init::Chat::new(&url)),
+        lowers_ttl: false,
         body_contains: None,
         check_settings: Vec::new(),
         each: args.has("each"),

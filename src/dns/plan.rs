@@ -160,8 +160,9 @@ impl Wanted {
 }
 
 impl Ttl {
+    /// A proxied record can have no other.
     pub fn keeps(&self, record: &Record) -> bool {
-        record.ttl.is_some_and(|ttl| self.kept.contains(&ttl))
+        record.is_proxied || record.ttl.is_some_and(|ttl| self.kept.contains(&ttl))
     }
 }
 

@@ -199,6 +199,8 @@ fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
 
     let secs = given.unwrap_or(profile.default_ttl);
     let kept = match profile.existing_ttl {
+        // 1 is "automatic", which means 300 s.
+        ExistingTtl::Kept if environment.is_on("CLOUDFLARE_LOWER_TTL") && !is_automatic => 2..=secs,
         ExistingTtl::Kept => 0..=u32::MAX,
         ExistingTtl::KeptBelowDefault if given.is_none() => 0..=secs,
         ExistingTtl::KeptBelowDefault | ExistingTtl::Replaced => secs..=secs,

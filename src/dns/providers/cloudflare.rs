@@ -216,8 +216,7 @@ impl Provider for Cloudflare<'_> {
         update.send_each(&[removals, steps].concat(), |update, step| match step {
             RecordStep::Add { name, address, ttl } => self.add(update, name, *address, *ttl),
             RecordStep::Remove(record) => self.remove(update, record),
-            // Any TTL is kept.
-            RecordStep::SetTtl(..) => Ok(()),
+            RecordStep::SetTtl(record, ttl) => self.set_ttl(update, record, *ttl),
         })
     }
 
@@ -239,7 +238,10 @@ impl Cloudflare<'_> {
         let record = if is_proxied {
             NewRecord::proxied(name, address)
         } else {
-            let ttl = model.and_then(|model| model.ttl).unwrap_or(ttl);
+            let ttl = model
+                .filter(|model| update.task.wanted.ttl.keeps(model))
+                .and_then(|model| model.ttl)
+                .unwrap_or(ttl);
             NewRecord { kind: set.family.as_str(), name, content: address, ttl, proxied: false }
         };
 
@@ -251,6 +253,16 @@ impl Cloudflare<'_> {
             Some(dead) if error.has_reason(ZONE_IS_FULL) => self.overwrite(update, dead, &record),
             _ => Err(error),
         }
+    }
+
+    /// A record of a proxied name stays as it is, because this run may have proxied it.
+    fn set_ttl(&self, update: &Update<'_>, record: &Record, ttl: u32) -> Result<()> {
+        let is_proxied = addresses_of(&record.name, &update.first).any(|other| other.is_proxied);
+        let Some(content) = record.address().filter(|_| !is_proxied) else { return Ok(()) };
+
+        let kind = Family::of(content).as_str();
+        let path = format!("{}/{}", records_path(update.zone), record.id);
+        self.send(Method::Patch, &path, &NewRecord { kind, name: &record.name, content, ttl, proxied: false })
     }
 
     /// For a full zone in which the name has only dead addresses.

@@ -75,6 +75,27 @@ fn the_proxied_record_stays_until_another_one_is_proxied() {
 }
 
 #[test]
+fn an_automatic_ttl_is_lowered_only_on_request_and_never_at_a_proxied_name() {
+    let automatic = json!({"cloudflare": [{"name": NAME, "type": "A", "content": "192.0.2.1", "ttl": 1, "comment": "mine"}]});
+    with(&[CLOUDFLARE], &automatic, |mock, shell| {
+        mock.run(shell, "192.0.2.1").env("DNS_TTL", "60").ends_with(0);
+        assert!(mock.writes().is_empty());
+
+        for _ in 0..2 {
+            mock.run(shell, "192.0.2.1 192.0.2.2").env("CLOUDFLARE_LOWER_TTL", "1").ends_with(0);
+        }
+        let [old, new] =
+            ["192.0.2.1", "192.0.2.2"].map(|address| mock.item(|record| record["content"] == address));
+        assert!(old["ttl"] == 60 && old["comment"] == "mine" && new["ttl"] == 60 && mock.writes().len() == 2);
+    });
+
+    with(&[CLOUDFLARE], &mixed("192.0.2.1 192.0.2.2"), |mock, shell| {
+        mock.run(shell, "192.0.2.1 192.0.2.2").env("CLOUDFLARE_LOWER_TTL", "1").ends_with(0);
+        assert!(mock.writes().is_empty());
+    });
+}
+
+#[test]
 fn nothing_becomes_proxied_without_need() {
     with(&[CLOUDFLARE], &mixed("192.0.2.1 192.0.2.2 192.0.2.3"), |mock, shell| {
         mock.run(shell, "192.0.2.1 192.0.2.2 192.0.2.3").ends_with(0);

@@ -46,6 +46,8 @@ pub struct Options {
     pub zone: Option<String>,
     /// In seconds. The handler's dry run tests whether the provider allows it.
     pub ttl: Option<u32>,
+    /// At Cloudflare. Only `install` sets it, which asks.
+    pub lowers_ttl: bool,
     pub mail: Vec<String>,
     pub chat: Option<Chat>,
     /// For the check. Only `install` sets it, which can see the page.
@@ -362,8 +364,9 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
         names.iter().filter_map(|name| name.strip_prefix("www.")).any(|bare| !names.contains(&bare));
     let follow = if lacks_bare { r#", "DNS_FOLLOW_WWW": "1""# } else { "" };
     let ttl = options.ttl.map(|secs| format!(r#", "DNS_TTL": "{secs}""#)).unwrap_or_default();
+    let lower = if options.lowers_ttl { r#", "CLOUDFLARE_LOWER_TTL": "1""# } else { "" };
     let names = if options.each { "{names}".into() } else { names.join(" ") };
-    Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}"{ttl}{follow}"#))
+    Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}"{ttl}{lower}{follow}"#))
 }
 
 /// The configuration has a key, so a file that it is written to becomes private.

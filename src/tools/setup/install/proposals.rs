@@ -24,6 +24,7 @@ const NAME_SERVERS: [(&str, &str); 7] = [
 #[derive(Default)]
 pub struct Zone {
     pub addresses: Vec<IpAddr>,
+    pub ttl: u64,
     pub provider: &'static str,
     pub name_server: String,
 }
@@ -37,6 +38,7 @@ impl Zone {
         let is_used = |end| answer.name_servers().any(|(host, _)| host.trim_end_matches('.').ends_with(end));
         Self {
             addresses: answer.addresses.iter().filter_map(|addr| addr.parse().ok()).collect(),
+            ttl: answer.ttl,
             provider: NAME_SERVERS.into_iter().find(|(end, _)| is_used(*end)).unwrap_or_default().1,
             name_server: answer.name_servers().next().map(|(_, addr)| addr.to_string()).unwrap_or_default(),
         }

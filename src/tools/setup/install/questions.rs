@@ -7,7 +7,7 @@ use super::preflight::Findings;
 use super::proposals::{self, Zone};
 use super::remedies::{NONE, Remedies};
 use super::server::{CONFIG, Server};
-use super::terminal::{ask, ask_secret, say};
+use super::terminal::{ask, ask_secret, confirm, say};
 use super::{identity, setup_folder, wanted};
 use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
@@ -18,6 +18,7 @@ use crate::tools::page::Page;
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
 use crate::tools::setup::doctor::pages;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
+use crate::tools::setup::records::TTL_GOOD;
 use crate::tools::web::includes::Files;
 
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
@@ -48,6 +49,7 @@ pub fn run(server: &mut Server) -> Result<String, String> {
         Interview::servers,
         Interview::primary,
         Interview::dns,
+        Interview::ttl,
         Interview::alerts,
     ] {
         while let Err(why) = question(&mut interview)? {
@@ -191,6 +193,21 @@ impl Interview<'_> {
 
         self.options.dns = Some(name);
         Ok(self.test_handler("dns").map(|()| say("  ok    the provider accepts it")))
+    }
+
+    /// The other providers' handlers set the TTL anyway. Behind the proxy it does not matter, and DNS shows no server.
+    fn ttl(&mut self) -> Tested {
+        let mut addrs = self.options.nodes.iter().flat_map(|node| &node.addrs);
+        let is_direct = addrs.any(|addr| self.zone.addresses.contains(addr));
+
+        if self.options.dns.as_deref() == Some("cloudflare") && is_direct && self.zone.ttl > TTL_GOOD {
+            say(&format!(
+                "\nThe site's records have a TTL of {} s, so visitors can keep a dead address for that long.",
+                self.zone.ttl
+            ));
+            self.options.lowers_ttl = confirm(&format!("Let picored lower it to {TTL_GOOD} s?")).is_ok();
+        }
+        Ok(Ok(()))
     }
 
     fn alerts(&mut self) -> Tested {

@@ -6,7 +6,7 @@ use crate::tools::lookup::Answer;
 use crate::tools::lookup::others::Others;
 
 /// The default of the DNS handlers. Many providers allow no less.
-const TTL_GOOD: u64 = 60;
+pub const TTL_GOOD: u64 = 60;
 const HOW_TO_ADD: &str = "Add it to DNS_NAME in the handler {handler} or to its line in \"sites\", after a space, or \
     give it to picored init as a further name.";
 

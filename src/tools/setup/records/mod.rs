@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::tools::lookup::{self, Client, Managed};
-pub use advice::Record;
+pub use advice::{Record, TTL_GOOD};
 
 pub const RECORDS: &str = "__records";
 
