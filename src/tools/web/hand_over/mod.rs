@@ -9,6 +9,7 @@ pub mod marks;
 pub mod plan;
 pub mod proof;
 mod request;
+mod selinux;
 pub mod site_edit;
 pub mod standby;
 mod survey;

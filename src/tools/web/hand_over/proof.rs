@@ -8,11 +8,11 @@ use serde::Serialize;
 
 use super::comparison::difference;
 use super::flaw::Flaw;
-use super::marks;
 use super::plan::{Peer, Plan, Site, answer_of};
 use super::request::{TIMEOUT, request, test_path};
 use super::standby::{self, Writes};
 use super::web_servers::WebServers;
+use super::{marks, selinux};
 use crate::check::attempt::HttpTarget;
 use crate::safety::hand_over::Protection;
 use crate::tools::page::Page;
@@ -122,6 +122,9 @@ impl<'a> Tester<'a> {
             (true, true) if proof.faults.is_empty() => Protection::On,
             (true, true) => Protection::Partly,
         };
+        if proof.protection == Protection::Broken {
+            proof.faults.extend(selinux::advice(selinux::FILE_SYSTEM.as_ref()).map(String::from));
+        }
         proof.writes = standby::test(self.plan, site);
         proof.about_writes = proof.writes.as_ref().map(|writes| writes.notice(&self.plan.node));
         proof

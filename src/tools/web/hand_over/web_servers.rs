@@ -44,8 +44,13 @@ const LINES: [Line; 3] = [
         relay_alone: "import /etc/picored-acme/Caddyfile after all blocks; a name without any certificate needs both",
     },
 ];
-const APACHE_FILES: [&str; 3] =
-    ["/etc/apache2/*.conf", "/etc/apache2/*-enabled/*.conf", "/etc/httpd/conf*/*.conf"];
+/// As on Debian, Alpine and Red Hat's systems.
+const APACHE_FILES: [&str; 4] = [
+    "/etc/apache2/*.conf",
+    "/etc/apache2/*-enabled/*.conf",
+    "/etc/apache2/conf.d/*.conf",
+    "/etc/httpd/conf*/*.conf",
+];
 
 /// How a web server includes picored's file.
 pub struct Line {

@@ -1,0 +1,46 @@
+//! Names SELinux where it can be what blocks the hand-over, as on AlmaLinux and Rocky.
+
+use std::fs;
+use std::path::Path;
+
+pub const FILE_SYSTEM: &str = "/sys/fs/selinux";
+/// Either lets a web server connect to the ports for HTTP.
+const BOOLEANS: [&str; 2] = ["httpd_can_network_connect", "httpd_can_network_relay"];
+
+/// `None` unless SELinux is enforcing. The file of a boolean has its current value, and then its pending one.
+pub fn advice(file_system: &Path) -> Option<&'static str> {
+    let is_on = |path: &str| fs::read(file_system.join(path)).is_ok_and(|value| value.starts_with(b"1"));
+
+    if !is_on("enforce") {
+        None
+    } else if BOOLEANS.iter().any(|name| is_on(&format!("booleans/{name}"))) {
+        Some(
+            "SELinux is enforcing, and may keep the web server from picored's files; see `ausearch -m avc -ts recent`",
+        )
+    } else {
+        Some(
+            "SELinux lets the web server reach no other server; run `setsebool -P httpd_can_network_connect 1`",
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_follows_the_mode_and_the_booleans() {
+        let folder = std::env::temp_dir().join(format!("picored-selinux-{}", std::process::id()));
+        fs::create_dir_all(folder.join("booleans")).unwrap();
+        let after = |path: &str, value: &str| {
+            fs::write(folder.join(path), value).unwrap();
+            advice(&folder).unwrap_or_default()
+        };
+
+        assert_eq!(after("enforce", "0"), "");
+        assert!(after("enforce", "1").contains("setsebool"));
+        assert!(after("booleans/httpd_can_network_connect", "0 1").contains("setsebool"));
+        assert!(after("booleans/httpd_can_network_connect", "1 1").contains("ausearch"));
+        fs::remove_dir_all(&folder).unwrap();
+    }
+}
