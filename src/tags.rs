@@ -75,6 +75,10 @@ pub enum Name<'a> {
     Setup,
     /// When the settings or the secrets of one of its handlers last changed, in seconds since 1970.
     Changed,
+    /// No other server has reached this new one's web port yet.
+    Newcomer,
+    /// The server that would make this one's renewal of a certificate fail.
+    Renewal,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
     /// It differs between a member's processes, and so tells a server that was off from one that only paused.
@@ -110,6 +114,8 @@ impl<'a> Name<'a> {
             Fingerprint,
             Setup,
             Changed,
+            Newcomer,
+            Renewal,
             RetestHash,
             Door,
             Long,
@@ -179,6 +185,8 @@ impl<'a> Name<'a> {
             Self::Fingerprint => ("t.file", ""),
             Self::Setup => ("t.setup", ""),
             Self::Changed => ("t.changed", ""),
+            Self::Newcomer => ("t.new", ""),
+            Self::Renewal => ("t.renew", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
@@ -395,6 +403,8 @@ mod tests {
             (Name::Fingerprint, "t.file"),
             (Name::Setup, "t.setup"),
             (Name::Changed, "t.changed"),
+            (Name::Newcomer, "t.new"),
+            (Name::Renewal, "t.renew"),
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Run, "t.run"),

@@ -35,6 +35,8 @@ use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
 use inputs::own_addresses::OwnAddresses;
 use inputs::own_app::OwnApp;
+pub use inputs::renewals::RENEWAL_FAULT;
+use inputs::renewals::Renewals;
 pub use inputs::setup::Setup;
 use inputs::setup::SetupAlarm;
 use inputs::transitions::Transitions;
@@ -155,6 +157,7 @@ pub struct Agent {
     history: history::HistoryState,
     hand_over: HandOver,
     setup_alarm: SetupAlarm,
+    renewals: Renewals,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -180,11 +183,13 @@ pub(crate) struct Identity {
     start: u16,
     /// The last release that this server got from `scripts/deploy`, or 0.
     release: u64,
+    /// See `inputs/admission.rs`.
+    is_newcomer: bool,
 }
 
 impl Agent {
     pub fn new(config: Config, seed: Seed, now: Instant) -> Self {
-        Self::assemble(config, seed, now, Duration::ZERO, None).start(now, None)
+        Self::assemble(config, seed, now, Duration::ZERO, None, false).start(now, None)
     }
 
     /// Creates an agent that restores `saved` and maintains a state file. `unix` is the current Unix time.
@@ -195,8 +200,10 @@ impl Agent {
         unix: Duration,
         mut saved: Option<Saved>,
     ) -> Self {
+        let is_newcomer = saved.as_ref().is_some_and(|saved| saved.is_newcomer);
+        saved = saved.filter(|saved| !saved.is_only_a_mark());
         let foreign = saved.take_if(|saved| saved.is_of_another_cluster(&config.membership));
-        let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut());
+        let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut(), is_newcomer);
         agent.store = state::Store::new(now);
         agent.wall.set(now, unix);
         if foreign.is_some() {
@@ -206,7 +213,14 @@ impl Agent {
     }
 
     /// Builds the parts. Takes delivery's state, the overrides and the voters out of `saved`.
-    fn assemble(config: Config, seed: Seed, now: Instant, unix: Duration, saved: Option<&mut Saved>) -> Self {
+    fn assemble(
+        config: Config,
+        seed: Seed,
+        now: Instant,
+        unix: Duration,
+        saved: Option<&mut Saved>,
+        is_newcomer: bool,
+    ) -> Self {
         let mut rng = Rng::new(seed.rng);
         let apps = config.apps.into_iter().enumerate();
         let apps: Vec<OwnApp> = apps.map(|(number, app)| OwnApp::new(number, app, &mut rng, now)).collect();
@@ -220,6 +234,7 @@ impl Agent {
             addresses: OwnAddresses::default(),
             start: seed.rng as u16,
             release: saved.as_ref().and_then(|saved| saved.release).unwrap_or(0),
+            is_newcomer,
         };
         let key_source = keys::KeySource { file: config.keys_file, stored: config.membership.keys.clone() };
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
@@ -258,6 +273,7 @@ impl Agent {
             history: history::HistoryState::new(config.status_page, now, unix),
             hand_over: HandOver::new(now),
             setup_alarm: SetupAlarm::default(),
+            renewals: Renewals::default(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -379,6 +395,9 @@ impl Agent {
     pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
         self.begin(now);
         self.hand_over.handle_end(now, job, output, &mut self.apps);
+        if let (HandOverJob::Prove, Some(output)) = (job, output) {
+            self.renewals.handle_test(output);
+        }
         self.dirty = true;
         self.finish_frequent(now);
     }

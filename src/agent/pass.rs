@@ -105,6 +105,7 @@ impl Agent {
         self.with_world(now, |delivery, world| delivery.read_tags(now, world));
         self.rules.probes.handle_timeout(now);
         self.count_observations();
+        self.review_admission();
         self.end_turns(now);
         self.review_copies(now);
         for own in &mut self.apps {
@@ -142,6 +143,7 @@ impl Agent {
         self.report_names(now);
         self.report_hand_over(now);
         self.report_setup(now);
+        self.report_renewals(now);
         self.note_servers_out(now);
         self.release_places();
         self.keep_published_members();
@@ -170,6 +172,16 @@ impl Agent {
             }
         }
         events.into_iter().for_each(|event| self.emit(event));
+    }
+
+    fn report_renewals(&mut self, now: Instant) {
+        let Some(found) = self.renewals.update(now, &self.identity.node, &self.decisions) else { return };
+
+        let text = self.renewals.text();
+        self.delivery.handle_own_state(found.kind, None, &text);
+        if found.kind.is_alarm() {
+            self.emit(Event::warn(now, found.kind, text));
+        }
     }
 
     fn report_setup(&mut self, now: Instant) {

@@ -101,6 +101,8 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Long
             | Name::Setup
             | Name::Changed
+            | Name::Newcomer
+            | Name::Renewal
             | Name::Fingerprint,
         ) => true,
         Some(Name::Why(name)) => app(name).is_some(),

@@ -145,10 +145,10 @@ pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str
     tag
 }
 
-/// Whether a server answers the observer with this tag. `None` if that has no result.
-pub fn has_answered(tag: &str, node: &str) -> Option<bool> {
+/// Whether a server answers the observer with this tag.
+pub fn has_answered(tag: &str, node: &str) -> bool {
     let mut reports = tag.split(',').filter_map(|entry| Report::parse("", entry));
-    reports.find(|report| report.id == id(node)).map(|report| report.mark == Mark::Answers)
+    reports.any(|report| report.id == id(node) && report.mark == Mark::Answers)
 }
 
 /// The name under which a single address is observed. Older versions take it for a server that they do not know.

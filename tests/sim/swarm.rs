@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use picored::agent::Setup;
 use picored::delivery::{Config, Place};
 use picored::rng::Rng;
 use picored::safety::outside::Outside;
@@ -12,11 +13,11 @@ use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
 use crate::engine::disk::Memory;
 use crate::engine::faults::{Faults, play, stop_faults};
-use crate::engine::settings::{Joins, Protocol};
+use crate::engine::settings::{Joins, Protocol, Settings};
 use crate::engine::world::{Down, World};
 use crate::judges::doors;
 use crate::judges::mailbox;
-use crate::stories::readme;
+use crate::stories::{admission, readme, rollouts};
 use crate::{for_seeds, mins, search, secs};
 
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
@@ -37,6 +38,8 @@ pub struct Recipe {
     has_doors: bool,
     has_many_sites: bool,
     has_old_nodes: bool,
+    /// The last server is new. The first has another file, and lacks the relay, until the faults stop.
+    is_half_set_up: bool,
 }
 
 impl Recipe {
@@ -66,8 +69,31 @@ fn cluster(seed: u64, recipe: &Recipe) -> World {
         world.settings.old_nodes = 1 + world.rng.below(nodes - 1);
         world.settings.new_nodes_have_more = true;
     }
+    if recipe.is_half_set_up {
+        set_up_halfway(&mut world);
+    }
     // For half of the seeds, the faults begin while the cluster is still forming.
     if world.rng.chance(0.5) { world.settled() } else { world.started() }
+}
+
+fn set_up_halfway(world: &mut World) {
+    let count = world.nodes.len();
+    world.settings.hands_over = true;
+    world.settings.setup = Some(Setup::new(count, [1, 1, 1]));
+    admission::mark_as_new(world, &format!("n{count}"));
+
+    let other = Settings { setup: Some(Setup::new(count, [1, 2, 1])), ..world.settings.clone() };
+    world.nodes[0].settings = Some(other);
+    world.nodes[0].lacks_relay = true;
+}
+
+fn finish_set_up(world: &mut World) {
+    world.nodes[0].lacks_relay = false;
+    if world.nodes[0].is_running() {
+        rollouts::reload(world, "n1", |_| {});
+    } else {
+        world.forget_everywhere("n1");
+    }
 }
 
 fn with_random_settings(mut world: World, recipe: &Recipe) -> World {
@@ -223,6 +249,9 @@ fn story(seed: u64, recipe: Recipe) {
     play(&mut world, &mut faults, time);
     stop_faults(&mut world);
     world.expect_within(mins(5), "all see all after the faults", World::all_see_all);
+    if recipe.is_half_set_up {
+        finish_set_up(&mut world);
+    }
     comes_to_rest(&mut world);
     world.run_for(QUIET_AFTER);
     let since = world.now;
@@ -257,6 +286,11 @@ fn with_many_sites(seed: u64) -> Recipe {
 #[test]
 fn swarm_with_old_nodes() {
     search(8, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
+}
+
+#[test]
+fn swarm_with_a_half_set_up() {
+    search(12, |seed| story(seed, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(seed) }));
 }
 
 /// A runner with a full disk writes DNS, is cut off at once, and crashes.

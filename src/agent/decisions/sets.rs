@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::{Inputs, rollout};
 use crate::agent::OwnApp;
+use crate::agent::inputs::admission;
 use crate::agent::inputs::evidence::Evidence;
 use crate::check::AppState;
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
@@ -85,6 +86,9 @@ impl Inputs<'_> {
 pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnApp) -> Ranking<'a> {
     let Evidence { now, me, membership, rules } = evidence;
     let shared = own.shared_record(delivery);
+    let mut unreachable = own.observer.unreachable(membership, me, own.name());
+    unreachable.append(&mut admission::newcomers(membership, own.name()));
+
     Ranking {
         now,
         me,
@@ -102,7 +106,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         shared_set: shared.map(Record::addresses),
         incumbents: shared.and_then(Record::possibly_published),
         last: own.last_desired.clone(),
-        unreachable: own.observer.unreachable(membership, me, own.name()),
+        unreachable,
         probed: Box::new(move |instance| evidence.probed(own, instance)),
         lacks_app: rollout::lacks_app,
     }

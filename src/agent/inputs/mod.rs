@@ -1,5 +1,6 @@
 //! What the agent learns: membership events, the results of checks and probes, and its own stalls.
 
+pub mod admission;
 pub mod attempts;
 pub mod copies;
 pub mod evidence;
@@ -12,6 +13,7 @@ pub mod own_addresses;
 pub mod own_app;
 pub mod own_hand_over;
 pub mod probes;
+pub mod renewals;
 pub mod setup;
 pub mod suspects;
 pub mod transitions;

@@ -29,7 +29,7 @@ pub struct OwnStandby {
 
 /// What tests find, and is an alarm if it lasts.
 #[derive(Default)]
-struct Fault {
+pub(super) struct Fault {
     is_present: bool,
     /// The first failed test that had no excuse.
     since: Option<Instant>,
@@ -112,7 +112,7 @@ impl OwnStandby {
 }
 
 impl Fault {
-    fn handle_test(&mut self, now: Instant, has_failed: bool) {
+    pub(super) fn handle_test(&mut self, now: Instant, has_failed: bool) {
         if !has_failed {
             return self.clear();
         }
@@ -128,7 +128,7 @@ impl Fault {
         *self = Self { is_alarm: Some(false), reported: self.reported, ..Self::default() };
     }
 
-    fn poll_event(
+    pub(super) fn poll_event(
         &mut self,
         alarm: (EventKind, &'static str),
         recovery: (EventKind, &'static str),

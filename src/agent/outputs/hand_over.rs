@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use crate::agent::OwnApp;
+use crate::agent::inputs::renewals::RENEWAL_FAULT;
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
@@ -82,6 +83,7 @@ impl HandOver {
 
                 if !self.are_marks_stale
                     && !lacks_proof
+                    && !output.contains(RENEWAL_FAULT)
                     && !apps.iter().any(|own| own.hand_over.needs_watching())
                 {
                     self.test_at = earliest([self.test_at, Some(now + PAUSE_MAX)]);

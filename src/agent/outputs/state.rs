@@ -28,6 +28,8 @@ use crate::{delivery, membership, safety};
 
 /// The format that is written. Every earlier one is still read.
 pub const FORMAT: u32 = 2;
+/// The state file of a new server that waits for its admission.
+pub const OF_NEWCOMER: &str = r#"{"v":2,"node":"","is_newcomer":true}"#;
 /// The minimum time between writes that are not urgent.
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed write.
@@ -89,6 +91,9 @@ objects! {
         /// See [`OwnCopy::known_lead`].
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub leads: Vec<(Box<str>, Lead)>,
+        /// See `inputs/admission.rs`.
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        pub is_newcomer: bool,
     }
 }
 
@@ -129,6 +134,8 @@ struct Saving<'a> {
     copies: Vec<(&'a str, String)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     leads: Vec<(&'a str, Lead)>,
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    is_newcomer: bool,
 }
 
 impl Saved {
@@ -161,6 +168,11 @@ impl Saved {
         let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
         let saved: Self = json::read(&serde_json::to_vec(&file)?)?;
         Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
+    }
+
+    /// The set-up has written it before the first start, so it tells nothing about the past.
+    pub(crate) fn is_only_a_mark(&self) -> bool {
+        self.node.is_empty()
     }
 
     /// Version 0.3 lists no such apps, but its `acts_since` shows a restart in place.
@@ -371,6 +383,7 @@ impl Agent {
                 .filter_map(|own| Some((own.name(), own.copy.saved(own.standing.despite_copy.is_in())?)))
                 .collect(),
             leads: self.apps.iter().filter_map(|own| Some((own.name(), own.copy.known_lead?))).collect(),
+            is_newcomer: self.identity.is_newcomer,
             started_apps: Some(started).filter(|apps| is_restarting || !apps.is_empty()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

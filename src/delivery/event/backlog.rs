@@ -33,6 +33,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::HandOverRecovered,
     EventKind::StandbyRecovered,
     EventKind::SetupRecovered,
+    EventKind::RenewalRecovered,
 ];
 
 #[derive(Default)]

@@ -62,12 +62,14 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
         EventKind::SiteRecovered | EventKind::HandOverRecovered | EventKind::StandbyRecovered => {
             Some(EventKind::AppUp)
         }
-        EventKind::PacketLoss | EventKind::DiskFailing | EventKind::SetupDiffers => {
-            Some(EventKind::NodeFailed)
-        }
-        EventKind::PacketLossOver | EventKind::DiskRecovered | EventKind::SetupRecovered => {
-            Some(EventKind::NodeJoined)
-        }
+        EventKind::PacketLoss
+        | EventKind::DiskFailing
+        | EventKind::SetupDiffers
+        | EventKind::RenewalFailing => Some(EventKind::NodeFailed),
+        EventKind::PacketLossOver
+        | EventKind::DiskRecovered
+        | EventKind::SetupRecovered
+        | EventKind::RenewalRecovered => Some(EventKind::NodeJoined),
         _ => None,
     }
 }

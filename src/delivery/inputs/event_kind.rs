@@ -59,6 +59,9 @@ names! {
         /// The servers' `nodes`, checks or alerts have differed for some time, or no longer do. One node raises them.
         SetupDiffers = "setup-differs",
         SetupRecovered = "setup-recovered",
+        /// A published server would not pass the CA's request on to this one, or now does.
+        RenewalFailing = "renewal-failing",
+        RenewalRecovered = "renewal-recovered",
     }
 }
 
@@ -108,6 +111,8 @@ impl EventKind {
             Self::StandbyRecovered => (OwnApp, Up, Recovery(Self::StandbyWritable)),
             Self::SetupDiffers => (OwnNode, Up, Alarm(self)),
             Self::SetupRecovered => (OwnNode, Up, Recovery(Self::SetupDiffers)),
+            Self::RenewalFailing => (OwnNode, Up, Alarm(self)),
+            Self::RenewalRecovered => (OwnNode, Up, Recovery(Self::RenewalFailing)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -198,6 +203,8 @@ impl EventKind {
             | Self::SiteRecovered
             | Self::SetupDiffers
             | Self::SetupRecovered
+            | Self::RenewalFailing
+            | Self::RenewalRecovered
             | Self::RetestFailing
             | Self::RetestRecovered => MemberEvent::Update,
         }

@@ -234,7 +234,7 @@ impl World {
             }
             Input::Exit { id, exit } => agent.handle_exit(now, id, exit, says.as_bytes()),
             Input::Persisted(result) => agent.handle_persisted(now, result),
-            Input::HandOver(job, output) => agent.handle_hand_over(now, job, Some(output)),
+            Input::HandOver(job, output) => agent.handle_hand_over(now, job, Some(&output)),
             Input::Audit(output) => agent.handle_audit(now, &output),
             Input::History { job, output } => {
                 agent.handle_history(now, job, output.as_deref().map_err(Clone::clone))

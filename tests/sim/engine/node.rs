@@ -77,7 +77,7 @@ pub enum Input {
         exit: Exit,
     },
     Audit(String),
-    HandOver(picored::agent::HandOverJob, &'static str),
+    HandOver(picored::agent::HandOverJob, String),
     Persisted(Result<(), String>),
     History {
         job: HistoryJob,
@@ -192,6 +192,8 @@ pub struct Node {
     pub impaired_until: Option<Instant>,
     pub marks: crate::stories::hand_over::Marks,
     pub has_broken_line: bool,
+    /// Its web server does not pass the CA's requests on.
+    pub lacks_relay: bool,
     /// When its own `settings` were last changed.
     pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
@@ -312,6 +314,7 @@ impl Node {
             misbehaved_at: BTreeMap::new(),
             impaired_until: None,
             has_broken_line: false,
+            lacks_relay: false,
             marks: Default::default(),
             edited_at: Instant::ZERO,
             failure_share: 0.0,

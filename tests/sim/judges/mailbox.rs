@@ -23,7 +23,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 18] = [
+const TOPICS: [(&str, &str); 19] = [
+    ("renewal-recovered", "renewal-failing"),
     ("setup-recovered", "setup-differs"),
     ("disk-recovered", "disk-failing"),
     ("hand-over-recovered", "hand-over-failing"),
@@ -46,7 +47,7 @@ const TOPICS: [(&str, &str); 18] = [
 
 impl Mail {
     /// Each subject of the message, and whether its alarm is open afterwards.
-    fn words(&self) -> Vec<(Subject, bool)> {
+    pub fn words(&self) -> Vec<(Subject, bool)> {
         let Told { event, app, node, subjects, summary, .. } = &self.told;
         if summary.is_empty() {
             let topic = TOPICS.iter().find(|(name, _)| name == event).map_or(&**event, |(_, topic)| topic);

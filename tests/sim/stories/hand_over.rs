@@ -1,6 +1,6 @@
 //! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
 
-use picored::agent::{HandOverJob, READ_ONLY};
+use picored::agent::{HandOverJob, READ_ONLY, RENEWAL_FAULT};
 use picored::safety::ranking::backup::Backup;
 
 use crate::engine::event_loop::What;
@@ -49,6 +49,10 @@ impl World {
             HandOverJob::Prove if self.settings.hands_over => "web\ton\tworked\n",
             _ => "",
         };
+        let lacking =
+            self.nodes.iter().filter(|other| other.lacks_relay && is_open(other) && !output.is_empty());
+        let output =
+            lacking.fold(output.to_owned(), |lines, other| format!("{lines}{RENEWAL_FAULT}{}\n", other.name));
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
         let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };
         self.push(self.now + takes, input);
@@ -166,6 +170,37 @@ fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
             world.run_for(mins(14));
             assert_eq!(mails(&world), expected, "{}", crate::judges::mailbox::list(&world.outside.mails));
         }
+    });
+}
+
+#[test]
+fn a_published_server_without_the_relay_is_a_warning_and_one_alarm_of_each_server() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        let words = |world: &World, is_open: bool| {
+            let all = world.outside.mails.iter().flat_map(|mail| mail.words());
+            all.filter(|word| word.0.0 == "renewal-failing" && word.1 == is_open).count()
+        };
+        let warns = |world: &mut World| {
+            world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("fail to renew on n1")
+        };
+
+        world.ask(1, r#"{"cmd":"maint","to":"on"}"#);
+        world.run_for(mins(1));
+        world.node_mut("n2").lacks_relay = true;
+        world.run_for(mins(14));
+        assert!(
+            words(&world, true) == 0 && !warns(&mut world),
+            "the CA does not ask a server that is out of DNS"
+        );
+
+        world.ask(1, r#"{"cmd":"maint","to":"off"}"#);
+        world.run_for(mins(30));
+        assert!(words(&world, true) == 3 && warns(&mut world));
+
+        world.node_mut("n2").lacks_relay = false;
+        world.run_for(mins(12));
+        assert!((words(&world, true), words(&world, false)) == (3, 3) && !warns(&mut world));
     });
 }
 

@@ -1,6 +1,7 @@
 //! Scenarios with a known outcome, by feature. The random searches are in `swarm.rs`, `splits.rs` and `mixes/`.
 
 pub mod addresses;
+pub mod admission;
 pub mod alarms;
 pub mod alerts;
 pub mod audits;

@@ -5,6 +5,7 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
+use crate::agent::inputs::renewals;
 use crate::agent::logging::{event_text, site_text};
 use crate::agent::outputs::fingerprint::{Difference, Part};
 use crate::check::AppState;
@@ -35,6 +36,12 @@ pub enum Problem<'a> {
     StandIn { app: &'a str, standby: StandIn<'a> },
     /// A read-only standby has no proof that it refuses writes.
     Writable { app: &'a str, node: &'a str },
+    /// No other server has reached its web port yet.
+    Newcomer { node: &'a str },
+    /// The web server on `cause` would not pass the CA's request on to `node`.
+    Renewal { node: &'a str, cause: String },
+    /// This node has never met another.
+    Alone { electorate: usize, awaited: Box<str>, port: u16 },
     /// It is as severe as its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// Settle, self-check, witness or quorum keeps this node from making changes.
@@ -147,6 +154,18 @@ impl fmt::Display for Problem<'_> {
             Self::Writable { app, node } => {
                 write!(f, "{app}: the standby {node} may take writes; run `picored doctor` there")
             }
+            Self::Newcomer { node } => write!(
+                f,
+                "{node} is new, and stays out of DNS until another server reaches its web port; check its firewall"
+            ),
+            Self::Renewal { node, cause } => {
+                write!(f, "certificates would fail to renew on {node}: {}", renewals::explain(cause))
+            }
+            Self::Alone { electorate, awaited, port } => write!(
+                f,
+                "no failover yet: 1 of {electorate} alive, waiting for {awaited}; install picored there, and open TCP \
+                 and UDP port {port} between the servers"
+            ),
             Self::Mismatch(mismatch, _) => mismatch.fmt(f),
             Self::MayNotAct(reason) => {
                 f.write_str("this node makes no changes: ")?;
@@ -278,7 +297,7 @@ pub fn untried_text(cause: Option<&str>) -> String {
 fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Result {
     let why = |entry: &JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
     let why = first_few(entries.iter().filter_map(why).collect(), "; ");
-    f.write_str("some servers in \"join\" have not been reached since the start")?;
+    f.write_str("some servers in the file have not been reached since the start")?;
     if why.is_empty() { Ok(()) } else { write!(f, " ({why})") }
 }
 

@@ -37,6 +37,7 @@ impl<'a> View<'a> {
                 problems.push(Problem::FirstRun { handler: &handler.config.name, app, wait });
             }
         }
+        self.of_first_server(&mut problems);
         if let Some(mismatch) = &self.mismatch {
             // List the cause before its consequences.
             let worst = problems.iter().map(Problem::severity).max().unwrap_or(Severity::Degraded);
@@ -61,6 +62,28 @@ impl<'a> View<'a> {
         self.of_sites(&mut problems);
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();
         summarize(status, worded);
+    }
+
+    /// The first server of a new cluster has one problem instead of its three consequences.
+    fn of_first_server(&self, problems: &mut Vec<Problem<'a>>) {
+        let is_alone = self.membership.members().len() == 1 && self.mismatch.is_none();
+        let (true, Some(awaited), Some(quorum)) = (is_alone, self.rules.awaited(), self.rules.quorum())
+        else {
+            return;
+        };
+        if quorum.has {
+            return;
+        }
+
+        problems.retain(|problem| match problem {
+            Problem::MayNotAct(reason) => !reason.is_quorum() && **reason != Reason::Settling,
+            _ => !matches!(
+                problem,
+                Problem::NoQuorum { .. } | Problem::NotJoined(_) | Problem::FirstRun { .. }
+            ),
+        });
+        let port = self.identity.advertise.port();
+        problems.insert(0, Problem::Alone { electorate: quorum.electorate, awaited, port });
     }
 
     /// What visitors notice comes first. For a degraded site, the problem of its server usually says more.
@@ -141,6 +164,12 @@ impl<'a> View<'a> {
         for member in self.membership.members().filter(|member| member.state.is_running()) {
             self.of_network(member, problems);
             self.of_copies(member, problems);
+            if member.tags().has(Name::Newcomer) {
+                problems.push(Problem::Newcomer { node: &member.name });
+            }
+            if let Some(cause) = member.tags().get(Name::Renewal) {
+                problems.push(Problem::Renewal { node: &member.name, cause: to_text(cause) });
+            }
             for (app, _) in member.tags().each(Name::Writable) {
                 problems.push(Problem::Writable { app, node: &member.name });
             }

@@ -123,6 +123,7 @@ impl Message<'_> {
             EventKind::CertificateExpiring => self.expiry(event, detail),
             EventKind::CopyDiffers | EventKind::SetupDiffers => event.why().into(),
             EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
+            EventKind::RenewalFailing => format!("certificates would fail to renew on {node}{because}"),
             EventKind::StandbyWritable => format!("the standby {node} may take writes{because}"),
             EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
@@ -148,6 +149,7 @@ impl Message<'_> {
             EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
             EventKind::StandbyRecovered => format!("standby alarm ends on {node}"),
             EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
+            EventKind::RenewalRecovered => format!("certificates can renew on {node} again{after}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 

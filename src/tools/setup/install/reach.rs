@@ -38,5 +38,5 @@ pub fn withdraw_if_blocked(server: &mut Server, config: &Config) -> Result<(), S
 fn is_reached(peers: &[Member], app: &str, node: &str) -> Option<bool> {
     let name = Name::Observer(app).to_string();
     let tags = peers.iter().filter(|peer| server::is_running(peer)).filter_map(|peer| peer.tags.get(&name));
-    tags.filter_map(|tag| outside::has_answered(tag, node)).max()
+    tags.map(|tag| outside::has_answered(tag, node)).max()
 }
