@@ -13,11 +13,9 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::tools::dispatch::{self, Command, CommonOptions};
 use crate::tools::release::visit;
-use crate::tools::setup::doctor::{self, renewals};
 use crate::tools::setup::install::Sources;
-use crate::tools::setup::{check_config, last_run, records};
-use crate::tools::web::hand_over;
-use crate::tools::web::includes;
+use crate::tools::setup::{check_config, doctor, last_run, phases, records};
+use crate::tools::web::{hand_over, includes, renewals};
 use crate::tools::workers::{audit, exec, resolve, store, version};
 
 /// See `src/shipped.rs`.
@@ -50,6 +48,7 @@ pub enum Internal {
     Renewals,
     WebFiles,
     TryHandler,
+    Setup,
 }
 
 #[inline(never)]
@@ -92,6 +91,7 @@ impl Internal {
             renewals::RENEWALS => Self::Renewals,
             includes::WEB_FILES => Self::WebFiles,
             doctor::TRY_HANDLER => Self::TryHandler,
+            phases::SETUP => Self::Setup,
             _ => return None,
         })
     }
@@ -108,6 +108,9 @@ impl Internal {
             Self::Records => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
             Self::LastRun => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
             Self::WebFiles => print_or_fail(includes::serve(), exit::REFUSED),
+            Self::Setup => {
+                print_or_fail(phases::run(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)
+            }
             Self::TryHandler => doctor::try_handler(args),
             Self::Renewals => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
         }

@@ -22,6 +22,7 @@ mod package;
 mod providers;
 mod recipes;
 mod reworded;
+mod setup;
 mod site;
 mod standby;
 mod three_servers;

@@ -21,7 +21,7 @@ exit $code
 const PICORED: &str = r#"#!/bin/sh
 case $* in
 *--listen) printf '~'; exec /srv/program "$@" ;;
-__list*) exec /srv/program "$@" ;;
+__list* | __setup*) exec /srv/program "$@" ;;
 esac
 exec reword /srv/program "$@"
 "#;

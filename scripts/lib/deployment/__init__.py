@@ -40,6 +40,10 @@ def say(text: str = "") -> None:
     print(printable(text) + "\n", end="", flush=True)
 
 
+def unique(items: list[str]) -> list[str]:
+    return list(dict.fromkeys(items))
+
+
 def date(unix_secs: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(unix_secs))
 

@@ -6,10 +6,9 @@ from typing import Any
 
 from . import Failure, Options, confirm, say, wait_for_none
 from .package import Package
-from .setup import plan, verdict
+from .setup import phases
 from .ssh.cluster import Cluster, at_once, begin_job
 from .ssh.server import Server
-from .wanted import CONFIG
 
 # For a server that has just returned, and a handler's run.
 SETTLE_SECS = 60
@@ -18,8 +17,15 @@ SETTLE_SECS = 60
 def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool) -> None:
     servers = cluster.servers
     cluster.check_skipped(set())
+    begin_job(servers, gives_way=options.is_dry_run)
+
+    def unpack(server: Server) -> None:
+        server.call("unpack", data=package.archive(server.call("uname", "-m")).content)
+
+    at_once(unpack, servers)
     running = [server for server in servers if server.ask("status")]
     if running:
+        phases.bring_planner(running[0])
         show_records(running[0])
 
     what = "with its file, secrets, history and log" if purges else "but keep its file, secrets, history and log"
@@ -31,11 +37,6 @@ def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool
     if not options.is_confirmed:
         confirm("Remove picored?")
 
-    def unpack(server: Server) -> None:
-        server.call("unpack", data=package.archive(server.call("uname", "-m")).content)
-
-    begin_job(servers)
-    at_once(unpack, servers)
     if running:
         wait_for_records(running[0])
 
@@ -48,7 +49,7 @@ def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool
 
 def show_records(server: Server) -> None:
     wait_for_records(server)
-    for line in verdict.answers(server.objects("records", CONFIG)):
+    for line in phases.run(server, "verify-dns", {})["answers"]:
         say(line)
 
     for app in server.ask("why").get("apps", []):
@@ -70,11 +71,9 @@ def unsettled(server: Server) -> list[str]:
     if not status:
         return []
 
-    faults = []
+    faults: list[str] = phases.run(server, "verify-dns", {})["faults"]
     for app in status["apps"]:
         for one in app["instances"]:
             if one.get("verdict") == "recovered" and not one["published"]:
                 faults.append(f"{one['node']} is about to return for {app['name']}")
-
-    proxies = {name for name, run in plan.programs(server.read([CONFIG])).items() if run[0] == "cloudflare"}
-    return faults + verdict.of_dns(server.objects("records", CONFIG), status, set(), proxies)
+    return faults

@@ -1,7 +1,7 @@
 """Makes `sites` work in a file that began with one site: the further ones are copies of the first.
 
-The servers' files get an app and a handler with {site} in their names, which picored repeats for each site.
-`picored install` has the same rule in second_site.rs.
+The set-up gives the servers' files an app and a handler with {site} in their names, in second_site.rs. Releases and
+--status read the operator's file by this copy of that rule, because they need no build of picored.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from typing import Any
 
 from . import Failure
 from .json_edit import members_of, with_member
-from .setup.zone import split_names
 
 # These are true of the first site only. Without them, the handler finds each name's zone.
 OF_ONE_ZONE = ("DNS_ZONE", "CLOUDFLARE_ZONE_ID")
@@ -39,6 +38,10 @@ def with_templates(text: bytes) -> bytes:
     for_sites = handler | {"apps": ["{site}"], "env": env | {"DNS_NAME": "{names}"}}
     text = with_member(text, "apps", apps | {"{site}": app_template(apps, handler["apps"][0], names)})
     return with_member(text, "handlers", handlers | {f"{name}-{{site}}": for_sites})
+
+
+def split_names(text: str) -> list[str]:
+    return [name.rstrip(".").lower() for name in text.split()]
 
 
 def first_dns_handler(handlers: Any, sites: dict[str, str]) -> tuple[str, Any]:

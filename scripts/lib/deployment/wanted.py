@@ -10,7 +10,6 @@ from typing import Any
 
 from . import Failure
 from .json_edit import members_of, with_member
-from .second_site import with_templates
 
 CONFIG = "/etc/picored.json"
 BAD_CONFIGURATION = 78
@@ -26,6 +25,9 @@ class Entry:
     address: str
     login: str = ""
 
+    def has_host_name(self, host_name: str) -> bool:
+        return host_name.split(".")[0].lower() == self.name.split(".")[0].lower()
+
 
 @dataclass
 class Wanted:
@@ -36,7 +38,7 @@ class Wanted:
     @staticmethod
     def read(file: pathlib.Path, listing: str) -> Wanted:
         """`listing` is the output of `picored __list`, which has checked the file."""
-        text = with_templates(file.read_bytes())
+        text = file.read_bytes()
         config = settings({CONFIG: text})
         lines = [line.split(" ", 1) for line in listing.splitlines()]
         wanted = Wanted([], {})
@@ -52,17 +54,6 @@ class Wanted:
         if "node" in config and len(wanted.entries) > 1:
             raise Failure(f'{file} sets "node", which would give all servers one name: remove that key')
         return wanted
-
-    def copy_for(self, name: str, host_name: str, retired: list[str]) -> Files:
-        """The files as they are, except for what only deploy knows."""
-        files = dict(self.files[name])
-        config = settings(files)
-        safety = config.get("safety", {})
-        if retired and "retired" not in safety:
-            files[CONFIG] = with_member(files[CONFIG], "safety", {**safety, "retired": retired})
-        if name != host_name and "node" not in config:
-            files[CONFIG] = with_member(files[CONFIG], "node", name)
-        return files
 
 
 def parsed(text: bytes, kind: type) -> Any:
@@ -89,11 +80,6 @@ def expanded(files: Files, section: str) -> dict[str, Any]:
             if words := " ".join(re.findall(r"[\w.*-]+", names)):
                 entries[for_site(name, site, words)] = json.loads(for_site(json.dumps(entry), site, words))
     return entries
-
-
-def word(entry: Any, key: str, default: str = "") -> str:
-    """As in src/config/spot.rs."""
-    return str(entry.get(key, default)).strip(" ").lower()
 
 
 def for_site(text: str, site: str, names: str) -> str:
@@ -136,10 +122,6 @@ def unchecked_listing(file: pathlib.Path) -> str:
     """What `picored __list` would print, for work that does not install the file."""
     lines = [f"server {entry.name} {entry.address or '-'}" for entry in read_entries(file, set())]
     return "\n".join(lines + [f"secret {path}" for path in secret_paths({CONFIG: file.read_bytes()})])
-
-
-def page_folder(files: Files) -> str:
-    return str(settings(files).get("status_page", {}).get("folder", ""))
 
 
 def gossip_keys(files: Files) -> list[str]:

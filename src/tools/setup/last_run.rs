@@ -1,4 +1,4 @@
-//! `picored __last-run FILE`: lets `scripts/deploy` run a handler of the earlier file once more, for the names that no
+//! `picored __last-run FILE`: lets the set-up run a handler of the earlier file once more, for the names that no
 //! daemon updates any longer. The request is on standard input.
 
 use core::net::IpAddr;

@@ -12,38 +12,25 @@ from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
 from deployment import Failure, json_edit
-from deployment.facts import Facts
-from deployment.package import Package
 from deployment.release.journal import Job, Journal, in_few_turns
 from deployment.release.rolling import Rolling, is_out
 from deployment.release.turn import Turn
 from deployment.second_site import with_templates
-from deployment.setup import hand_over, plan, reach, sites, sync, verdict
+from deployment.setup import hand_over, phases, sync
 from deployment.setup.broken import Broken
-from deployment.setup.preflight import Line
+from deployment.setup.keys import Rotation
 from deployment.setup.relay import Relay
-from deployment.setup.steps import send_test_mail
 from deployment.ssh.shell import Shell
-from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
+from deployment.wanted import CONFIG, expanded, gossip_keys, settings, with_keys
 
 
 def files(names, **more):
     return {CONFIG: json.dumps({"nodes": {name: {} for name in names}, **more}).encode()}
 
 
-def wanted(names, **more):
-    return Wanted([Entry(name, "") for name in names], dict.fromkeys(names, files(names, **more)))
-
-
-def server(own, listed, members, **more):
-    common = {"state": "alive", "address": "[2001:db8::1]:7946"}
-    members = [{"name": it, "self": it == own, "version": None if it == "S" else "0.3", **common} for it in members]
-    return Facts(own, files=files(listed, **more), members=members, release="digest", supervisor="cron")
-
-
 def rounds(rings, keys, is_complete=True):
     """Yields the servers' keys after each reload."""
-    rings, rotation = list(rings), plan.Rotation.between(rings, keys, is_complete)
+    rings, rotation = list(rings), Rotation.between(rings, keys, is_complete)
     for change in rotation.accepting, lambda _: rotation.during or keys, lambda _: rotation.final or keys:
         for index, ring in enumerate(rings):
             rings[index] = change(ring)
@@ -90,43 +77,15 @@ class Edits(unittest.TestCase):
 
 
 class Plans(unittest.TestCase):
-    def test_who_is_retired(self):
-        found = {"a": server("a", "abc", "abdS")}
-        self.assertEqual(plan.to_retire(wanted("ab"), found), [Entry("c", ""), Entry("d", "2001:db8::1")])
-        self.assertEqual(plan.to_retire(wanted("ab", join=["x"]), found), [Entry("c", "")])
+    def test_the_server_that_plans_gets_no_secret_of_another_but_sees_each_change(self):
+        def sent(token):
+            secrets = {"/dns.env": f"TOKEN={token}\nexport DNS_NAME=www.a.test\n".encode(), "/keys": b'["shared"]'}
+            return phases.without_secrets(files("a", keys_file="/keys") | secrets)
 
-    def test_a_server_of_another_cluster_is_refused(self):
-        with self.assertRaisesRegex(Failure, "x runs in another cluster"):
-            plan.to_retire(wanted("ax"), {"a": server("a", "a", "a"), "x": server("x", "xyz", "xyz")})
-
-    def test_a_file_for_other_sites_retires_nobody(self):
-        def site(names):
-            return {"handlers": {"dns": {"run": ["/dns"], "env": {"DNS_NAME": names}}}}
-
-        for members in "abc", "":
-            found = {"a": server("a", "abc", members, **site("www.a.test")), "x": Facts("x")}
-            with self.assertRaisesRegex(Failure, "a belongs to another cluster, which has b, c and serves www.a.test"):
-                plan.to_retire(wanted("ax", **site("staging.a.test")), found)
-            self.assertEqual(len(plan.to_retire(wanted("ax", **site("staging.a.test www.a.test")), found)), 2)
-            self.assertEqual(plan.to_retire(wanted("abcx", **site("staging.a.test")), found), [])
-
-    def test_a_dead_server_is_kept_out_until_it_is_in_the_file_again(self):
-        found = {"a": server("a", "a", "a", safety={"retired": ["b", "c"]})}
-        self.assertEqual(plan.to_keep_out(wanted("ab"), found, ["d"]), ["c", "d"])
-
-    def test_only_a_difference_is_work(self):
-        facts = server("a", "a", "a")
-        self.assertEqual(plan.Work.of(facts, wanted("a").copy_for("a", "a", []), Package(), "digest").lines, [])
-        work = plan.Work.of(facts, wanted("a", keys=["secret"]).copy_for("a", "debian", []), Package(), "digest")
-        self.assertEqual(work.lines, [f"write {CONFIG} (node, keys)"])
-        for package, digest in (Package(), "other"), (Package(user="u"), "digest"), (Package(prefix="/o"), "digest"):
-            self.assertTrue(plan.Work.of(facts, facts.files, package, digest).installs)
-
-    def test_there_is_always_a_supervisor(self):
-        both = Facts(offered="cron systemd")
-        self.assertEqual([plan.choose_supervisor(both, no_cron) for no_cron in (False, True)], ["cron", "systemd"])
-        for facts, no_cron in (Facts(), False), (Facts(members=[{}]), True), (Facts(supervisor="foreground"), False):
-            self.assertRaises(Failure, plan.choose_supervisor, facts, no_cron)
+        self.assertNotIn("sesame", json.dumps(sent("sesame")))
+        self.assertIn("export DNS_NAME=www.a.test\n", sent("sesame")["/dns.env"])
+        self.assertEqual((sent("sesame"), sent("sesame")["/keys"]), (sent("sesame"), '["shared"]'))
+        self.assertNotEqual(sent("sesame"), sent("other"))
 
 
 class Syncs(unittest.TestCase):
@@ -150,43 +109,7 @@ class Syncs(unittest.TestCase):
         self.assertEqual([places("b", failed="c"), places(None, "all"), places("b", mode="event")], ["bc", "abc", ""])
 
 
-class Verdicts(unittest.TestCase):
-    def faults(self, answered, retired=(), proxies=()):
-        app = {"name": "web", "publish": ["1", "::1"], "instances": [{"addrs": ["1", "::1"]}, {"addrs": ["2"]}]}
-        record = {"name": "www", "managed": True, "handler": "dns", "types": "A", "answer": {"addresses": answered}}
-        status = {"apps": [app], "handlers": [{"name": "dns", "app": "web"}]}
-        return verdict.of_dns([record], status, set(retired), set(proxies))
-
-    def test_dns_must_have_the_published_set(self):
-        self.assertEqual(self.faults(["1"]) + self.faults(["9"], proxies=["dns"]), [])
-        for answered in [], ["1", "2"], ["2"]:
-            self.assertTrue(self.faults(answered) and self.faults(answered, proxies=["dns"]), answered)
-        self.assertTrue(self.faults(["9"]) and self.faults(["1"], retired=["1"]))
-
-
 class Sites(unittest.TestCase):
-    def test_each_site_has_its_handler(self):
-        handlers = {"to-{site}": {"run": ["/mail", "root@{host}"]}, "all": {"run": ["/x", "{host}"]}}
-        found = plan.programs(files("a", sites={"b": "b.test. www.b.test", "// c": 1}, handlers=handlers))
-        self.assertEqual(found, {"to-b": ["mail", "root@b.test"], "all": ["x", "{host}"]})
-
-    def test_a_dead_site_is_no_fault_of_a_server_that_does_not_have_it(self):
-        for site, faults in ("down", []), ("well", ["critical"]):
-            app = {"name": "shop", "state": "none", "site": site, "instances": []}
-            status = {"summary": "critical", "code": 2, "overrides": [], "handlers": [], "servers": [], "apps": [app]}
-            self.assertEqual(verdict.of_handlers(status, {}), faults)
-
-    def test_a_name_that_leaves_keeps_the_best_servers_that_stay(self):
-        def kept(answered, **states):
-            instances = [{"node": n, "addrs": [n], "member": "alive", "state": states[n]} for n in states]
-            status = {"apps": [{"name": "blog", "publish": list(states), "instances": instances}]}
-            record = {"answer": answered and {"addresses": list(answered)}}
-            return "".join(sites.Departure.of(sites.Name("blog", "dns", "b.test"), record, status, {"r"}).kept)
-
-        self.assertEqual([kept("abr", a="up", b="down"), kept("r", a="up", b="down"), kept("r", a="down")], ["a"] * 3)
-        self.assertEqual([kept(None, a="up", r="up"), kept("x", a="up", r="up")], ["a", "x"])
-        self.assertRaisesRegex(Failure, "two deploys", kept, "r", r="up")
-
     def test_a_broken_site_is_excused_unless_the_deploy_makes_it_worse(self):
         def excused(leaving="", **passes):
             statuses = {n: {"apps": [{"name": "web", "checks": [{"last_passed": passes[n]}]}]} for n in passes}
@@ -194,21 +117,6 @@ class Sites(unittest.TestCase):
 
         self.assertEqual([excused(a=False, b=True), excused(a=False, b=False)], [["a"], ["a", "new"]])
         self.assertEqual([excused(a=True, b=False), excused("b", a=False, b=True)], [[], []])
-
-    def test_an_old_copy_is_no_fault(self):
-        for copy, faults in ("out", []), ("differs", ["web is down: why"]):
-            app = {"name": "web", "state": "down", "forced": False, "summary": "why", "copy": copy}
-            status = {"node": "a", "servers": [], "waiting": None, "apps": [app]}
-            self.assertEqual(verdict.of_membership("a", status, set()), faults)
-
-    def test_neither_silence_nor_a_proxy_confirms_the_records(self):
-        plain = {"addresses": ["192.0.2.1"]}
-        answers = {"a": plain, "b": None, "c": plain | {"proxied": True}}
-        records = [{"name": name, "managed": True, "answer": answer} for name, answer in answers.items()]
-        answered, silent, proxied = verdict.answers(records)
-        self.assertEqual(answered, "DNS answers 192.0.2.1 for a.")
-        self.assertRegex(silent, "not confirmed.* b")
-        self.assertRegex(proxied, "proxy answers for c")
 
 
 class SecondSites(unittest.TestCase):
@@ -223,9 +131,7 @@ class SecondSites(unittest.TestCase):
             file["handlers"]["dns-{site}"] = case["handler"]
             made = with_templates(text)
             self.assertEqual((json.loads(made), with_templates(made)), (file, made), claim)
-            self.assertEqual(
-                plan.expanded({CONFIG: made}, "handlers")["dns-b"]["env"], {"DNS_NAME": file["sites"]["b"]}
-            )
+            self.assertEqual(expanded({CONFIG: made}, "handlers")["dns-b"]["env"], {"DNS_NAME": file["sites"]["b"]})
 
 
 class Ports(unittest.TestCase):
@@ -233,20 +139,6 @@ class Ports(unittest.TestCase):
         instances = [{"node": "a", "verdict": "well"}, {"node": "b", "verdict": "unreachable"}]
         apps = [{"state": "up", "instances": instances}]
         self.assertEqual([is_out({"node": name, "apps": apps}) for name in "ab"], [False, True])
-
-    def verdicts(self, closed, new="abc"):
-        def seen_by(me):
-            return [Line("note" if name in closed else "ok", "", "verify", name) for name in "abc" if name != me]
-
-        reports = reach.judged({name: seen_by(name) for name in "abc"}, set(new))
-        return {name: line.verdict for name in reports for line in reports[name] if line.verdict != "ok"}
-
-    def test_only_a_new_server_that_nobody_reaches_stops_a_deploy(self):
-        self.assertEqual([self.verdicts(""), self.verdicts("bc")], [{}, {"b": "fail", "c": "fail"}])
-        self.assertEqual(self.verdicts("c", new="a"), {"c": "note"})
-
-    def test_a_firewall_that_admits_only_a_cdn_does_not(self):
-        self.assertEqual(self.verdicts("abc"), dict.fromkeys("abc", "note"))
 
 
 class Relays(unittest.TestCase):
@@ -287,12 +179,6 @@ class HandOvers(unittest.TestCase):
     def test_it_works_only_if_the_daemon_agrees(self):
         self.assertEqual(self.faults("on"), [])
         self.assertIn("reports `broken`", self.faults("broken")[0])
-
-
-class Mails(unittest.TestCase):
-    def test_a_test_mail_waits_for_an_alert_and_is_sent_once(self):
-        replies = [{"error": "mail is running"}, {"succeeded": False}, {"succeeded": True}]
-        self.assertEqual(send_test_mail(SimpleNamespace(ask=lambda *_: replies.pop(0)), "mail"), {"succeeded": False})
 
 
 class Shells(unittest.TestCase):

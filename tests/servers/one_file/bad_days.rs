@@ -128,7 +128,7 @@ fn it_follows_edits_and_retires_a_dead_server() {
 }
 
 #[test]
-fn neither_a_mistyped_address_nor_a_blocked_web_port_ends_up_in_dns() {
+fn a_mistyped_address_and_a_blocked_gossip_port_are_refused() {
     let Some(net) = pair() else { return };
     let [fra1, par1] = SERVERS.map(|name| net.at(name));
     let typo =
@@ -141,12 +141,11 @@ fn neither_a_mistyped_address_nor_a_blocked_web_port_ends_up_in_dns() {
     fra1.run(&format!("cd; {typo}; mkdir picored-setup; cp picored.json dns.env picored-setup"));
     converse(fra1, "picored install", &[("Take it now?", "y"), ("Add it?", "n"), ("Go live?", "y")]);
 
-    par1.run(&format!("{FILTER} iif eth0 tcp dport 443 drop"));
-    let (code, said) = par1.code(INSTALL);
-    assert!(code == 2 && said.contains("`picored maint off`"), "{said}");
-    wait_for_dns(&net, &["fra1"]);
+    fra1.run(&format!("{FILTER} iif eth0 th dport 7946 drop"));
+    is_refused(par1, INSTALL, "Open TCP and UDP port 7946");
 
-    par1.run("nft flush ruleset; picored maint off");
+    fra1.run("nft flush ruleset");
+    par1.run(INSTALL);
     wait_for_dns(&net, &SERVERS);
 }
 

@@ -1,7 +1,8 @@
 //! Follows the README on two servers, from a laptop that has only the program, ssh and scp.
 
-mod bad_days;
+pub mod bad_days;
 mod first_months;
+mod forgotten;
 mod long_page;
 mod stage;
 mod terminal;
@@ -67,6 +68,7 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
     assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 8);
     fail_over(&net, &SERVERS, "/var/mail/root");
     renew_on_both(&net);
+    lose_the_relay(&net);
 }
 
 #[test]
@@ -128,7 +130,7 @@ fn install_on_both(net: &Net, login: Login, answers: &[(&str, &str)]) -> String 
     assert!(screen.contains(&[fetch, copy_again, second].join("\n  ")));
 
     let (_, status) = net.at("fra1").code("picored status");
-    assert!(status.contains("1 of 2 alive, waiting for par1") && !status.contains("of 3"), "{status}");
+    assert!(status.contains("1 of 2 alive, waiting for par1") && !status.contains("CRITICAL"), "{status}");
     assert_eq!(site::dns(desk), [FRA1]);
 
     converse(desk, fetch, &[]);
@@ -172,6 +174,21 @@ fn renew_on_both(net: &Net) {
         Web::Nginx.renew(server);
         server.run("picored maint off");
     }
+}
+
+/// The operator restores an old configuration of nginx on par1. A reload saves the wait for the next test.
+fn lose_the_relay(net: &Net) {
+    let [fra1, par1] = SERVERS.map(|name| net.at(name));
+    wait_for_dns(net, &SERVERS);
+    par1.run("sed -i /picored-/d /etc/nginx/80.site");
+    par1.reload("nginx");
+    fra1.run("picored reload");
+
+    let fault = "fail to renew on fra1.* par1 does not relay";
+    wait_for("a warning", || par1.try_run(&format!("picored status | grep '{fault}'")).then_some(()));
+    wait_up_to(Duration::from_secs(240), "an alert", || {
+        fra1.try_run(&format!("grep '{fault}' /var/mail/root")).then_some(())
+    });
 }
 
 /// The code blocks of the README's section in this language.

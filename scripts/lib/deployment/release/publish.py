@@ -10,12 +10,11 @@ import time
 from dataclasses import dataclass
 
 from .. import Failure, Options, say
-from ..setup import pages
 from ..ssh.cluster import Cluster, at_once, begin_job
 from ..ssh.server import Server
 from ..ssh.shell import MARK, Lost
 from ..wanted import CONFIG, secret_paths
-from . import obstacles, publish_notes
+from . import obstacles, pages, publish_notes
 from .contents import has_private_name, is_id, is_script, with_nuls
 from .journal import Job, ends_with_reboot
 from .ledger import FAILING, KEPT, PARTLY, TAKEN_BACK, WORKED, Ledger

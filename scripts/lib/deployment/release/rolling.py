@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from .. import Failure, Options, confirm, say, wait_for_none
-from ..setup import broken, hand_over, pages
+from ..setup import broken, hand_over
 from ..ssh.cluster import Cluster, at_once, begin_job
 from ..ssh.server import Server
 from ..ssh.shell import MARK
+from . import pages
 from .absentees import Absentees
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .turn import Turn, broken_apps, last_stage, turns

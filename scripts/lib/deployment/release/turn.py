@@ -7,11 +7,11 @@ import shlex
 from typing import Any
 
 from .. import say, wait_for_none
-from ..setup import verdict
 from ..setup.broken import old_copies
 from ..ssh.client import Ssh
 from ..ssh.server import Server
 from ..ssh.shell import Lost
+from . import readiness
 from .journal import Job
 
 # For a reboot, the checks and `hold_up`.
@@ -100,8 +100,8 @@ class Turn:
             self.server.call("ask", "__release", str(self.job.number))
         # One that is down even now has not been repaired, or still has an old copy.
         status["apps"] = [app for app in status["apps"] if app["name"] not in self.broken or app["state"] == "up"]
-        faults = verdict.of_membership(self.server.name, status, set())
-        return faults or verdict.of_addresses(status, self.server.ask("why"))
+        faults = readiness.of_membership(self.server.name, status)
+        return faults or readiness.of_addresses(status, self.server.ask("why"))
 
     def stage(self) -> str:
         """The last one that `in_turn` in deploy-here has noted. It is empty if the disk was full."""

@@ -6,11 +6,10 @@ import time
 from dataclasses import dataclass, fields
 from typing import Any
 
-from .. import say, wait_for_none
+from .. import say, unique, wait_for_none
 from ..ssh.cluster import at_once
 from ..ssh.server import Server
 from ..wanted import CONFIG
-from .plan import unique
 
 # For the daemon's own test, which follows a reload. It also gets time in proportion to ours.
 TEST_SECS = 20

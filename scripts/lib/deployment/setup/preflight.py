@@ -31,9 +31,8 @@ class Line:
     advice: str = ""
 
 
-def unpack(server: Server, archive: Archive, files: Files) -> Files:
+def for_tests(files: Files, archive: Archive, edited: list[str]) -> Files:
     """Returns the files with the paths of the new handlers and checks, except those that the operator has edited."""
-    edited = server.call("unpack", data=archive.content).split()
     scripts = [name for name in archive.names if name.startswith(("handlers/", "checks/")) and name not in edited]
     return {**files, CONFIG: with_strings(files[CONFIG], {INSTALLED + name: UNPACKED + name for name in scripts})}
 

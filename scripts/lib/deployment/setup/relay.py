@@ -11,13 +11,12 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
-from .. import Failure, Options, confirm, say, wait_for_none
+from .. import Failure, Options, confirm, say, unique, wait_for_none
 from ..package import Package
 from ..program import Program
 from ..ssh.cluster import Cluster, at_once
 from ..ssh.server import Server
 from ..wanted import CONFIG, Files
-from .plan import unique
 from .preflight import Line, has_failed
 
 FOLDER = "/etc/picored-acme"

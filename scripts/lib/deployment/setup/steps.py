@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from dataclasses import asdict
 from typing import Any
 
-from .. import Failure, Options, confirm, say, wait_for_none
-from ..facts import Facts
+from .. import Failure, Options, confirm, say, unique, wait_for_none
 from ..package import Package
-from ..ssh.cluster import Cluster, at_once, begin_job, unreachable
+from ..ssh.cluster import Cluster, at_once, begin_job
 from ..ssh.server import Server
-from ..wanted import CONFIG, expanded, gossip_keys, page_folder, with_keys, word
-from . import broken, hand_over, pages, plan, preflight, reach, sync, verdict
-from .departures import Departures
+from ..wanted import CONFIG, Files, gossip_keys, with_keys
+from . import broken, hand_over, phases, preflight, sync
+from .plan import Plan
 from .relay import Relay
-from .sites import apps_of
 
 # For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
 PATIENCE_SECS = 150
@@ -27,7 +26,7 @@ def deploy(cluster: Cluster, package: Package, options: Options) -> None:
     deployment = Deployment(cluster, package, options)
     reports = deployment.test()
     relay = deployment.relay
-    is_growing = any(not deployment.facts[server.name].members for server in cluster.servers)
+    is_growing = any(not deployment.surveys[server.name].is_running() for server in cluster.servers)
     waiting = relay.without_certificate(reports)
     preflight.show(preflight.blaming_certificates(reports, waiting))
     if preflight.failed_servers(reports):
@@ -37,70 +36,34 @@ def deploy(cluster: Cluster, package: Package, options: Options) -> None:
     if is_growing:
         relay.write_ahead(options)
         relay.confirm_faults(options)
-    departures = deployment.find_departures()
-    advice = deployment.show_plan(reports, departures)
+    advice = deployment.show_plan(reports)
     if options.is_dry_run:
         if not is_growing:
             relay.warn()
         say("\nThis was a dry run: nothing was changed.")
         return
-    if deployment.steps() or departures.runs:
+    if deployment.steps() or deployment.with_last_runs():
         if not options.is_confirmed:
             confirm("Go live?")
         say()
         relay.write()
-        deployment.act(departures)
+        deployment.act()
     deployment.check_result(advice)
     relay.warn()
-
-
-def send_test_mail(server: Server, handler: str) -> Any:
-    """The daemon refuses a test while the handler is sending an alert."""
-    deadline = time.monotonic() + PATIENCE_SECS
-    while "succeeded" not in (result := server.ask("test-handler", handler, "--send")) and time.monotonic() < deadline:
-        time.sleep(1)
-    return result
 
 
 class Deployment:
     def __init__(self, cluster: Cluster, package: Package, options: Options) -> None:
         self.cluster, self.package, self.options = cluster, package, options
-        self.servers, self.wanted = cluster.servers, cluster.wanted
-        self.addresses = {entry.address for entry in self.wanted.entries} - {""}
+        self.servers = cluster.servers
         begin_job(self.servers, gives_way=options.is_dry_run)
-        self.facts = dict(at_once(self.survey, self.servers))
+        self.plan = Plan(cluster, package, options)
+        self.surveys, self.work = self.plan.surveys, self.plan.work
+        self.leaving, self.rotation = self.plan.leaving, self.plan.rotation
         self.postponed_until = 0.0
-        self.former = plan.to_retire(self.wanted, self.facts)
-        cluster.check_skipped({entry.name for entry in self.former})
-        self.leaving, self.unreached = self.reach_former()
-        found = [self.facts[server.name] for server in self.servers + self.leaving]
-        self.rotation = plan.rotation(self.wanted, found, is_complete=not cluster.skipped)
-        self.archives = {server.name: package.archive(self.facts[server.name].arch) for server in self.servers}
-        self.kept_out = plan.to_keep_out(self.wanted, self.facts, self.unreached)
-        self.work: dict[str, plan.Work] = {}
         self.relay = Relay(cluster)
         # By server, the apps that fail with both the old and the new file.
         self.down: dict[str, set[str]] = {}
-
-    def survey(self, server: Server) -> tuple[str, Facts]:
-        return server.name, server.survey(list(self.wanted.files[server.name]))
-
-    def reach_former(self) -> tuple[list[Server], list[str]]:
-        """Returns the servers on which picored must be stopped, and the names of those that cannot be reached."""
-        is_renamed = {entry.name for entry in self.former for it in self.facts.values() if it.is_called(entry.name)}
-        entries = [it for it in self.former if it.address not in self.addresses and it.name not in is_renamed]
-        servers, lost = self.cluster.log_in(entries)
-        if running := {name: lost[name] for name in lost if any(name in it.peers() for it in self.facts.values())}:
-            raise unreachable(running)
-        leaving = []
-        for server in servers:
-            facts = server.survey([])
-            # The provider may have given the address to another of the operator's machines.
-            if facts.is_called(server.name) and (facts.members or facts.files):
-                server.begin(gives_way=self.options.is_dry_run)
-                self.facts[server.name] = facts
-                leaving.append(server)
-        return leaving, [entry.name for entry in entries if entry.name in {*lost, *self.cluster.skipped}]
 
     # Before the question.
 
@@ -111,27 +74,36 @@ class Deployment:
         self.relay.plan(self.leaving)
         # A server that has missed a change of the key cannot answer until it gets the new one.
         key = set(self.rotation.keys[:1])
-        apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
-        reports = reach.judged(self.examine(self.cluster.skipped | apart), self.must_answer())
+        apart = {name for name, one in self.surveys.items() if one.is_running() and key - set(gossip_keys(one.files))}
+        return self.judge(self.examine(self.cluster.skipped | apart))
 
-        if self.options.any_page:
-            return {name: [line for line in lines if line.test != "newcomer"] for name, lines in reports.items()}
-        # doctor has compared each newcomer over the network. This also works where a firewall admits only a CDN.
-        if not preflight.failed_servers(reports):
-            new_apps = {server.name: self.new_apps(server.name) for server in self.servers}
-            for name, lines in pages.of_newcomers(self.servers, self.leaving, new_apps).items():
-                reports[name] += lines
-        return reports
+    def judge(self, reports: dict[str, list[preflight.Line]]) -> dict[str, list[preflight.Line]]:
+        """Lets picored judge the new servers by what all have found."""
+        new_apps = unique([app for work in self.work.values() for app in work["new_apps"]])
+        needs_visits = new_apps and not preflight.failed_servers(reports)
 
-    def new_apps(self, name: str) -> set[str]:
-        return apps_of(self.wanted.files[name], name) - apps_of(self.facts[name].files, name)
+        def tested(server: Server) -> Any:
+            work, found = self.work[server.name], reports.get(server.name, [])
+            result = {key: work[key] for key in ("name", "must_answer", "new_apps")}
+            if needs_visits:
+                result["visits"] = self.visit(server, {"all": new_apps, "own": work["new_apps"]})
+            return result | {"findings": [asdict(line) for line in found]}
 
-    def must_answer(self) -> set[str]:
-        """The servers that would be published for the first time. A running one is the business of `outside`."""
-        apps = expanded(self.wanted.files[self.servers[0].name], "apps")
-        if any(word(app, "outside") == "off" for app in apps.values()):
-            return set()
-        return {server.name for server in self.servers if not self.facts[server.name].members}
+        trial = {"servers": at_once(tested, self.servers + self.leaving), "admits_any_page": self.options.any_page}
+        judged = {one["name"]: one for one in phases.run(self.servers[0], "judge", trial)}
+        for name in reports:
+            self.work[name]["awaits_admission"] = judged[name]["awaits_admission"]
+        return {name: [preflight.Line(**line) for line in judged[name]["findings"]] for name in reports}
+
+    def visit(self, server: Server, apps: Any) -> Any:
+        """A server that leaves shows the site by its old file, if that is still valid."""
+        if server not in self.leaving:
+            return phases.run(server, "visit", apps)
+        server.stage({CONFIG: self.surveys[server.name].files.get(CONFIG, b"")})
+        try:
+            return phases.run(server, "visit", apps)
+        except phases.Refusal:
+            return []
 
     def examine(self, excused: set[str]) -> dict[str, list[preflight.Line]]:
         silent, before = preflight.listen(self.servers), self.broken_apps()
@@ -150,8 +122,8 @@ class Deployment:
 
     def unseen(self) -> list[str]:
         """The skipped servers that no running one knows."""
-        known = {member["name"] for facts in self.facts.values() for member in facts.members}
-        return sorted(self.cluster.skipped & set(self.wanted.files) - known)
+        known = {name for survey in self.surveys.values() for name in survey.members()}
+        return sorted(self.cluster.skipped & set(self.cluster.wanted.files) - known)
 
     def health(self) -> broken.Broken:
         statuses = at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers + self.leaving)
@@ -161,65 +133,63 @@ class Deployment:
         health = self.health()
         return {server.name: health.on(server.name) for server in self.servers}
 
-    def find_departures(self) -> Departures:
-        new = self.wanted.files[self.servers[0].name]
-        return Departures(self.servers + self.leaving, self.facts, new, {entry.name for entry in self.former})
-
     def prepare(self, server: Server) -> tuple[str, list[preflight.Line]]:
-        facts, archive = self.facts[server.name], self.archives[server.name]
-        files = with_keys(self.wanted.copy_for(server.name, facts.host_name, self.kept_out), self.rotation.final)
-        try:
-            work = self.work[server.name] = plan.Work.of(facts, files, self.package, archive.digest)
-        except Failure as error:
-            return server.name, [preflight.Line("fail", str(error), "supervisor")]
-        if folder := page_folder(files):
-            code, said = server.attempt("test_page_folder", folder)
+        survey, work, files = self.surveys[server.name], self.work[server.name], self.plan.files[server.name]
+        if work["obstacle"]:
+            return server.name, [preflight.Line("fail", work["obstacle"])]
+        if work["page_folder"]:
+            code, said = server.attempt("test_page_folder", work["page_folder"])
             if code:
                 return server.name, [preflight.Line("fail", said.decode(errors="replace").strip(), "page")]
-        if work.installs:
-            files = preflight.unpack(server, archive, files)
+        if work["installer"]:
+            if survey.edited is None:
+                survey.edited = server.call("unpack", data=survey.archive.content).split()
+            files = preflight.for_tests(files, survey.archive, survey.edited)
             # The tests need the user. Without a configuration, an installed picored does nothing.
-            if self.package.user and not facts.files.get(CONFIG) and not self.options.is_dry_run:
-                say(self.install(server))
+            if self.package.user and not survey.files.get(CONFIG) and not self.options.is_dry_run:
+                self.install(server)
         server.stage(with_keys(files, self.rotation.keys))
         return server.name, []
 
+    def with_last_runs(self) -> list[Server]:
+        return [server for server in self.servers + self.leaving if self.work[server.name]["last_runs"]]
+
     def steps(self) -> list[str]:
         alike: dict[str, list[str]] = {}
-        for server in self.servers:
-            alike.setdefault("; ".join(self.work[server.name].lines), []).append(server.name)
-        steps = [f"{', '.join(names)}: {lines}" for lines, names in alike.items() if lines]
-        for entry in self.former:
+        for work in (work for work in self.work.values() if work["lines"]):
+            alike.setdefault("\n    ".join(["; ".join(work["lines"]), *work["settings"]]), []).append(work["name"])
+        steps = [f"{', '.join(names)}: {lines}" for lines, names in alike.items()]
+        for name in self.plan.former:
             how = "for good"
-            if entry.name in self.unreached:
+            if name in self.plan.kept_out:
                 how = "it cannot be reached" + ("" if self.rotation.keys else ", and is kept out if it comes back")
-            steps.append(f"{entry.name}: retire it from DNS and from the cluster ({how})")
+            steps.append(f"{name}: retire it from DNS and from the cluster ({how})")
         if steps and (unseen := self.unseen()):
             steps.append(f"{', '.join(unseen)}: remove from DNS, unless it was a member and its site still answers")
         if self.rotation.keys and not self.rotation.final:
             steps.append("change the gossip key, in three rounds and without a split")
         return steps + self.relay.steps()
 
-    def show_plan(self, reports: dict[str, list[preflight.Line]], departures: Departures) -> list[str]:
+    def show_plan(self, reports: dict[str, list[preflight.Line]]) -> list[str]:
         """Returns the advice that it has given."""
         lines = [line for report in reports.values() for line in report]
         tested = {(line.name, line.app) for line in lines if line.verdict == "ok"}
         untested = {(line.name, line.app): line for line in lines if (line.name, line.app) not in tested}
         dry_runs = [*(line for line in lines if line.verdict == "ok"), *untested.values()]
-        of_handlers = plan.unique([f"{line.name} {line.text}" for line in dry_runs if line.app])
+        of_handlers = unique([f"{line.name} {line.text}" for line in dry_runs if line.app])
         say("\nWhat would change:")
-        for text in departures.lines():
+        for text in self.plan.sites:
             say(f"  {text}")
         for text in of_handlers or ["in DNS: unknown, because no handler has reported a dry run"]:
             say(f"  {text}")
         for text in self.steps() or ["on the servers: nothing"]:
             say(f"  {text}")
         records = self.servers[0].objects("records", f"{CONFIG}.new")
-        advice = verdict.advice(records)
-        advice += plan.unique([line.text for line in lines if line.test == "limit"])
+        advice = advice_in(records)
+        advice += unique([line.text for line in lines if line.test == "limit"])
         for text in advice + self.omissions():
             say(f"Note: {text}")
-        if departures.changes or any(not self.facts[server.name].members for server in self.servers):
+        if self.plan.sites or any(not self.surveys[server.name].is_running() for server in self.servers):
             self.relay.warn_of_unknown_client(records)
         self.warn_of_broken_sites()
         return advice
@@ -233,78 +203,88 @@ class Deployment:
     def omissions(self) -> list[str]:
         names = self.cluster.left_out()
         lines = [f"{names} left out. The next deploy without --skip brings all up to date."] if names else []
-        if self.rotation.keys and self.kept_out:
+        if self.rotation.keys and (retired := ", ".join(self.plan.kept_out)):
             lines.append(
-                f"With a new gossip key, nothing keeps the retired {', '.join(self.kept_out)} out: if it comes back, "
+                f"With a new gossip key, nothing keeps the retired {retired} out: if it comes back, "
                 "it can put itself into DNS. Revoke the DNS token that it has, or delete that machine."
             )
         return lines + ["The old gossip key stays in use until a deploy without --skip."] * bool(self.rotation.final)
 
     # After it.
 
-    def act(self, departures: Departures) -> None:
-        departures.save()
+    def act(self) -> None:
+        for server in self.servers + self.leaving:
+            self.run(server, "note")
         # The running servers come first, so that they expect the new ones.
-        busy = [server for server in self.servers if self.work[server.name].lines or self.rotation.keys]
-        busy.sort(key=lambda server: not self.facts[server.name].members)
-        newcomers, release = self.without_release()
+        busy = [server for server in self.servers if self.work[server.name]["lines"] or self.rotation.keys]
+        busy.sort(key=lambda server: not self.surveys[server.name].is_running())
         for server in busy:
             server.call("mark", "unfinished", "yes")
-            if self.work[server.name].installs:
-                say(self.install(server))
-            if folder := page_folder(self.work[server.name].files):
-                server.call("make_page_folder", folder)
-            # systemd's ReadWritePaths covers only a folder that exists at the start.
-            if survey := self.relay.sites.get(server.name):
-                hand_over.make_marks(server, survey["plan"])
         for server in self.servers + self.leaving:
             self.accept_keys(server)
         for server in busy:
-            work, facts = self.work[server.name], self.facts[server.name]
-            files = with_keys(work.files, self.rotation.during)
-            say(f"{server.name}: {server.apply(files, facts.files, work.supervisor)}")
-            facts.files = files
-            if release and server.name in newcomers:
-                server.attempt("ask", "__release", str(release))
+            self.change(server)
+
         # Until the dead are forgotten, the others may have no quorum. The running ones stay until the new ones serve.
-        running = {server.name for server in self.leaving if self.facts[server.name].members}
-        self.retire({entry.name for entry in self.former} - running)
+        running = {server.name for server in self.leaving if self.surveys[server.name].is_running()}
+        self.retire(set(self.plan.former) - running)
         self.wait("the servers have the new file, but do not work together", self.membership_faults)
         self.retire(running)
         for server in busy:
-            files, current = self.work[server.name].files, self.facts[server.name].files
-            if files != current:
-                server.apply(files, current)
+            if self.plan.files[server.name] != self.surveys[server.name].files:
+                self.change_keys(server, self.plan.files[server.name])
                 say(f"{server.name}: the old gossip key no longer works")
-        failure = departures.finish()
+
+        # A failure must not hold up the sites that stay.
+        faults = [fault for server in self.with_last_runs() for fault in self.report(server, "finish-names")]
         # A reload alone does not run a handler whose settings have changed.
         self.sync()
-        if failure:
-            raise failure
+        if faults:
+            raise Failure("\n  ".join(["the servers have the new file, but:", *faults]))
         at_once(lambda server: server.call("mark", "unfinished", ""), busy)
 
-    def without_release(self) -> tuple[set[str], int]:
-        """The servers that are new or run version 0.4, whose copies count as current, and the last release."""
-        statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
-        new = {name for name in statuses if CONFIG not in self.facts[name].files}
-        old = {name for name, status in statuses.items() if status and "release" not in status}
-        return new | old, max(status.get("release", 0) for status in statuses.values())
+    def change(self, server: Server) -> None:
+        work, files = self.work[server.name], with_keys(self.plan.files[server.name], self.rotation.during)
+        with server.changing(work["prefix"], files):
+            if work["installer"]:
+                self.install(server)
+            server.call("make_page_folder", work["page_folder"])
+            # systemd's ReadWritePaths covers only a folder that exists at the start.
+            if survey := self.relay.sites.get(server.name):
+                hand_over.make_marks(server, survey["plan"])
+            say(f"{server.name}: {server.go_live(files, work['supervisor'])}")
+        self.surveys[server.name].files = files
+        self.run(server, "number-release")
 
-    def install(self, server: Server) -> str:
-        supervisor, digest = self.work[server.name].supervisor, self.archives[server.name].digest
-        said = server.call("install_release", digest, supervisor, *self.package.options())
-        return said.replace(f"{self.facts[server.name].host_name}: ", f"{server.name}: ")
+    def run(self, server: Server, step: str) -> Any:
+        try:
+            return phases.run(server, step, self.work[server.name])
+        except phases.Refusal as error:
+            raise Failure(f"{server.name}: {error}") from None
+
+    def report(self, server: Server, step: str) -> list[str]:
+        """Shows what the step has done, and returns its faults."""
+        done = self.run(server, step)
+        for line in done["lines"]:
+            say(f"{server.name}: {line}")
+        return list(done["faults"])
+
+    def install(self, server: Server) -> None:
+        said = server.call(*self.work[server.name]["installer"])
+        say(said.replace(f"{self.surveys[server.name].facts['host_name']}: ", f"{server.name}: "))
 
     def accept_keys(self, server: Server) -> None:
         """This also reloads a file that has the keys already, because an interrupted run may not have."""
-        facts = self.facts[server.name]
-        if facts.members and (self.rotation.keys or facts.unfinished):
-            files = with_keys(facts.files, self.rotation.accepting(gossip_keys(facts.files)))
-            if self.rotation.keys:
-                server.apply(files, facts.files)
-            else:
-                server.attempt("ask", "reload")
-            facts.files = files
+        survey = self.surveys[server.name]
+        if survey.is_running() and self.rotation.keys:
+            self.change_keys(server, with_keys(survey.files, self.rotation.accepting(gossip_keys(survey.files))))
+        elif survey.is_running() and survey.facts["is_unfinished"]:
+            server.attempt("ask", "reload")
+
+    def change_keys(self, server: Server, files: Files) -> None:
+        with server.changing(self.work[server.name]["prefix"], files):
+            server.go_live(files)
+        self.surveys[server.name].files = files
 
     def retire(self, names: set[str]) -> None:
         for server in (server for server in self.leaving if server.name in names):
@@ -335,80 +315,73 @@ class Deployment:
     def check_result(self, given: list[str]) -> None:
         first = self.servers[0]
         self.wait("the servers have the file, but are not well", self.faults)
-        if self.dns_faults():
-            self.sync()
-            if faults := wait_for_none(self.dns_patience(), self.dns_faults, pause=3):
-                raise Failure(f"{'; '.join(faults)}. See `picored why`, and where the domain is delegated to.")
+        answers = self.wait_for_dns()
         for server in self.servers:
-            self.send_mail(server)
+            if faults := self.report(server, "test-alerts"):
+                raise Failure(f"failover works, but on {server.name} {'; '.join(faults)}")
         self.wait("failover works, but the status page is missing", self.page_faults)
         tested = hand_over.test_all(self.servers, self.relay.sites)
         say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
-        records = self.records()
-        for text in verdict.answers(records):
+        for text in answers:
             say(text)
-        if folder := page_folder(self.work[first.name].files):
+        if folder := self.work[first.name]["page_folder"]:
             say(f"The status page is in {folder} on each server. Let your web server serve that folder.")
-        for text in [it for it in verdict.advice(records) if it not in given] + self.omissions():
+        for text in [it for it in advice_in(first.objects("records", CONFIG)) if it not in given] + self.omissions():
             say(f"Note: {text}")
         self.warn_of_broken_sites()
         hand_over.report(tested, self.relay.sites)
 
+    def verify(self, server: Server, what: str) -> Any:
+        members, broken_apps = [one.name for one in self.servers], sorted(self.down[server.name])
+        expected = {"node": server.name, "members": members, "broken": broken_apps, "retired": self.plan.retired}
+        return phases.run(server, f"verify-{what}", expected)
+
     def membership_faults(self, server: Server) -> list[str]:
-        return verdict.of_membership(server.name, server.ask("status"), set(self.work), self.down[server.name])
+        return list(self.verify(server, "membership")["faults"])
 
     def faults(self, server: Server) -> list[str]:
-        status = server.ask("status")
-        if verdict.has_postponed_run(status):
+        outlook = self.verify(server, "handlers")
+        if outlook["is_postponed"]:
             if not self.postponed_until:
                 say("Waiting: the handlers keep within your DNS provider's rate limit. That can take some minutes.")
             self.postponed_until = time.monotonic() + POSTPONED_SECS
-        faults = verdict.of_membership(server.name, status, set(self.work), self.down[server.name])
-        return faults or verdict.of_handlers(status, server.ask("why"))
+        return list(outlook["faults"])
 
     def page_faults(self, server: Server) -> list[str]:
-        folder = page_folder(self.work[server.name].files)
+        folder = self.work[server.name]["page_folder"]
         if not folder or not server.attempt("has_page", folder)[0]:
             return []
         return server.ask("status").get("problems") or [f"picored has not written {folder}"]
 
-    def dns_faults(self) -> list[str]:
-        first = self.servers[0]
-        if not (status := first.ask("status")):
-            return [f"picored on {first.name} does not answer"]
-        proxies = {name for name, run in plan.programs(self.work[first.name].files).items() if run[0] == "cloudflare"}
-        retired = {entry.address for entry in self.former} - self.addresses
-        return verdict.of_dns(self.records(), status, retired, proxies)
+    def wait_for_dns(self) -> list[str]:
+        """Returns what the name servers have confirmed."""
+        outlook: Any = {}
 
-    def dns_patience(self) -> int:
-        secs: int = max([PATIENCE_SECS, *(record.get("patience_secs", 0) for record in self.records())])
-        if secs > PATIENCE_SECS:
-            say(f"Your DNS provider can be slow to show a change. Waiting for up to {secs // 60} minutes.")
-        return secs
+        def faults() -> list[str]:
+            outlook.update(self.verify(self.servers[0], "dns"))
+            return list(outlook["faults"])
 
-    def records(self) -> list[Any]:
-        return self.servers[0].objects("records", CONFIG)
-
-    def send_mail(self, server: Server) -> None:
-        """Only a real mail shows that the mail server takes it. Each server has a mailer of its own."""
-        files = self.work[server.name].files
-        if not plan.mailers(files) or self.facts[server.name].mailed == plan.mail_digest(files):
-            return
-        for name, run in plan.mailers(files).items():
-            result = send_test_mail(server, name)
-            if not result.get("succeeded"):
-                why = result.get("output", f"try `picored test-handler {name} --send` there").strip()
-                raise Failure(f"failover works, but {server.name} cannot send mail: {why}")
-            say(f"{server.name}: sent a test mail to {', '.join(run[1:])}; check that it arrives")
-        server.call("mark", "mailed", plan.mail_digest(files))
+        if faults():
+            self.sync()
+            secs = max(PATIENCE_SECS, outlook["patience_secs"])
+            if secs > PATIENCE_SECS:
+                say(f"Your DNS provider can be slow to show a change. Waiting for up to {secs // 60} minutes.")
+            if left := wait_for_none(secs, faults, pause=3):
+                raise Failure(f"{'; '.join(left)}. See `picored why`, and where the domain is delegated to.")
+        return list(outlook["answers"])
 
     def wait(self, otherwise: str, find: Callable[[Server], list[str]]) -> None:
         def of_all() -> list[str]:
             found = at_once(lambda server: [f"\n  {server.name}: {fault}" for fault in find(server)], self.servers)
-            return plan.unique([fault for faults in found for fault in faults])
+            return unique([fault for faults in found for fault in faults])
 
         # picored itself postpones a run for ten minutes at most.
         while faults := wait_for_none(PATIENCE_SECS, of_all):
             if time.monotonic() > self.postponed_until:
                 raise Failure(f"{otherwise}:{''.join(faults)}")
             say("Still waiting for the rate limit.")
+
+
+def advice_in(records: list[Any]) -> list[str]:
+    """What will spoil a failover although picored works."""
+    return [text for record in records for text in record.get("advice", [])]

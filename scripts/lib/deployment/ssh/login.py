@@ -8,7 +8,6 @@ import pathlib
 import time
 import urllib.parse
 
-from ..facts import Facts
 from ..wanted import Entry
 from .client import DENIALS, Denied, Ssh, addresses_of
 from .shell import Lost, Shell
@@ -87,7 +86,7 @@ class Login:
 
         _, said = shell.run('uname -n; echo "${SSH_CONNECTION-}"; PATH=$PATH:/sbin; ip address || true')
         words = said.decode(errors="replace").replace("/", " ").split()
-        if address in words or Facts(words[0]).is_called(self.entry.name):
+        if address in words or self.entry.has_host_name(words[0]):
             return True
 
         return address in addresses_of(self.ssh.settings(login)["hostname"])

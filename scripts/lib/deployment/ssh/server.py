@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 import time
+from collections.abc import Iterator
 from typing import IO, Any
 
 from .. import ROOT, Failure, say
-from ..facts import Facts
-from ..wanted import CONFIG, Entry, Files, parsed, settings
+from ..wanted import Entry, Files, parsed
 from .client import Ssh
 from .login import Login
 from .shell import MARK, Lost
 
 FUNCTIONS = b"".join(
-    (ROOT / "scripts/lib" / name).read_bytes() for name in ("supervisor.sh", "deploy-here", "relay-here")
+    (ROOT / "scripts/lib" / name).read_bytes() for name in ("supervisor.sh", "deploy-here", "relay-here", "undo-here")
 )
 # The exit code of `begin` beside another job, and how long that is waited for.
 BUSY = 75
@@ -47,12 +48,6 @@ class Server:
         if said:
             say(f"{self.name}: {said}")
 
-    def survey(self, paths: list[str]) -> Facts:
-        values: dict[str, Any] = dict(line.split("=", 1) for line in self.call("facts").splitlines())
-        facts = Facts(**values, members=self.ask("members").get("members", []), files=self.read([CONFIG]))
-        facts.files |= self.read([*{*paths, settings(facts.files).get("keys_file", CONFIG)} - {CONFIG}])
-        return facts
-
     def read(self, paths: list[str]) -> Files:
         results = {path: self.attempt("cat", path) for path in paths}
         return {path: content for path, (code, content) in results.items() if code == 0}
@@ -61,18 +56,25 @@ class Server:
         for path, content in files.items():
             self.call("stage", path, data=content)
 
-    def apply(self, files: Files, old: Files, supervisor: str = "") -> str:
-        """Puts the files into effect, or else the old ones."""
-        self.stage(files)
-        code, said = self.attempt("apply", supervisor, *files)
-        if code:
-            say(f"{self.name}: {said.decode(errors='replace').strip()}")
-            self.stage({path: old[path] for path in files if path in old})
-            self.attempt("restore", *files)
+    @contextlib.contextmanager
+    def changing(self, prefix: str, files: Files) -> Iterator[None]:
+        """After a failure before `go_live` has ended, the server's shell puts the program and these files back."""
+        try:
+            self.call("remember", prefix, *files)
+            yield
+        except Lost:
+            raise
+        except Failure as error:
+            say(str(error))
+            self.shell.end()
             raise Failure(
-                f"{self.name} keeps its old file, and so do the servers after it. Run deploy again to finish."
-            )
-        return said.decode(errors="replace").strip()
+                f"{self.name} keeps its old file and program, and so do the servers after it. "
+                "Run deploy again to finish."
+            ) from None
+
+    def go_live(self, files: Files, supervisor: str = "") -> str:
+        self.stage(files)
+        return self.call("go_live", supervisor, *files)
 
     def ask(self, *command: str) -> Any:
         """The daemon's reply, which is empty if none answers."""

@@ -84,6 +84,12 @@ class Shell:
             has_ended.set()
             heart.join(1)
 
+    def end(self) -> None:
+        """Returns once the shell has cleaned up."""
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            self.input.close()
+            self.process.wait(SILENCE_SECS)
+
     def send(self, data: bytes) -> None:
         # `receive` reports a closed connection, together with ssh's reason.
         with contextlib.suppress(OSError, ValueError):

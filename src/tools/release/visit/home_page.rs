@@ -1,5 +1,7 @@
 //! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
 
+use serde::{Deserialize, Serialize};
+
 use super::assets::{Assets, is_local};
 use super::cache;
 use super::outline::Outline;
@@ -9,7 +11,7 @@ use crate::text::shortened;
 use crate::tools::page::Page;
 
 /// The worst comes first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grade {
     /// A 5xx, or no complete answer.
     #[default]
@@ -22,13 +24,15 @@ pub enum Grade {
     Page,
 }
 
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct HomePage {
     pub grade: Grade,
     /// Such as `http 500`.
     pub text: String,
     pub is_cached: bool,
     status: Option<u16>,
+    #[serde(skip)]
     caches: Caches,
     /// Whether it has `</html>`. `None` for a redirect, and for a page that is too long to tell.
     has_end: Option<bool>,

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use crate::text::shortened;
 
 const TITLE_WIDTH_MAX: usize = 60;
 
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Outline {
     title: String,
     /// Those that a browser shows.

@@ -6,12 +6,11 @@ mod hand_over;
 mod handlers;
 mod host;
 mod names;
-mod newcomer;
 pub mod pages;
 mod ports;
 mod promotion;
 mod protections;
-pub mod renewals;
+mod renewals;
 mod report;
 mod verify;
 
@@ -27,10 +26,11 @@ use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
 use crate::tools::release::visit::release::Folder;
+use crate::tools::web;
 use handlers::Trial;
 use ports::Peers;
 use report::{FAILURES_MAX, Report};
-pub use report::{Test, Verdict};
+pub use report::{Finding, Test, Verdict};
 
 /// `__try-handler FILE NAME` tests one handler of a staged file for `install`. One for alerts sends a real message.
 pub const TRY_HANDLER: &str = "__try-handler";
@@ -63,7 +63,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         true => Peers::Listening,
     };
     // deploy tests the relay and the hand-over by itself, once it has written them.
-    let renewals = (!options.is_staged).then(renewals::find);
+    let renewals = (!options.is_staged).then(web::renewals::find);
     // The supervisor's files may be readable only by root.
     if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
         && let Some(config) = file(&mut report, path, options.is_staged, &user)
@@ -75,9 +75,6 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         }
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
-        if options.is_staged {
-            newcomer::test(&mut report, &config, &passed);
-        }
         names::all(&mut report, &config, &passed, options.is_staged);
         let servers = if peers == Peers::Listening { config.servers.len().max(1) } else { 1 };
         handlers::dry_runs(&mut report, &config, Trial { servers, sends: false });

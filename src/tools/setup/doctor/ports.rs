@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::report::{Report, Test};
-use crate::config::Config;
+use crate::config::{Config, Server};
 use crate::control::target_text;
 use crate::driver::blocking;
 use crate::driver::disk::files;
@@ -62,7 +62,9 @@ pub fn peers(report: &mut Report, config: &Config, peers: Peers) {
                 let why = "picored is not running there, or a firewall rejects them";
                 report.note(&format!("{addr} refuses connections: {why}"));
             }
-            Err(error) if peers == Peers::Unknown => {
+            Err(error)
+                if peers == Peers::Unknown && !server.is_some_and(|it| has_open_web_port(config, it)) =>
+            {
                 report.note(&format!("{addr} over TCP: {}. {open}", blocking::why(&error, PING_TIME_MAX)));
             }
             Err(error) => {
@@ -76,6 +78,14 @@ pub fn peers(report: &mut Report, config: &Config, peers: Peers) {
             Ok(_) => report.ok(&format!("{addr} answers over TCP and UDP")),
         }
     }
+}
+
+/// That server is then up, so it is a firewall that leaves the gossip port without an answer.
+fn has_open_web_port(config: &Config, server: &Server) -> bool {
+    let mut endpoints = config.agent.apps.iter().filter_map(|app| {
+        app.policy.verify.as_ref()?.target(*server.addresses(&app.check.name).first()?).addr()
+    });
+    endpoints.next().is_some_and(|addr| TcpStream::connect_timeout(&addr, PING_TIME_MAX).is_ok())
 }
 
 /// Sends a ping that a daemon with the same key answers.

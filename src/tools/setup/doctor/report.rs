@@ -1,7 +1,8 @@
 //! The lines that `doctor` prints. Each goes out at once, because a test may take seconds.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use crate::control::Word;
 use crate::driver::os::console::{has_colour, print};
 use crate::driver::os::exit;
 use crate::encoding::json;
@@ -51,15 +52,29 @@ names! {
     }
 }
 
-/// One line of `--json`, which `scripts/deploy` reads. picored(8) explains the fields.
-#[derive(Serialize)]
-struct Line<'a> {
-    verdict: Verdict,
-    test: Test,
-    name: &'a str,
-    app: &'a str,
-    text: &'a str,
-    advice: &'a str,
+/// One line of `--json`, which `install` and `scripts/deploy` read. picored(8) explains the fields.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Finding {
+    pub verdict: Verdict,
+    pub test: Word<Test>,
+    pub name: String,
+    /// It is set if the text says what a handler would change.
+    pub app: String,
+    pub text: String,
+    pub advice: String,
+}
+
+impl Finding {
+    pub fn new(verdict: Verdict, test: Test, name: &str, text: &str, advice: &str) -> Self {
+        Self {
+            verdict,
+            test: test.into(),
+            name: name.into(),
+            app: String::new(),
+            text: text.into(),
+            advice: advice.into(),
+        }
+    }
 }
 
 /// The last line of `--json`.
@@ -129,7 +144,8 @@ impl Report {
     fn print(&self, verdict: Verdict, app: &str, text: &str, advice: &str) {
         let [text, advice] = &[text, advice].map(|text| visible(&passwords::hidden(text)).into_owned());
         if self.json {
-            let line = Line { verdict, test: self.test, name: &self.name, app, text, advice };
+            let line =
+                Finding { app: app.into(), ..Finding::new(verdict, self.test, &self.name, text, advice) };
             print(&(json::text(&line) + "\n"));
             return;
         }

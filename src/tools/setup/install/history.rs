@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::changes;
-use super::server::CONFIG;
 use super::shell::Shell;
 use super::wanted::Wanted;
 use crate::encoding::hash::Fnv;
 use crate::encoding::json::{self, members};
 use crate::text::alike;
+use crate::tools::setup::facts::CONFIG;
+use crate::tools::setup::plan::changes;
 
 const PATH: &str = "/etc/picored/.deployed/history";
 const VERSIONS_MAX: usize = 100;

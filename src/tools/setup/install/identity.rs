@@ -33,13 +33,13 @@ pub fn find(
     if let [only] = by_address[..] {
         return require(&only.name);
     }
-    if let Some(entry) = server.status.as_ref().and_then(|status| named(&status.node)) {
+    if let Some(entry) = server.facts.status.as_ref().and_then(|status| named(&status.node)) {
         return require(&entry.name);
     }
 
     // Behind NAT, only names are left. One whose picored answers belongs to another machine.
     let by_host_name =
-        candidates.iter().find(|entry| Target::are_alike(&entry.name, server.fact("host_name")));
+        candidates.iter().find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
     let mut hinted = by_host_name.into_iter().chain(in_file.and_then(named));
     if let Some(entry) = hinted.find(|entry| !has_other_address(entry) && !entry.gossip.is_some_and(answers))
     {

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use super::server::CONFIG;
 use super::shell::Shell;
 use super::terminal::{self, say};
 use super::web::{RELOAD_TIME, WebUpdate};
@@ -11,6 +10,7 @@ use crate::config::Config;
 use crate::tools::page::Page;
 use crate::tools::release::visit::home_page::{Grade, HomePage};
 use crate::tools::release::visit::site::{Site, TIMEOUT};
+use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::hand_over::plan::Plan;
 use crate::tools::web::hand_over::site_edit::SiteEdit;
 

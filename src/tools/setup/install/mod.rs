@@ -1,20 +1,16 @@
 //! `install` and `uninstall`: all that one server needs, from the program alone.
 //!
-//! `steps.rs` has the order. The shell functions of `scripts/lib` make every change, as they do for deploy.
+//! `steps.rs` leads through the phases. This folder adds the questions, and what the operator must do on the other servers.
 
-mod changes;
 mod history;
 mod identity;
 mod include;
-mod json_edit;
 mod next_servers;
 mod outcome;
 mod preflight;
 mod proposals;
 mod questions;
-mod reach;
 mod remedies;
-mod second_site;
 mod server;
 mod setup_folder;
 mod shell;

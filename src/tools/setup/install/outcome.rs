@@ -3,41 +3,38 @@
 use core::time::Duration;
 use std::time::Instant;
 
-use super::server::{self, Server, ask_daemon};
+use super::server::Server;
 use super::terminal::say;
-use super::wanted::{self, Wanted};
+use super::wanted;
 use crate::check::AppState;
 use crate::config::Config;
-use crate::control::{Flag, Member, Members, Request, Status, TestResult, Why};
-use crate::delivery::Phase;
+use crate::control::{Member, Request, Status};
 use crate::driver::os::console::{has_colour, print};
-use crate::encoding::json;
 use crate::membership::State;
 use crate::tags::Name;
 use crate::tools::commands::screen;
-use crate::tools::lookup::{self, Client};
+use crate::tools::setup::daemon::{self, retry};
+use crate::tools::setup::facts::is_running;
+use crate::tools::setup::plan::members::Former;
+use crate::tools::setup::verify::{self, Expected};
 
 /// For `settle`, the first checks, `hold_up` and a handler's run.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// For a daemon or a name server that works.
-pub const SHORT_PATIENCE: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(500);
-const NO_ANSWER: &str = "it does not answer; see its log";
+const SHORT_PATIENCE: Duration = Duration::from_secs(20);
+/// For a quorum, the first checks and two probes.
+const ADMISSION_PATIENCE: Duration = Duration::from_secs(45);
 
 /// Returns once the servers whose picored has `answered` are members.
-pub fn join(server: &mut Server, wanted: &Wanted, answered: &[String]) -> Result<(), String> {
-    let Members { members } = ask_daemon(&Request::Members).unwrap_or_default();
-    for Member { name, state, .. } in &members {
-        if wanted.retired.contains(name) || (*state == State::Left && !wanted::lists(&wanted.config, name)) {
-            let _ = server.shell.call(&["ask", "forget", name]);
-        }
+pub fn join(server: &mut Server, former: &[Former], answered: &[String]) -> Result<(), String> {
+    for Former { name, .. } in former {
+        let _ = server.shell.call(&["ask", "forget", name]);
     }
 
     retry(SHORT_PATIENCE, || {
         status()?;
-        let peers = server::peers();
-        let is_met =
-            |name: &&String| peers.iter().any(|peer| peer.name == **name && server::is_running(peer));
+        let peers = daemon::peers();
+        let is_met = |name: &&String| peers.iter().any(|peer| peer.name == **name && is_running(peer));
         match answered.iter().find(|name| !is_met(name)) {
             Some(name) => Err(format!("it has not joined {name}. See `picored status`")),
             None => Ok(()),
@@ -47,14 +44,14 @@ pub fn join(server: &mut Server, wanted: &Wanted, answered: &[String]) -> Result
 
 /// The other servers of the file that are no members.
 pub fn absent(config: &Config) -> Vec<String> {
-    let peers = server::peers();
+    let peers = daemon::peers();
     let others = config.servers.iter().map(|entry| entry.name.to_string());
     let others = others.filter(|name| **name != *config.agent.membership.node);
     others.filter(|name| peers.iter().all(|peer| peer.name != *name)).collect()
 }
 
 pub fn note_unlisted(config: &Config) {
-    let peers = server::peers();
+    let peers = daemon::peers();
     for Member { name, .. } in peers.iter().filter(|peer| !wanted::lists(config, &peer.name)) {
         say(&format!(
             "Note: {name} is a member, but not in the file. To retire it, run `picored uninstall --leave` there."
@@ -62,42 +59,57 @@ pub fn note_unlisted(config: &Config) {
     }
 }
 
-/// Waits until DNS follows the file.
-pub fn publish(server: &mut Server, config: &Config) -> Result<(), String> {
+/// Returns once another server has reached this one's web port, if it is new.
+pub fn be_admitted() -> Result<(), String> {
+    let is_waiting =
+        |member: &Member| member.is_self && member.tags.get(&Name::Newcomer.to_string()).is_some();
+    retry(ADMISSION_PATIENCE, || {
+        if daemon::members().iter().any(is_waiting) { Err(NOT_ADMITTED.into()) } else { Ok(()) }
+    })
+}
+
+/// Waits until DNS follows the file. A provider may take minutes, and the daemon goes on comparing, so that is no failure.
+pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
-    if !wait_for(has_settled)? {
+    if !wait_for(&has_settled)? {
         return Ok(());
     }
     // A reload alone does not run a handler whose settings have changed.
-    if server.status.is_some() {
+    if server.facts.status.is_some() {
         let _ = server.shell.call(&["ask", "sync"]);
     }
-    if wait_for(is_published)? {
-        show_answers(config, &status()?);
+    if !wait_for(&|| verify::handlers(expected).faults.into_iter().next().map_or(Ok(()), Err))? {
+        return Ok(());
     }
+
+    let (Ok(lines) | Err(lines)) = retry(SHORT_PATIENCE, || {
+        let outlook = verify::dns(expected);
+        let late =
+            Vec::from_iter(outlook.faults.iter().map(|fault| format!("{fault}. It has not followed yet.")));
+        if late.is_empty() { Ok(outlook.answers) } else { Err(late) }
+    });
+    say(&lines.join("\n"));
     Ok(())
 }
 
 /// Returns false if another server is down, or fails meanwhile, and that takes long. It is no fault of this install.
-fn wait_for(test: fn() -> Result<(), String>) -> Result<bool, String> {
+fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<bool, String> {
     let began = Instant::now();
     retry(PATIENCE, || match test() {
-        Err(_) if began.elapsed() > SHORT_PATIENCE && !server::peers().iter().all(server::is_running) => {
-            Ok(false)
-        }
+        Err(_) if began.elapsed() > SHORT_PATIENCE && !daemon::peers().iter().all(is_running) => Ok(false),
         result => result.map(|()| true),
     })
 }
 
 /// The other servers of the file that run.
 pub fn running_servers(config: &Config) -> Vec<String> {
-    let running = server::peers().into_iter().filter(server::is_running).map(|peer| peer.name);
+    let running = daemon::peers().into_iter().filter(is_running).map(|peer| peer.name);
     running.filter(|name| !config.servers.is_empty() && wanted::lists(config, name)).collect()
 }
 
 /// The running servers of the file whose set-up or settings for DNS differ from this one's.
 pub fn with_other_file(config: &Config) -> Vec<String> {
-    let Members { members } = ask_daemon(&Request::Members).unwrap_or_default();
+    let members = daemon::members();
     let Some(own) = members.iter().find(|member| member.is_self) else { return Vec::new() };
 
     let differs_in = |member: &Member, tag: Name<'_>| {
@@ -106,7 +118,7 @@ pub fn with_other_file(config: &Config) -> Vec<String> {
     };
     let mut others = Vec::from_iter(members.iter().filter(|member| wanted::lists(config, &member.name)));
     others.retain(|member| differs_in(member, Name::Fingerprint) || differs_in(member, Name::Setup));
-    others.into_iter().filter(|member| server::is_running(member)).map(|member| member.name.clone()).collect()
+    others.into_iter().filter(|member| is_running(member)).map(|member| member.name.clone()).collect()
 }
 
 /// `sync` publishes what this server knows, so it must know all.
@@ -125,92 +137,16 @@ fn has_settled() -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the handlers are done with each app that is up here, and have published this server if they are going to.
-fn is_published() -> Result<(), String> {
-    let status = status()?;
-    let why: Why = ask_daemon(&Request::Why { app: None }).ok_or(NO_ANSWER)?;
-
-    for app in status.apps.iter().filter(|app| app.state == AppState::Up) {
-        let Some(explained) = why.apps.iter().find(|one| one.name == app.name && !one.jobs.is_empty()) else {
-            continue;
-        };
-        if let Some(job) = explained.jobs.iter().find(|job| job.phase != Phase::Idle) {
-            let reason = job.waits.as_deref().or(job.said.as_deref()).unwrap_or("see `picored status`");
-            return Err(format!("the handler {} is not done: {reason}", job.handler));
-        }
-
-        let is_withdrawn =
-            app.instances.iter().any(|one| one.node == status.node && one.withdrawn_by.is_some());
-        for address in explained.addresses.iter().filter(|address| address.node == status.node) {
-            let is_backup = address.flags.iter().any(|flag| *flag == Flag::Backup);
-            if address.shown != Some(true) && !is_backup && !is_withdrawn {
-                return Err(format!("{} is not published: {}", address.address, address.why));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// A provider may take minutes. The daemon goes on comparing, so a difference is no failure here.
-fn show_answers(config: &Config, status: &Status) {
-    let mut client = Client::default();
-    let deadline = Instant::now() + SHORT_PATIENCE;
-
-    for managed in lookup::managed(config) {
-        let name = &managed.name;
-        let apps = status.apps.iter().filter(|app| managed.handler.has_app(&app.name));
-        let published = Vec::from_iter(apps.flat_map(|app| app.publish.iter().flatten()));
-
-        let (Ok(line) | Err(line)) = retry(deadline.saturating_duration_since(Instant::now()), || {
-            let Some(answer) = client.look_up(&managed) else {
-                return Ok(format!("DNS is not confirmed: no name server answers for {name}."));
-            };
-            if answer.is_proxied {
-                return Ok(format!("Cloudflare's proxy answers for {name}."));
-            }
-
-            let expected =
-                published.iter().filter(|addr| addr.parse().is_ok_and(|ip| managed.has_type_of(ip)));
-            let agrees = expected.count() == answer.addresses.len()
-                && answer.addresses.iter().all(|addr| published.contains(&addr));
-            let line = format!("DNS answers {} for {name}", screen::or_dash(&answer.addresses.join(", ")));
-            if agrees { Ok(line + ".") } else { Err(line + ", and has not followed yet.") }
-        });
-        say(&line);
-    }
-}
-
-/// Only a real message shows that it is taken. The daemon refuses a test while the handler is sending an alert.
-pub fn send_test_alert(server: &mut Server, handler: &str) -> Result<(), String> {
-    let result = retry(SHORT_PATIENCE, || {
-        let (Ok(said) | Err(said)) = server.shell.call(&["ask", "test-handler", handler, "--send", "--json"]);
-        json::read::<TestResult>(&said).ok().filter(|result| !result.handler.is_empty()).ok_or(said)
-    })?;
-
-    if !result.succeeded {
-        return Err(format!("the handler {handler} cannot send alerts: {}", result.output.trim()));
-    }
-    say(&format!("Sent a test alert by {handler}; check that it arrives."));
-    Ok(())
-}
-
 pub fn show_status() {
-    if let Some(status) = ask_daemon(&Request::Status { verbose: false }) {
+    if let Some(status) = daemon::ask(&Request::Status { verbose: false }) {
         print(&format!("\n{}", screen::status(&status, false, has_colour())));
     }
 }
 
 fn status() -> Result<Status, String> {
-    server::status().ok_or(NO_ANSWER.into())
+    daemon::status().ok_or("it does not answer; see its log".into())
 }
 
-/// Returns the last error when the time is over.
-pub fn retry<T>(time: Duration, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
-    let deadline = Instant::now() + time;
-    loop {
-        match attempt() {
-            Err(_) if Instant::now() < deadline => std::thread::sleep(PAUSE),
-            result => return result,
-        }
-    }
-}
+const NOT_ADMITTED: &str = "no other server reaches its web port, so it stays out of DNS. Open that port in this server's \
+    firewall and its provider's, and the server is published within a minute. If the firewall is to admit only a CDN, write \
+    \"outside\": \"off\" in the app";

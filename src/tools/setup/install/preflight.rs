@@ -1,43 +1,30 @@
 //! Runs `doctor` with the new program, handlers and files, which all lie beside the ones in use.
 
-use serde::Deserialize;
-
-use super::server::{self, INSTALLED, Server, UNPACKED};
+use super::server::{INSTALLED, Server};
 use super::terminal::say;
 use crate::encoding::json;
-use crate::tools::setup::doctor::{Test, Verdict};
+use crate::tools::setup::daemon;
+use crate::tools::setup::doctor::{Finding, Test, Verdict};
+use crate::tools::setup::facts::{UNPACKED, is_running};
 
 /// What `doctor --json` has said.
 pub struct Findings(pub Vec<Finding>);
 
-#[derive(Deserialize)]
-pub struct Finding {
-    pub verdict: Verdict,
-    pub test: Test,
-    pub name: String,
-    /// It is set if the text says what a handler would change.
-    pub app: String,
-    pub text: String,
-    advice: String,
-}
-
 impl Findings {
-    /// What the running daemon finds broken already does not hold up a change.
     pub fn of_doctor(server: &mut Server) -> Result<Self, String> {
         server.shell.run("listen; stop_listening")?;
 
-        let apps = server.status.iter().flat_map(|status| &status.apps);
-        let broken = apps.filter(|app| app.checks.iter().any(|check| check.last_passed == Some(false)));
-        let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken.map(|app| &*app.name)));
+        let broken = server.broken_apps();
+        let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken.iter().map(String::as_str)));
         let Self(mut findings) = Self::read(server.shell.call(&call))?;
 
-        for dead in server::peers().iter().filter(|peer| !server::is_running(peer)) {
+        for dead in daemon::peers().iter().filter(|peer| !is_running(peer)) {
             findings.retain(|finding| {
-                !matches!(finding.test, Test::Port | Test::Verify) || finding.name != dead.name
+                !matches!(finding.test.known(), Some(Test::Port | Test::Verify)) || finding.name != dead.name
             });
         }
         // The plan says which supervisor a server without one gets.
-        if server.fact("supervisor").is_empty() {
+        if server.facts.supervisor.is_empty() {
             findings.retain(|finding| finding.test != Test::Supervisor);
         }
         Ok(Self(findings))
@@ -74,14 +61,10 @@ impl Findings {
         }
     }
 
-    pub fn reaches_a_web_port(&self) -> bool {
-        self.0.iter().any(|finding| (finding.test, finding.verdict) == (Test::Verify, Verdict::Ok))
-    }
-
     /// The other servers whose picored answers.
     pub fn running_peers(&self) -> Vec<String> {
         let answered =
-            self.0.iter().filter(|finding| (finding.test, finding.verdict) == (Test::Port, Verdict::Ok));
+            self.0.iter().filter(|finding| finding.test == Test::Port && finding.verdict == Verdict::Ok);
         answered.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()).collect()
     }
 
@@ -95,7 +78,7 @@ impl Findings {
                 Verdict::Note => "note",
                 Verdict::Fail => "FAIL",
             };
-            say(&format!("  {word}  {}: {text}", format!("{test} {name}").trim()));
+            say(&format!("  {word}  {}: {text}", format!("{} {name}", &**test).trim()));
             if !advice.is_empty() {
                 say(&format!("        {advice}"));
             }

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use super::preflight::Findings;
 use super::proposals::{self, Zone};
 use super::remedies::{NONE, Remedies};
-use super::server::{CONFIG, Server};
+use super::server::Server;
 use super::terminal::{ask, ask_secret, confirm, say};
 use super::{identity, setup_folder, wanted};
 use crate::check::attempt::{HttpTarget, Target};
@@ -17,6 +17,7 @@ use crate::tools::lookup;
 use crate::tools::page::Page;
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
 use crate::tools::setup::doctor::pages;
+use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::setup::records::TTL_GOOD;
 use crate::tools::web::includes::Files;
@@ -123,7 +124,7 @@ impl Interview<'_> {
         say(
             "\nGive each server's public address. Write par1=198.51.100.7 to name it, and add +2001:db8::7 for IPv6.",
         );
-        let own = ask("This server", &self.zone.own_server(self.server.fact("host_name")))?;
+        let own = ask("This server", &self.zone.own_server(&self.server.facts.host_name))?;
         let addrs = match parse_servers(&own).as_deref() {
             Ok([only]) => only.addrs.clone(),
             Ok(_) => return Ok(Err("give one server here".into())),

@@ -2,39 +2,24 @@
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::shell::Shell;
 use super::sources::Sources;
 use crate::check::https;
-use crate::control::{Member, Members, Request, Status};
 use crate::driver::disk::files::{self, DNS_PROGRAM};
-pub use crate::driver::disk::paths::CONFIG_DEFAULT as CONFIG;
-use crate::encoding::json;
-use crate::membership::State;
-use crate::tools::commands::client;
+use crate::tools::setup::facts::{CONFIG, Facts, UNPACKED};
+use crate::tools::setup::survey;
 use crate::tools::web::includes::Files;
 
 pub const INSTALLED: &str = "/etc/picored/";
-/// As in deploy-here.
-pub const UNPACKED: &str = "/etc/picored/.deploy/release/";
 const SOURCES: &str = "/etc/picored/.deploy/sources";
 const LOCK: &str = "/run/picored-install.lock";
 
 pub struct Server {
     pub shell: Shell,
-    /// The lines of the function `facts` in deploy-here.
-    facts: String,
-    /// dpkg has installed the program, and only it may replace that.
-    pub is_package: bool,
-    /// The text of the installed configuration.
-    pub file: Option<String>,
-    /// `None` if no daemon answers.
-    pub status: Option<Status>,
+    pub facts: Facts,
     /// The handlers and checks that the installer will replace.
     replaced: Vec<&'static str>,
 }
@@ -49,24 +34,18 @@ impl Server {
         let mut shell = Self::start_shell(sources)?;
         begin(&mut shell)?;
 
-        Ok(Self {
-            facts: shell.call(&["facts"])?,
-            is_package: shell.call(&["is_package"]).is_ok(),
-            file: installed_file(),
-            status: status(),
-            replaced: Vec::new(),
-            shell,
-        })
+        let facts = survey::take(&shell.call(&["facts"])?, &Files::new());
+        Ok(Self { shell, facts, replaced: Vec::new() })
+    }
+
+    /// Also finds what depends on the new files.
+    pub fn survey_for(&mut self, wanted: &Files) -> Result<Facts, String> {
+        Ok(survey::take(&self.shell.call(&["facts"])?, wanted))
     }
 
     pub fn unpack(&mut self, sources: Sources) -> Result<(), String> {
-        if self.is_package && self.has_this_program() {
+        if self.facts.is_package {
             return Ok(());
-        }
-        if self.is_package {
-            return Err(
-                "picored is installed as a package here. Upgrade that, and run `picored install`".into()
-            );
         }
 
         sources.write(SOURCES.as_ref()).map_err(|error| format!("{INSTALLED}: {}", files::reason(&error)))?;
@@ -79,50 +58,11 @@ impl Server {
         Ok(())
     }
 
-    pub fn has_this_program(&self) -> bool {
-        fs::read(self.fact("program")).is_ok_and(|installed| Some(installed) == fs::read(own_program()).ok())
-    }
-
-    pub fn fact(&self, name: &str) -> &str {
-        self.facts.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
-    }
-
-    pub fn prefix(&self) -> String {
-        self.fact("program").strip_suffix("/bin/picored").unwrap_or("/usr/local").into()
-    }
-
-    /// It is `null` if the file is missing or damaged.
-    pub fn settings(&self) -> Value {
-        json::read(self.file.as_deref().unwrap_or_default()).unwrap_or_default()
-    }
-
-    /// The supervisor to set up. It is empty if the server has one, or with `no_cron` may have one of the operator's own.
-    pub fn new_supervisor(&self, no_cron: bool) -> Result<String, String> {
-        match self.fact("supervisor") {
-            "foreground" if !no_cron => {
-                return Err(
-                    "picored runs in the foreground. If a supervisor of your own restarts it, use --no-cron"
-                        .into(),
-                );
-            }
-            "" => {}
-            _ => return Ok(String::new()),
-        }
-
-        let mut offered = self.fact("offered").split_whitespace();
-        if no_cron {
-            return Ok(offered.find(|kind| *kind != "cron").unwrap_or_default().into());
-        }
-        if self.is_package {
-            let other = offered.find(|kind| *kind != "cron").map(String::from);
-            return other.ok_or("nothing would start picored: cron does not have the package's line".into());
-        }
-
-        let first = offered.next().ok_or(
-            "nothing would start picored after a crash or a reboot: cron is not running, nor is systemd, runit, s6 or \
-             OpenRC. Install and start cron",
-        )?;
-        Ok(first.into())
+    /// The apps that the running daemon finds broken already. They hold up no change.
+    pub fn broken_apps(&self) -> Vec<String> {
+        let apps = self.facts.status.iter().flat_map(|status| &status.apps);
+        let broken = apps.filter(|app| app.checks.iter().any(|check| check.last_passed == Some(false)));
+        broken.map(|app| app.name.clone()).collect()
     }
 
     pub fn stage(&mut self, files: &Files) -> Result<(), String> {
@@ -158,27 +98,4 @@ fn begin(shell: &mut Shell) -> Result<String, String> {
 
 fn own_program() -> String {
     format!("/proc/{}/exe", std::process::id())
-}
-
-pub fn installed_file() -> Option<String> {
-    files::read_config(Path::new(CONFIG)).ok().map(|(text, _)| text)
-}
-
-pub fn status() -> Option<Status> {
-    ask_daemon(&Request::Status { verbose: true })
-}
-
-/// The other members that run picored, and have not left.
-pub fn peers() -> Vec<Member> {
-    let Members { mut members } = ask_daemon(&Request::Members).unwrap_or_default();
-    members.retain(|member| !member.is_self && member.version.is_some() && member.state != State::Left);
-    members
-}
-
-pub fn is_running(member: &Member) -> bool {
-    member.state.known().is_some_and(State::is_running)
-}
-
-pub fn ask_daemon<T: DeserializeOwned>(request: &Request) -> Option<T> {
-    client::reply_to(&client::named(Path::new(CONFIG)).control, request).ok()?.parse().ok()
 }

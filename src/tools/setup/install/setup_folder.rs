@@ -6,11 +6,11 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use super::server::CONFIG;
 use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
 use crate::driver::disk::files;
+use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init;
 use crate::tools::web::includes::Files;
 

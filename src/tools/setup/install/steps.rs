@@ -6,23 +6,22 @@ use super::history::History;
 use super::next_servers::{NextServers, Origin};
 use super::preflight::Findings;
 use super::questions::{self, CERTIFICATE_ADVICE};
-use super::server::{self, CONFIG, Server};
+use super::server::Server;
 use super::shell::command_line;
 use super::sources::Sources;
 use super::terminal::{self, say};
 use super::wanted::Wanted;
 use super::web::WebUpdate;
-use super::{include, outcome, reach, setup_folder};
-use crate::delivery::Mode;
-use crate::driver::disk::files;
+use super::{include, outcome, setup_folder};
 use crate::text::alike;
-use crate::tools::lookup::providers;
 use crate::tools::setup::doctor::Test;
-use crate::tools::setup::records;
+use crate::tools::setup::facts::CONFIG;
+use crate::tools::setup::plan::admission::{self, Tested, Trial};
+use crate::tools::setup::plan::work::{self, Work};
+use crate::tools::setup::plan::{self, Plan, Request, Surveyed};
+use crate::tools::setup::verify::Expected;
+use crate::tools::setup::{apply, records, survey, visits};
 use crate::tools::web::hand_over::site_edit::SiteEdit;
-
-/// Another file may lack an edit that was made to the installed one.
-const EARLIER: &str = "/etc/picored/picored.json.old";
 
 #[derive(Debug, PartialEq)]
 pub struct Options {
@@ -53,10 +52,8 @@ struct Install<'a> {
     server: Server,
     wanted: Wanted,
     web: WebUpdate,
-    /// The one to set up, or empty.
-    supervisor: String,
-    /// The handlers for alerts that are new here.
-    untested_alerts: Vec<String>,
+    plan: Plan,
+    work: Work,
     /// It changes a setting or a secret of a running server. The others' tags do not show whether they have each of those.
     is_change: bool,
 }
@@ -80,52 +77,55 @@ pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
 impl<'a> Install<'a> {
     fn prepare(options: &'a Options, sources: Sources) -> Result<Self, String> {
         let mut server = Server::survey(sources)?;
-        let supervisor = server.new_supervisor(options.no_cron)?;
+        let mut for_plan = plan::Options { no_cron: options.no_cron, ..plan::Options::default() };
+        // The plan would refuse these too, but only after the questions.
+        work::refuse_other_program(&server.facts, &for_plan)?;
+        work::supervisor(&server.facts, options.no_cron)?;
         let found = find_file(options)?;
         server.unpack(sources)?;
 
         let answered = if found.is_none() { Some(questions::run(&mut server)?) } else { None };
         let path = found.unwrap_or_else(setup_folder::file);
-        let wanted = Wanted::read(&path, &server, answered.as_deref().or(options.node.as_deref()))
+        let mut wanted = Wanted::read(&path, &server, answered.as_deref().or(options.node.as_deref()))
             .map_err(|why| about(&path, &why))?;
-        wanted.refuse_other_cluster()?;
+
+        for_plan.has_tested_alerts = answered.is_some();
+        let (plan, work) = make_plan(&mut server, &wanted, for_plan).map_err(|why| about(&path, &why))?;
+        wanted.adopt(&work.files)?;
         if !options.goes_back {
             refuse_old_file(&wanted, &server)?;
         }
-        let untested_alerts = if answered.is_some() { Vec::new() } else { new_alerts(&wanted, &server) };
-
-        let is_change = server.status.is_some() && wanted.is_change(&server);
+        let is_change = server.facts.status.is_some() && wanted.is_change(&server.facts);
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
         let web = WebUpdate::plan(&mut server.shell, &wanted.config, &format!("{CONFIG}.new"))?;
-        Ok(Self { options, server, wanted, web, supervisor, untested_alerts, is_change })
+        Ok(Self { options, server, wanted, web, plan, work, is_change })
     }
 
     fn test(&mut self) -> Result<Findings, Stop> {
-        if let Some(folder) = self.page_folder() {
-            self.server.shell.call(&["test_page_folder", &folder])?;
+        if !self.work.page_folder.is_empty() {
+            self.server.shell.call(&["test_page_folder", &self.work.page_folder])?;
         }
         let mut findings = Findings::of_doctor(&mut self.server)?;
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
         }
-        if self.options.admits_any_page {
-            findings.0.retain(|finding| finding.test != Test::Newcomer);
-        }
+        let findings = self.judge_admission(findings)?;
         findings.show();
         if findings.failures().next().is_none() {
-            say("All tests have passed.");
+            let is_unknown = findings.0.iter().any(|finding| finding.test == Test::Newcomer);
+            say(if is_unknown { "The other tests have passed." } else { "All tests have passed." });
             return Ok(findings);
         }
 
-        if findings.failures().any(|failure| matches!(failure.test, Test::Check | Test::Name)) {
+        if findings.failures().any(|failure| matches!(failure.test.known(), Some(Test::Check | Test::Name))) {
             if self.web.is_awaited(&mut self.server.shell) {
                 self.write_web_files_ahead()?;
                 let next = "only the web server's files are written. Start or reload it, and install again";
                 return Err(Stop::Unfinished(next.into()));
             }
-            if self.server.file.is_none() && !self.web.renews() {
+            if !self.server.facts.files.contains_key(CONFIG) && !self.web.renews() {
                 say(CERTIFICATE_ADVICE);
             }
         }
@@ -135,8 +135,28 @@ impl<'a> Install<'a> {
         )))
     }
 
+    fn judge_admission(&mut self, findings: Findings) -> Result<Findings, String> {
+        let Work { name, must_answer, new_apps, .. } = &self.work;
+        let mut own = Tested {
+            name: name.clone(),
+            must_answer: *must_answer,
+            new_apps: new_apps.clone(),
+            ..Tested::default()
+        };
+        if findings.failures().next().is_none() {
+            own.visits = visits::make(&visits::Apps { all: new_apps.clone(), own: new_apps.clone() })?;
+        }
+        own.findings = findings.0;
+
+        let own =
+            admission::judge(Trial { servers: vec![own], admits_any_page: self.options.admits_any_page })
+                .remove(0);
+        self.work.awaits_admission = own.awaits_admission;
+        Ok(Findings(own.findings))
+    }
+
     fn has_new_address(&self) -> bool {
-        let Some(status) = &self.server.status else { return true };
+        let Some(status) = &self.server.facts.status else { return true };
         self.wanted.config.advertise.is_some_and(|addr| addr.to_string() != status.address)
     }
 
@@ -154,13 +174,16 @@ impl<'a> Install<'a> {
 
     fn show_plan(&mut self, findings: &Findings) {
         say("\nWhat would change:");
+        for line in &self.plan.sites {
+            say(&format!("  {line}"));
+        }
         for finding in findings.0.iter().filter(|finding| !finding.app.is_empty()) {
             say(&format!("  {} {}", finding.name, finding.text));
         }
         for step in self.steps() {
             say(&format!("  {step}"));
         }
-        if self.server.status.is_none()
+        if self.server.facts.status.is_none()
             && findings.running_peers().is_empty()
             && self.wanted.config.servers.len() > 1
         {
@@ -173,28 +196,16 @@ impl<'a> Install<'a> {
         }
     }
 
-    fn steps(&mut self) -> Vec<String> {
-        let version = env!("CARGO_PKG_VERSION");
-        let mut steps = Vec::new();
-        if !self.server.has_this_program() {
-            steps.push(match self.server.shell.call(&["ask", "--version"]) {
-                Ok(old) => format!("replace {old} with this build of {version}"),
-                Err(_) => format!("install picored {version} in {}", self.server.prefix()),
-            });
-        }
+    fn steps(&self) -> Vec<String> {
+        let mut steps = self.work.lines.clone();
+        steps.extend(self.work.settings.iter().map(|line| format!("in the file: {line}")));
 
-        steps.extend(self.wanted.steps(&self.server));
+        let retired = self.plan.former.iter().filter(|former| !former.is_replaced);
         steps.extend(
-            self.wanted
-                .retired
-                .iter()
-                .map(|name| format!("retire {name} from DNS, because it has left \"nodes\"")),
+            retired.map(|former| format!("retire {} from DNS, because it has left \"nodes\"", former.name)),
         );
         steps.extend(self.web.steps());
-        if !self.supervisor.is_empty() {
-            steps.push(format!("let {} supervise picored", self.supervisor));
-        }
-        steps.push(if self.server.status.is_some() { "reload picored" } else { "start picored" }.into());
+        steps.extend(self.server.facts.status.is_some().then(|| "reload picored".into()));
         steps
     }
 
@@ -204,31 +215,26 @@ impl<'a> Install<'a> {
 
     /// After an error before `go_live` has ended, the shell takes everything back.
     fn change(&mut self) -> Result<(), Stop> {
-        if server::installed_file() != self.server.file {
+        if survey::read_text(CONFIG.as_ref()).ok().as_ref() != self.server.facts.files.get(CONFIG) {
             return Err(Stop::Unchanged(format!("{CONFIG} was edited during the tests; install again")));
         }
+        let work = &self.work;
+        self.server.stage(&work.files)?;
 
-        let mut files = self.wanted.files.clone();
-        let earlier = self.server.file.clone().filter(|text| *text != files[CONFIG]);
-        files.extend(earlier.map(|text| (EARLIER.into(), text)));
-        self.server.stage(&files)?;
-
-        let paths = Vec::from_iter(files.keys().map(String::as_str));
-        let (prefix, page_folder) = (self.server.prefix(), self.page_folder());
+        let paths = Vec::from_iter(work.files.keys().map(String::as_str));
         let shell = &mut self.server.shell;
         shell.begin_changes();
-        shell.call(&[&["remember", &prefix], &paths[..]].concat())?;
+        shell.call(&[&["remember", &work.prefix], &paths[..]].concat())?;
 
         let apply_web_files = self.web.stage(shell)?;
-        if !self.server.is_package {
-            say(&shell.call(&["run_installer", &self.supervisor, "--prefix", &format!("{prefix}/")])?);
+        if !work.installer.is_empty() {
+            say(&shell.call(&Vec::from_iter(work.installer.iter().map(String::as_str)))?);
         }
-        if let Some(folder) = page_folder {
-            shell.call(&["make_page_folder", &folder])?;
-        }
+        shell.call(&["make_page_folder", &work.page_folder])?;
+        apply::note(work)?;
 
         // One step, so that no interruption comes between the two.
-        let go_live = command_line(&[&["go_live", &self.supervisor], &paths[..]].concat());
+        let go_live = command_line(&[&["go_live", &work.supervisor], &paths[..]].concat());
         match shell.run(&format!("{go_live}; {apply_web_files}")) {
             Ok(_) => Ok(()),
             Err(why) if shell.call(&["is_live"]).is_ok() => Err(Stop::Unfinished(format!(
@@ -251,12 +257,14 @@ impl<'a> Install<'a> {
     fn add_line(&mut self, edits: &[SiteEdit]) -> Result<(), String> {
         let Some(plan) = self.web.sites().filter(|_| !edits.is_empty()) else { return Ok(()) };
         self.web = include::add(&mut self.server.shell, &self.wanted.config, plan, edits)?;
+        // The daemon tests the hand-over and the relay again.
+        let _ = self.server.shell.call(&["ask", "reload"]);
         say("nginx has the line, and the site answers as before.");
         Ok(())
     }
 
     fn remember(&mut self) {
-        let replaced = self.server.settings();
+        let replaced = self.server.facts.settings();
         History::read().record(&mut self.server.shell, &replaced, &self.wanted);
         if let Some(folder) = self.wanted.source.parent() {
             setup_folder::remember(&mut self.server.shell, folder, &self.wanted.files);
@@ -265,24 +273,24 @@ impl<'a> Install<'a> {
 
     fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
         let config = &self.wanted.config;
-        let mut result = outcome::join(&mut self.server, &self.wanted, &findings.running_peers());
-        let absent = outcome::absent(config);
-        if self.server.status.is_none() && absent.is_empty() && findings.reaches_a_web_port() {
-            reach::withdraw_if_blocked(&mut self.server, config)?;
-        }
-        for handler in &self.untested_alerts {
-            result = result.and(outcome::send_test_alert(&mut self.server, handler));
-        }
+        let joined = outcome::join(&mut self.server, &self.plan.former, &findings.running_peers());
+        apply::number_release(&self.work);
+        let mut result =
+            joined.and(report(apply::finish_names(&self.work))).and(report(apply::test_alerts(&self.work)));
 
+        let absent = outcome::absent(config);
         let behind = outcome::with_other_file(config);
         let mut unsure = if self.is_change { outcome::running_servers(config) } else { Vec::new() };
         unsure.retain(|name| !behind.contains(name));
         let next = NextServers { absent, behind, unsure, goes_back: self.options.goes_back };
         if next.absent.is_empty() {
             outcome::note_unlisted(config);
-            if next.behind.is_empty() {
-                result = result.and(outcome::publish(&mut self.server, config));
+            let admitted = outcome::be_admitted();
+            if next.behind.is_empty() && admitted.is_ok() {
+                let expected = self.expected();
+                result = result.and(outcome::publish(&mut self.server, &expected));
             }
+            result = result.and(admitted);
             outcome::show_status();
         }
         self.web.report(&mut self.server.shell, !next.absent.is_empty());
@@ -290,6 +298,17 @@ impl<'a> Install<'a> {
             self.show_next_servers(&next);
         }
         result
+    }
+
+    fn expected(&self) -> Expected {
+        let retired =
+            self.plan.former.iter().filter(|former| !former.is_replaced).map(|former| former.address.clone());
+        Expected {
+            node: self.work.name.clone(),
+            members: Vec::new(),
+            broken: self.server.broken_apps(),
+            retired: retired.collect(),
+        }
     }
 
     fn show_next_servers(&mut self, next: &NextServers) {
@@ -324,24 +343,36 @@ impl<'a> Install<'a> {
         match folder {
             Ok(folder) => {
                 let has_dropbear = self.server.shell.call(&["pidof", "dropbear"]).is_ok();
-                say(&next.commands(
-                    &self.wanted,
-                    &Origin::find(folder, self.server.fact("program"), has_dropbear),
-                ));
+                say(&next
+                    .commands(&self.wanted, &Origin::find(folder, &self.server.facts.program, has_dropbear)));
             }
             Err(why) => {
                 say(&format!("{why}\nCopy the program, the file and its secrets to those servers yourself."))
             }
         }
     }
+}
 
-    fn page_folder(&self) -> Option<String> {
-        self.wanted.settings()["status_page"]["folder"].as_str().map(String::from)
-    }
+fn make_plan(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<(Plan, Work), String> {
+    let facts = server.survey_for(&wanted.files)?;
+    let own =
+        Surveyed { name: wanted.node.clone(), files: wanted.files.clone(), facts, digest: String::new() };
+    let mut request = Request { servers: vec![own], options, ..Request::default() };
+
+    let mut plan = plan::make(&request)?;
+    server.facts = request.servers.remove(0).facts;
+    let mut work = plan.work.remove(0);
+    work.obstacle.take().map_or(Ok((plan, work)), Err)
+}
+
+fn report(done: Result<apply::Done, String>) -> Result<(), String> {
+    let apply::Done { lines, faults } = done?;
+    lines.iter().for_each(|line| say(&format!("  {line}")));
+    if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
 }
 
 fn refuse_old_file(wanted: &Wanted, server: &Server) -> Result<(), String> {
-    let Some(changes) = History::read().undone_by(&server.settings(), wanted) else { return Ok(()) };
+    let Some(changes) = History::read().undone_by(&server.facts.settings(), wanted) else { return Ok(()) };
     Err(format!(
         "{} goes back to an earlier version of this server's files. It would {changes}.\n\
          If you mean that, add --go-back. Otherwise start again from copies of {CONFIG} and its secrets.",
@@ -397,21 +428,4 @@ fn prefers_setup_folder(options: &Options) -> bool {
         setup_folder::FOLDER
     ));
     !options.is_confirmed && terminal::exists() && terminal::confirm("Take it now?").is_ok()
-}
-
-/// The shipped handlers for alerts that the running daemon lacks, or that get other settings.
-fn new_alerts(wanted: &Wanted, server: &Server) -> Vec<String> {
-    let old = files::load(CONFIG.as_ref()).map(|config| config.agent.handlers).unwrap_or_default();
-    let running = || server.status.iter().flat_map(|status| &status.handlers);
-
-    let mut names = Vec::new();
-    for handler in wanted.config.agent.handlers.iter().filter(|handler| handler.mode == Mode::Event) {
-        let is_shipped = ["mail", "webhook"].contains(&providers::name(handler));
-        let is_known = running().any(|known| *known.name == *handler.name)
-            && old.iter().any(|known| known.run == handler.run && known.env == handler.env);
-        if is_shipped && !is_known {
-            names.push(handler.name.to_string());
-        }
-    }
-    names
 }

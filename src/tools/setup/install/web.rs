@@ -7,18 +7,18 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::server::CONFIG;
 use super::shell::{Shell, command_line};
 use super::terminal::say;
 use crate::config::Config;
 use crate::encoding::json;
 use crate::safety::hand_over::Protection;
-use crate::tools::setup::doctor::renewals;
+use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::hand_over::plan::Plan;
 use crate::tools::web::hand_over::proof::Tester;
 use crate::tools::web::hand_over::site_edit::SiteEdit;
 use crate::tools::web::hand_over::{self, Survey};
 use crate::tools::web::includes::{self, Files, Renewals, relay};
+use crate::tools::web::renewals;
 
 /// nginx and Apache finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);

@@ -20,10 +20,11 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::agent::{HandOverJob, READ_ONLY};
+use crate::agent::{HandOverJob, READ_ONLY, RENEWAL_FAULT};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
+use crate::tools::web::renewals;
 pub use challenges::PATH as CHALLENGES;
 use plan::Plan;
 use proof::Tester;
@@ -46,7 +47,7 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
     // The web server has another user.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let result = match HandOverJob::parse(step) {
-        Some(HandOverJob::Prove) => prove(&plan),
+        Some(HandOverJob::Prove) => prove(&plan, config),
         Some(HandOverJob::Mark) => mark(&plan),
         None => Ok(test(&plan)),
     };
@@ -58,7 +59,7 @@ fn test(plan: &Plan) -> String {
     plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
 }
 
-fn prove(plan: &Plan) -> io::Result<String> {
+fn prove(plan: &Plan, config: &Path) -> io::Result<String> {
     let mut tester = Tester::new(plan);
     let mut output = String::new();
 
@@ -73,6 +74,11 @@ fn prove(plan: &Plan) -> io::Result<String> {
         if proof.writes == Some(standby::Writes::Refused) {
             output += &format!("{}{READ_ONLY}\n", site.app);
         }
+    }
+    if !output.is_empty() {
+        output.extend(
+            renewals::failing_servers(config).iter().map(|server| format!("{RENEWAL_FAULT}{server}\n")),
+        );
     }
     Ok(output)
 }

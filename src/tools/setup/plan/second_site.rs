@@ -1,6 +1,6 @@
 //! Makes `sites` work in a file that began with one site: the further ones are copies of the first.
 //!
-//! Deploy has the same rule in `second_site.py`, because a release needs no build of picored. Both are tested with
+//! Deploy's releases and `--status` read the file by `second_site.py`, because they need no build. Both are tested with
 //! `tests/servers/deploy/second_sites.json`.
 
 use serde_json::{Value, json};

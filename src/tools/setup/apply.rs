@@ -1,0 +1,211 @@
+//! The third phase. The shell functions `remember`, `run_installer` and `go_live` change the program and the files, and take
+//! that back after a failure. These steps come before and after them.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::daemon::{self, retry};
+use super::facts::{LAST_RUNS, LastRun, UNTESTED_ALERTS, last_release, listed};
+use super::last_run::LAST_RUN;
+use super::plan::json_edit::with_member;
+use super::plan::work::Work;
+use super::survey::read_text;
+use crate::agent::state::{OF_NEWCOMER, Saved};
+use crate::control::{Request, TestResult};
+use crate::driver::disk::files;
+use crate::encoding::json;
+use crate::tools::lookup::{self, Client};
+
+/// The old file, for a last run.
+const EARLIER: &str = "/etc/picored/.deploy/earlier.json";
+/// It belongs to the user that picored runs as.
+const STATE_FOLDER: &str = "/var/lib/picored";
+const LAST_RUN_PATIENCE: Duration = Duration::from_secs(15);
+const LAST_RUN_PAUSE: Duration = Duration::from_secs(7);
+/// The daemon refuses a test while the handler is sending an alert.
+const ALERT_PATIENCE: Duration = Duration::from_secs(150);
+
+/// What has been done, and what has failed, for the operator.
+#[derive(Default, Serialize)]
+pub struct Done {
+    pub lines: Vec<String>,
+    pub faults: Vec<String>,
+}
+
+/// Before the change: notes what is left to do after it, so that the next run can finish an interrupted one.
+pub fn note(work: &Work) -> Result<(), String> {
+    write_note(LAST_RUNS, &work.last_runs)?;
+    write_note(UNTESTED_ALERTS, &work.untested_alerts)?;
+    if !work.awaits_admission {
+        return Ok(());
+    }
+
+    let path = Path::new(&work.state_file);
+    let saved = fs::read_to_string(path).ok().filter(|text| Saved::parse(text).is_ok());
+    let text = saved.map_or(OF_NEWCOMER.into(), |text| with_member(&text, "is_newcomer", "true"));
+    write_private(path, &text, path.parent().and_then(owner_of))
+}
+
+/// After the start: the copy of a new server counts as current, and so gets the number of the last release.
+pub fn number_release(work: &Work) {
+    let number = work.release.map_or(0, |surveyed| surveyed.max(last_release(&daemon::members())));
+    if number > 0 {
+        daemon::ask::<Value>(&Request::Release { number });
+    }
+}
+
+/// Runs the old handlers of the names that have left the file. A run that fails stays in the note.
+pub fn finish_names(work: &Work) -> Result<Done, String> {
+    let mut left = work.last_runs.clone();
+    let mut done = Done::default();
+
+    let _ = retry(LAST_RUN_PATIENCE, || {
+        if !core::mem::take(&mut done.faults).is_empty() {
+            std::thread::sleep(LAST_RUN_PAUSE);
+        }
+        for run in core::mem::take(&mut left) {
+            match perform(&run, &work.program()) {
+                Ok(()) => done.lines.push(run.to_string()),
+                Err(why) => {
+                    done.faults.push(format!(
+                        "{} should keep only {}: {why}",
+                        run.name,
+                        listed(run.kept.keys())
+                    ));
+                    left.push(run);
+                }
+            }
+        }
+        if left.is_empty() { Ok(()) } else { Err(()) }
+    });
+
+    if !left.is_empty() {
+        done.faults.push(format!(
+            "Try again. Or correct those records yourself, and delete {LAST_RUNS} on {}.",
+            work.name
+        ));
+    }
+    write_note(LAST_RUNS, &left).map(|()| done)
+}
+
+/// Only a real message shows that it is taken. Each server has a mailer of its own.
+pub fn test_alerts(work: &Work) -> Result<Done, String> {
+    let mut done = Done::default();
+    let mut left = Vec::new();
+
+    for handler in &work.untested_alerts {
+        match send_test_alert(&work.program(), handler) {
+            Ok(line) => done.lines.push(line),
+            Err(why) => {
+                done.faults.push(format!("the handler {handler} cannot send alerts: {}", why.trim()));
+                left.push(handler);
+            }
+        }
+    }
+    write_note(UNTESTED_ALERTS, &left).map(|()| done)
+}
+
+fn send_test_alert(program: &str, handler: &str) -> Result<String, String> {
+    let result = retry(ALERT_PATIENCE, || {
+        let (Ok(said) | Err(said)) =
+            output_of(Command::new(program).args(["test-handler", handler, "--send", "--json"]), "");
+        let mut results = said.lines().filter_map(|line| json::read::<TestResult>(line).ok());
+        results.find(|result| !result.handler.is_empty()).ok_or(said.clone())
+    })?;
+
+    match &result.argv[..] {
+        _ if !result.succeeded => Err(result.output),
+        [program, recipients @ ..] if program.ends_with("/mail") && !recipients.is_empty() => {
+            Ok(format!("sent a test mail to {}; check that it arrives", recipients.join(", ")))
+        }
+        _ => Ok(format!("sent a test alert by {handler}; check that it arrives")),
+    }
+}
+
+fn perform(run: &LastRun, program: &str) -> Result<(), String> {
+    let owner = owner_of(STATE_FOLDER.as_ref());
+    write_private(EARLIER.as_ref(), &run.config, owner)?;
+
+    let mut command = Command::new(program);
+    command.args([LAST_RUN, EARLIER]);
+    if let Some((user, group)) = owner {
+        command.uid(user).gid(group);
+    }
+    let (name, addresses) = (&run.name, Vec::from_iter(&run.kept));
+    let request =
+        json!({ "handler": name.handler, "app": name.app, "names": name.dns, "addresses": addresses });
+
+    match output_of(&mut command, &json::text(&request)) {
+        Err(why) if !is_right_already(run) => Err(why),
+        _ => Ok(()),
+    }
+}
+
+/// The name may be right, or deleted, while the new token has no right to it.
+fn is_right_already(run: &LastRun) -> bool {
+    let Ok((config, _)) = files::load_parts(EARLIER.as_ref()) else { return false };
+    let managed = lookup::managed(&config).into_iter().find(|managed| managed.name == run.name.dns);
+
+    managed.and_then(|managed| Client::default().look_up(&managed)).is_some_and(|answer| {
+        answer.addresses.is_empty() || BTreeSet::from_iter(&answer.addresses).into_iter().eq(run.kept.keys())
+    })
+}
+
+/// Both results are what it has printed.
+fn output_of(command: &mut Command, input: &str) -> Result<String, String> {
+    let mut run = || {
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
+        child.wait_with_output()
+    };
+    let output = run().map_err(|error| files::reason(&error))?;
+
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
+    if output.status.success() { Ok(said) } else { Err(said) }
+}
+
+fn owner_of(folder: &Path) -> Option<(u32, u32)> {
+    fs::metadata(folder).ok().map(|found| (found.uid(), found.gid()))
+}
+
+fn write_note(path: &str, entries: &[impl Serialize]) -> Result<(), String> {
+    if entries.is_empty() {
+        let _ = fs::remove_file(path);
+        return Ok(());
+    }
+    let text = json::text(&entries);
+    if read_text(path.as_ref()).as_ref() == Ok(&text) {
+        Ok(())
+    } else {
+        write_private(path.as_ref(), &text, None)
+    }
+}
+
+/// It replaces the file, because the undo keeps a link to the old one.
+fn write_private(path: &Path, text: &str, owner: Option<(u32, u32)>) -> Result<(), String> {
+    let part = path.with_added_extension("part");
+    let write = || -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?;
+        let _ = fs::remove_file(&part);
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fchown(&file, owner.map(|(user, _)| user), owner.map(|(_, group)| group))?;
+        fs::rename(&part, path)
+    };
+
+    write().map_err(|error| {
+        let _ = fs::remove_file(&part);
+        format!("cannot write {}: {}", path.display(), files::reason(&error))
+    })
+}

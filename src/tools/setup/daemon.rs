@@ -1,0 +1,45 @@
+//! Asks the daemon of the installed file.
+
+use core::time::Duration;
+use std::path::Path;
+use std::time::Instant;
+
+use serde::de::DeserializeOwned;
+
+use super::facts::CONFIG;
+use crate::control::{Member, Members, Request, Status};
+use crate::membership::State;
+use crate::tools::commands::client;
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// `None` if no daemon answers.
+pub fn ask<T: DeserializeOwned>(request: &Request) -> Option<T> {
+    client::reply_to(&client::named(Path::new(CONFIG)).control, request).ok()?.parse().ok()
+}
+
+pub fn status() -> Option<Status> {
+    ask(&Request::Status { verbose: true })
+}
+
+pub fn members() -> Vec<Member> {
+    ask::<Members>(&Request::Members).unwrap_or_default().members
+}
+
+/// The other members that run picored, and have not left.
+pub fn peers() -> Vec<Member> {
+    let mut members = members();
+    members.retain(|member| !member.is_self && member.version.is_some() && member.state != State::Left);
+    members
+}
+
+/// Returns the last error when the time is over.
+pub fn retry<T, E>(time: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let deadline = Instant::now() + time;
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(PAUSE),
+            result => return result,
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! `picored __setup STEP`: lets `scripts/deploy` run one step of a phase. It reads JSON, and prints JSON or a refusal.
+//!
+//! Without a step it prints [`PROTOCOL`]. Deploy brings its own build of the program if that is another.
+
+use std::io;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::plan::{self, admission, members};
+use super::{apply, survey, verify, visits};
+use crate::encoding::json::{self, objects};
+use crate::tools::web::includes::Files;
+
+pub const SETUP: &str = "__setup";
+/// It changes with each release in which a step or its JSON changes.
+const PROTOCOL: &str = "1\n";
+
+objects! {
+    /// The arguments of [`survey::take`].
+    struct Survey {
+        lines: String,
+        files: Files,
+    }
+}
+
+pub fn run(step: &str) -> Result<String, String> {
+    match step {
+        "" => Ok(PROTOCOL.into()),
+        "survey" => serve(|Survey { lines, files }| Ok(survey::take(&lines, &files))),
+        "visit" => serve(|apps| visits::make(&apps)),
+
+        "former" => serve(|request| members::former(&request)),
+        "plan" => serve(|request| plan::make(&request)),
+        "judge" => serve(|trial| Ok(admission::judge(trial))),
+
+        "note" => serve(|work| apply::note(&work)),
+        "number-release" => serve(|work| Ok(apply::number_release(&work))),
+        "finish-names" => serve(|work| apply::finish_names(&work)),
+        "test-alerts" => serve(|work| apply::test_alerts(&work)),
+
+        "verify-membership" => serve(|expected| Ok(verify::membership(&expected))),
+        "verify-handlers" => serve(|expected| Ok(verify::handlers(&expected))),
+        "verify-dns" => serve(|expected| Ok(verify::dns(&expected))),
+        _ => Err(format!("there is no step {step}")),
+    }
+}
+
+fn serve<T: DeserializeOwned, R: Serialize>(step: fn(T) -> Result<R, String>) -> Result<String, String> {
+    let input = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+    let input = json::read(&input).map_err(|error| format!("the request is invalid: {error}"))?;
+    Ok(json::text(&step(input)?) + "\n")
+}

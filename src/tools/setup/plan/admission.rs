@@ -1,0 +1,147 @@
+//! Judges whether a server may be published for the first time: a peer reaches its web port, and it shows the live site.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::encoding::json::objects;
+use crate::tools::release::visit::home_page::{Grade, HomePage, Loss};
+use crate::tools::setup::doctor::{Finding, Test, Verdict};
+
+const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's firewall, and in its provider's. If the \
+                       firewall is to admit only a CDN, write \"outside\": \"off\" in the app.";
+const CLOSED_TO_ALL: &str = "no server reaches another's web port. That is fine if the firewalls admit only a CDN, but \
+                             a server then leaves DNS while its picored is down.";
+
+objects! {
+    pub struct Trial {
+        pub servers: Vec<Tested>,
+        /// `--any-page`
+        pub admits_any_page: bool,
+    }
+
+    /// What the tests have found on one server.
+    #[derive(Serialize)]
+    pub struct Tested {
+        pub name: String,
+        /// As in its [`Work`](super::work::Work).
+        pub must_answer: bool,
+        pub new_apps: Vec<String>,
+        pub awaits_admission: bool,
+        pub findings: Vec<Finding>,
+        pub visits: Vec<Visit>,
+    }
+
+    /// The home page of one site, as one server has seen it.
+    #[derive(Serialize)]
+    pub struct Visit {
+        pub app: String,
+        pub own: HomePage,
+        /// DNS has this server already.
+        pub is_published: bool,
+        /// The other servers that visitors get now, with their pages.
+        pub live: Vec<(String, HomePage)>,
+    }
+}
+
+/// Returns the servers with their findings changed, and without their visits.
+pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
+    let unproven = Vec::from_iter(servers.iter().map(|server| lacks_probe(server, &servers)));
+    let pages = Vec::from_iter(servers.iter().map(|server| of_pages(server, &servers)));
+    judge_ports(&mut servers);
+
+    for ((server, is_unproven), pages) in servers.iter_mut().zip(unproven).zip(pages) {
+        server.awaits_admission = is_unproven;
+        server.findings.extend(pages.into_iter().filter(|_| !admits_any_page));
+        server.visits.clear();
+    }
+    servers
+}
+
+fn probes(server: &Tested) -> impl Iterator<Item = &Finding> {
+    server.findings.iter().filter(|finding| finding.test == Test::Verify)
+}
+
+/// A server that reaches no other one may be behind a firewall that admits only a CDN, like all of them.
+fn lacks_probe(server: &Tested, all: &[Tested]) -> bool {
+    server.must_answer
+        && server.visits.iter().any(|visit| !visit.live.is_empty())
+        && probes(server).any(|probe| probe.verdict == Verdict::Ok)
+        && all.iter().flat_map(probes).all(|probe| probe.name != server.name)
+}
+
+/// Gives each server that nobody reaches one finding, in place of each observer's.
+fn judge_ports(servers: &mut [Tested]) {
+    let attempts = Vec::from_iter(servers.iter().flat_map(probes).cloned());
+    let reached =
+        BTreeSet::from_iter(attempts.iter().filter(|one| one.verdict == Verdict::Ok).map(|one| &one.name));
+    let failed_at = |name: &String| attempts.iter().find(|one| one.name == *name && !reached.contains(name));
+    let closed = Vec::from_iter(servers.iter().filter_map(|server| failed_at(&server.name)));
+
+    for server in servers {
+        server
+            .findings
+            .retain(|one| one.test != Test::Verify || closed.iter().all(|probe| probe.name != one.name));
+        let Some(probe) = failed_at(&server.name) else { continue };
+
+        let text = format!("no other server reaches it: {}", probe.text);
+        server.findings.push(if reached.is_empty() && closed.len() > 1 {
+            Finding::new(Verdict::Note, Test::Verify, "", CLOSED_TO_ALL, "")
+        } else if !reached.is_empty() && server.must_answer {
+            Finding::new(Verdict::Fail, Test::Verify, "", &text, OPEN_IT)
+        } else {
+            Finding::new(Verdict::Note, Test::Verify, "", &text, &probe.advice)
+        });
+    }
+}
+
+fn of_pages(server: &Tested, all: &[Tested]) -> Vec<Finding> {
+    let visits = server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app));
+    visits.filter_map(|visit| of_page(visit, all.iter().filter(|other| other.name != server.name))).collect()
+}
+
+/// A page must be like that of a live server, and no worse than that of any other. A server's own visit also counts
+/// where a firewall admits only a CDN.
+fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Option<Finding> {
+    let mut live = Vec::from_iter(visit.live.iter().map(|(server, page)| (&**server, page)));
+    let mut all = live.clone();
+    for other in others {
+        let Some(theirs) = other.visits.iter().find(|theirs| theirs.app == visit.app) else { continue };
+        let is_live = theirs.is_published || !other.new_apps.contains(&visit.app);
+        all.push((&other.name, &theirs.own));
+        live.extend((is_live && !visit.is_published).then_some((&*other.name, &theirs.own)));
+    }
+
+    let better =
+        all.iter().filter(|(_, page)| page.grade > visit.own.grade).max_by_key(|(_, page)| page.grade);
+    let worse = better.and_then(|(server, page)| Some((*server, visit.own.mismatch(page, &visit.app)?)));
+    if let Some((server, loss)) = worse.or_else(|| unlike_all(visit, &live)) {
+        let way_out = if loss.may_be_intended { " If that is intended, add --any-page." } else { "" };
+        let advice = format!("Visitors would not get the site of {server} here, so repair it.{way_out}");
+        return Some(Finding::new(Verdict::Fail, Test::Newcomer, &visit.app, &loss.text, &advice));
+    }
+
+    let (server, page) = live.first().filter(|_| live.iter().all(|(_, page)| page.grade == Grade::Error))?;
+    let text = format!(
+        "it is unknown whether this server shows the same site as {server}, which gives: {}",
+        page.text
+    );
+    Some(Finding::new(
+        Verdict::Note,
+        Test::Newcomer,
+        &visit.app,
+        &text,
+        "Compare the two yourself before you go live.",
+    ))
+}
+
+/// `None` if the page matches one of the best live ones.
+fn unlike_all<'a>(visit: &Visit, live: &[(&'a str, &HomePage)]) -> Option<(&'a str, Loss)> {
+    let best = live.iter().map(|(_, page)| page.grade).max()?;
+
+    let mut found = None;
+    for (server, page) in live.iter().filter(|(_, page)| page.grade == best) {
+        found = Some((*server, visit.own.mismatch(page, &visit.app)?));
+    }
+    found
+}

@@ -1,0 +1,146 @@
+//! Takes retired addresses out of the DNS names that leave the file in the same change.
+//!
+//! No daemon knows those names afterwards, so their old handlers run once more. Before anything changes, a server gets a
+//! note of those runs. After an interruption, the next run finds that note.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::members::{Former, may_go_on};
+use super::names;
+use super::request::Request;
+use crate::check::AppState;
+use crate::config::Config;
+use crate::control::Instance;
+use crate::membership::State;
+use crate::tools::setup::facts::{CONFIG, Facts, LastRun, ManagedName, listed};
+
+#[derive(Default)]
+pub struct Departures {
+    pub lines: Vec<String>,
+    /// For each surveyed server.
+    pub runs: Vec<Vec<LastRun>>,
+}
+
+/// `old` has the installed file of each surveyed server.
+pub fn find(
+    request: &Request,
+    old: &[Option<Config>],
+    new: &Config,
+    former: &[Former],
+) -> Result<Departures, String> {
+    let (staying, addresses) = (names::managed(new), names::addresses(new, None));
+    let gone = gone_addresses(request, old, &addresses, former);
+    let mut known = staying.clone();
+    let mut found = Departures::default();
+
+    for server in request.surveyed() {
+        let mut runs = server.facts.last_runs.clone();
+        runs.retain(|run| names::find(&staying, &run.name.to_string()).is_none());
+        for run in &mut runs {
+            run.kept.retain(|address, _| !gone.contains(address));
+            known.push(run.name.clone());
+            found.lines.push(run.to_string());
+        }
+        found.runs.push(runs);
+    }
+
+    for ((server, old), runs) in request.surveyed().zip(old).zip(&mut found.runs) {
+        let facts = &server.facts;
+        for name in old.iter().flat_map(names::managed) {
+            if names::find(&known, &name.to_string()).is_some() {
+                continue;
+            }
+            known.push(name.clone());
+
+            let alias = facts.answers.get(&name.dns).and_then(|answer| answer.alias.as_ref());
+            if let Some(alias) = alias.filter(|alias| names::find(&staying, alias).is_some()) {
+                found.lines.push(format!("{name} leaves the file, but still follows {alias} by its CNAME"));
+                continue;
+            }
+
+            // A running server keeps the old file until it stops, and may still add itself.
+            let running = Vec::from_iter(former.iter().filter(|one| is_alive(facts, &one.name)));
+            if let Some(Former { name: server, .. }) = running.iter().find(|one| may_go_on(one, request)) {
+                return Err(format!(
+                    "{name} leaves the file together with {server}, whose picored would go on writing that name. Run \
+                     `picored uninstall --leave` on {server} first"
+                ));
+            }
+
+            let run = last_run(name, facts, &gone)?;
+            found.lines.push(run.to_string());
+            let is_contested = !running.is_empty() && run.kept.keys().any(|kept| addresses.contains(kept));
+            runs.extend((!run.removed.is_empty() || is_contested).then_some(run));
+        }
+    }
+    Ok(found)
+}
+
+/// A file without `nodes` does not tell which addresses are gone.
+fn gone_addresses(
+    request: &Request,
+    old: &[Option<Config>],
+    staying: &BTreeSet<String>,
+    former: &[Former],
+) -> BTreeSet<String> {
+    let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
+    let retired =
+        apps.flat_map(|app| &app.instances).filter(|one| former.iter().any(|it| it.name == one.node));
+
+    let mut gone = BTreeSet::from_iter(retired.flat_map(|instance| instance.addrs.clone()));
+    gone.extend(old.iter().flatten().flat_map(|config| names::addresses(config, None)));
+    gone.retain(|address| !staying.is_empty() && !staying.contains(address));
+    gone
+}
+
+fn is_alive(facts: &Facts, name: &str) -> bool {
+    facts.members.iter().any(|member| member.name == name && member.state == State::Alive)
+}
+
+pub(super) fn last_run(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>) -> Result<LastRun, String> {
+    let app = facts.status.iter().flat_map(|status| &status.apps).find(|app| app.name == name.app);
+    let mut owners = BTreeMap::new();
+    for instance in app.iter().flat_map(|app| &app.instances) {
+        owners.extend(instance.addrs.iter().map(|address| (address.clone(), instance)));
+    }
+
+    let answered = facts.answers.get(&name.dns).and_then(|answer| answer.addresses.clone());
+    let current = BTreeSet::from_iter(answered.or_else(|| app?.publish.clone()).unwrap_or_default());
+    let Some(kept) = addresses_to_keep(&current, &owners, gone) else {
+        return Err(format!(
+            "{name} leaves the file, and would keep only {}, which leaves too. Change the servers and the sites in two \
+             steps, or delete that record first",
+            listed(&current)
+        ));
+    };
+
+    let removed = current.difference(&kept).cloned().collect();
+    let with_server = |address: String| {
+        let server = owners.get(&address).map_or(address.clone(), |owner| owner.node.clone());
+        (address, server)
+    };
+    let config = facts.files.get(CONFIG).cloned().unwrap_or_default();
+    Ok(LastRun { name, kept: kept.into_iter().map(with_server).collect(), removed, config })
+}
+
+/// A backup takes the retired server's place. A failing server is still better than a stranger's.
+fn addresses_to_keep(
+    current: &BTreeSet<String>,
+    owners: &BTreeMap<String, &Instance>,
+    gone: &BTreeSet<String>,
+) -> Option<BTreeSet<String>> {
+    if current.is_disjoint(gone) {
+        return Some(current.clone());
+    }
+
+    // The state is unknown on a server that has the new file already.
+    let is_healthy = |owner: &Instance| {
+        owner.member == State::Alive && (owner.state == AppState::Up || owner.state == AppState::Unknown)
+    };
+    let staying = BTreeSet::from_iter(owners.keys().filter(|address| !gone.contains(*address)).cloned());
+    let (healthy, failing): (BTreeSet<_>, _) =
+        staying.iter().cloned().partition(|address| is_healthy(owners[address]));
+
+    let remaining = current - gone;
+    [&remaining - &failing, healthy, remaining, staying].into_iter().find(|choice| !choice.is_empty())
+}

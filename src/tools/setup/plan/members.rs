@@ -1,0 +1,143 @@
+//! Which servers the cluster has and the file has not, and whether the file is this cluster's at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::names;
+use super::request::{Request, Surveyed};
+use crate::config::Config;
+use crate::encoding::json::members;
+use crate::membership::State;
+use crate::tools::setup::facts::{Facts, is_running, listed, settings_in};
+
+#[derive(Debug, Default, PartialEq, Serialize)]
+pub struct Former {
+    pub name: String,
+    pub address: String,
+    /// Its `"ssh"`, or empty.
+    pub login: String,
+    /// Its machine or its address goes on under a name of the file, so there is nothing to stop or to keep out.
+    pub is_replaced: bool,
+}
+
+/// A file without `nodes` retires no server.
+pub fn former(request: &Request) -> Result<Vec<Former>, String> {
+    let file = file_of(request);
+    let nodes = &file["nodes"];
+    if members(nodes).next().is_none() {
+        return Ok(Vec::new());
+    }
+    for server in &request.servers {
+        refuse_stranger(server, request, nodes)?;
+        refuse_other_sites(server, nodes)?;
+    }
+
+    let mut found = BTreeMap::new();
+    for server in &request.servers {
+        for (name, entry) in members(&server.facts.settings()["nodes"]) {
+            let login = entry["ssh"].as_str().unwrap_or_default().into();
+            found.insert(
+                name.to_owned(),
+                Former { address: first_address(entry), login, ..Former::default() },
+            );
+        }
+    }
+    for member in request.servers.iter().flat_map(|server| &server.facts.members) {
+        // With "join", a file need not list all members. Serf agents have no version. A running member that no file here has
+        // listed may be a new server, whose file has not arrived yet.
+        let should_be_listed = file["join"].is_null() && member.version.is_some();
+        if found.contains_key(&member.name)
+            || (should_be_listed && (request.options.is_for_all || !is_running(member)))
+        {
+            let entry = found.entry(member.name.clone()).or_default();
+            if entry.address.is_empty() {
+                entry.address =
+                    member.address.rsplit_once(':').unwrap_or_default().0.trim_matches(['[', ']']).into();
+            }
+        }
+    }
+
+    found.retain(|name, _| nodes[name].is_null());
+    let with_name = |(name, entry): (String, Former)| {
+        let is_reused =
+            members(nodes).any(|(_, new)| !entry.address.is_empty() && first_address(new) == entry.address);
+        let is_renamed = request.servers.iter().any(|server| server.facts.is_called(&name));
+        Former { name, is_replaced: is_reused || is_renamed, ..entry }
+    };
+    Ok(found.into_iter().map(with_name).collect())
+}
+
+/// The servers that were retired while their picored could not be stopped. They stay out until they are in `nodes` again.
+pub fn kept_out(request: &Request, former: &[Former]) -> Vec<String> {
+    let file = file_of(request);
+    let installed = request.servers.iter().map(|server| server.facts.settings());
+
+    let mut names = BTreeSet::new();
+    for settings in installed.chain([file.clone()]) {
+        let retired = settings["safety"]["retired"].as_array().into_iter().flatten();
+        names.extend(retired.filter_map(Value::as_str).map(String::from));
+    }
+    names.extend(former.iter().filter(|one| may_go_on(one, request)).map(|one| one.name.clone()));
+    names.into_iter().filter(|name| file["nodes"][name].is_null()).collect()
+}
+
+/// Whether its picored may run on, or return, after this run.
+pub fn may_go_on(former: &Former, request: &Request) -> bool {
+    let is_stopped = request.leaving.iter().any(|server| server.name == former.name);
+    !former.is_replaced && !is_stopped && !request.gone.contains(&former.name)
+}
+
+fn file_of(request: &Request) -> Value {
+    let Some(server) = request.servers.first() else { return Value::Null };
+    let files =
+        server.files.iter().map(|(path, text)| (path.clone(), text.trim_start_matches('\u{feff}').into()));
+    settings_in(&files.collect())
+}
+
+fn first_address(entry: &Value) -> String {
+    entry["publish"][0].as_str().or(entry["publish"].as_str()).unwrap_or_default().into()
+}
+
+/// A server that was moved here from another cluster must not get that whole cluster retired.
+fn refuse_stranger(server: &Surveyed, request: &Request, nodes: &Value) -> Result<(), String> {
+    let Facts { members, .. } = &server.facts;
+    let running = members.iter().filter(|member| is_running(member) && !member.is_self);
+    let outside = Vec::from_iter(running.map(|member| &member.name).filter(|name| nodes[*name].is_null()));
+
+    let is_apart = |other: &Surveyed| {
+        let others = &other.facts.members;
+        !others.is_empty() && others.iter().all(|other| members.iter().all(|own| own.name != other.name))
+    };
+    if outside.is_empty() || !request.servers.iter().any(is_apart) {
+        return Ok(());
+    }
+    Err(format!("{} runs in another cluster, with {}. Retire it there first", server.name, listed(outside)))
+}
+
+/// A file that keeps none of a server's DNS names, and only some of its peers, is that of another cluster.
+fn refuse_other_sites(server: &Surveyed, nodes: &Value) -> Result<(), String> {
+    let facts = &server.facts;
+    let dns_names = |config: Option<Config>| {
+        let all = config.iter().flat_map(names::managed).map(|name| name.dns);
+        BTreeSet::from_iter(all.filter(|name| !name.is_empty()))
+    };
+    let (old, new) = (dns_names(facts.config()), dns_names(facts.parse(&server.files, &server.name)));
+
+    let installed = facts.settings();
+    let peers = facts.members.iter().filter(|member| member.version.is_some() && member.state != State::Left);
+    let mut missing = BTreeSet::from_iter(peers.map(|member| member.name.clone()));
+    missing.extend(members(&installed["nodes"]).map(|(name, _)| name.to_owned()));
+    missing.retain(|name| nodes[name].is_null() && !facts.is_called(name));
+
+    match old.first() {
+        Some(name) if old.is_disjoint(&new) && !missing.is_empty() => Err(format!(
+            "{} belongs to another cluster, which has {} and serves {name}. Retire it there first, or run `picored \
+             uninstall --leave --purge` on it. To change both the servers and all sites of one cluster, take two steps",
+            server.name,
+            listed(&missing)
+        )),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,89 @@
+//! The second phase: turns the file and the facts into steps, or into a refusal. It does no I/O.
+
+pub mod admission;
+pub mod changes;
+mod departures;
+pub mod json_edit;
+pub mod members;
+pub mod names;
+mod request;
+pub mod second_site;
+#[cfg(test)]
+mod tests;
+pub mod work;
+
+use serde::Serialize;
+
+use super::facts::{CONFIG, last_release};
+use crate::config::Config;
+use crate::encoding::json;
+use crate::tools::web::includes::Files;
+use json_edit::{member, with_member};
+use members::Former;
+pub use request::{Options, Request, Surveyed};
+use work::Work;
+
+#[derive(Serialize)]
+pub struct Plan {
+    pub former: Vec<Former>,
+    /// The value of `safety.retired`.
+    pub kept_out: Vec<String>,
+    /// What becomes of the sites and their DNS names, for the operator.
+    pub sites: Vec<String>,
+    /// In the order of the request's servers, and then of those that leave.
+    pub work: Vec<Work>,
+}
+
+pub fn make(request: &Request) -> Result<Plan, String> {
+    let former = members::former(request)?;
+    let kept_out = members::kept_out(request, &former);
+    let release = request.servers.iter().map(|server| last_release(&server.facts.members)).max().unwrap_or(0);
+
+    let (mut work, mut configs) = (Vec::new(), Vec::new());
+    for server in &request.servers {
+        let files = copy_for(server, &kept_out)?;
+        let config = parse(server, &files)?;
+        work.push(Work::of(server, files, &config, &request.options, release));
+        configs.push(config);
+    }
+    work.extend(request.leaving.iter().map(Work::of_leaving));
+
+    let new = configs.first().ok_or("there is no server to set up")?;
+    let old = Vec::from_iter(request.surveyed().map(|server| server.facts.config()));
+    let mut sites = names::changes(&Vec::from_iter(old.iter().flatten()), new);
+
+    let found = departures::find(request, &old, new, &former)?;
+    sites.extend(found.lines);
+    for (work, runs) in work.iter_mut().zip(found.runs) {
+        work.last_runs = runs;
+    }
+    Ok(Plan { former, kept_out, sites, work })
+}
+
+/// The operator's files with what he need not write: the further sites, the retired servers, and this one's name.
+fn copy_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
+    let mut files = server.files.clone();
+    for text in files.values_mut() {
+        *text = text.trim_start_matches('\u{feff}').into();
+    }
+    let text = files.entry(CONFIG.into()).or_default();
+    *text = second_site::with_templates(text)?;
+
+    let safety = member(text, "safety").unwrap_or("{}");
+    let mut written: Vec<String> = json::read(member(safety, "retired").unwrap_or("[]")).unwrap_or_default();
+    written.sort();
+    if written != kept_out {
+        *text = with_member(text, "safety", &with_member(safety, "retired", &json::text(&kept_out)));
+    }
+
+    let node = member(text, "node").and_then(|node| json::read::<String>(node).ok());
+    if *node.as_ref().unwrap_or(&server.facts.host_name) != server.name {
+        *text = with_member(text, "node", &json::text(&server.name));
+    }
+    Ok(files)
+}
+
+fn parse(server: &Surveyed, files: &Files) -> Result<Config, String> {
+    let config = server.facts.parse(files, &server.name);
+    config.ok_or_else(|| format!("the file is not valid for {}; see `picored check-config`", server.name))
+}

@@ -1,0 +1,85 @@
+//! The sites and DNS names that come or go with the new file.
+
+use std::collections::BTreeSet;
+
+use crate::config::Config;
+use crate::delivery::Mode;
+use crate::text::alike;
+use crate::tools::lookup;
+use crate::tools::setup::facts::{ManagedName, listed};
+
+/// Two are the same if their texts are, which stay the same when a site is renamed.
+pub fn managed(config: &Config) -> Vec<ManagedName> {
+    let mut all: Vec<ManagedName> = Vec::new();
+    for handler in config.agent.handlers.iter().filter(|one| one.mode == Mode::Sync && one.place.is_one()) {
+        let mut dns_names = Vec::from_iter(lookup::variable(handler, "DNS_NAME").split_ascii_whitespace());
+        dns_names.extend(dns_names.is_empty().then_some(""));
+
+        for app in apps(config).into_iter().filter(|app| handler.has_app(app)) {
+            for dns in &dns_names {
+                let dns = dns.trim_end_matches('.').to_ascii_lowercase();
+                let name = ManagedName { app: app.into(), handler: handler.name.to_string(), dns };
+                if find(&all, &name.to_string()).is_none() {
+                    all.push(name);
+                }
+            }
+        }
+    }
+    all
+}
+
+pub fn find<'a>(names: &'a [ManagedName], text: &str) -> Option<&'a ManagedName> {
+    names.iter().find(|name| name.to_string() == text)
+}
+
+/// The addresses in `nodes`: all, or those that serve one app.
+pub fn addresses(config: &Config, app: Option<&str>) -> BTreeSet<String> {
+    let served = config.servers.iter().flat_map(|server| &server.apps);
+    let of_app = served.filter(|(name, _)| app.is_none_or(|app| **name == *app)).flat_map(|(_, addrs)| addrs);
+    let others = config.servers.iter().filter(|_| app.is_none()).flat_map(|server| &server.addrs);
+    of_app.chain(others).map(ToString::to_string).collect()
+}
+
+/// The plan's lines about sites, and about the names that come. `old` has each server's file.
+pub fn changes(old: &[&Config], new: &Config) -> Vec<String> {
+    let (before, after) = (BTreeSet::from_iter(old.iter().flat_map(|config| apps(config))), apps(new));
+    let added = after.iter().filter(|app| !before.contains(*app)).map(|app| format!("add the site {app}"));
+    let removed =
+        before.iter().filter(|app| !after.contains(app)).map(|app| format!("remove the site {app}"));
+    let mut lines = Vec::from_iter(added.chain(removed));
+
+    let earlier = Vec::from_iter(old.iter().flat_map(|config| managed(config)));
+    let mut coming = Vec::new();
+    for name in managed(new) {
+        let text = name.to_string();
+        match find(&earlier, &text) {
+            Some(old) if old.app == name.app => {}
+            Some(old) => lines.push(format!(
+                "{text} keeps its failover, and moves from the site {} to {}",
+                old.app, name.app
+            )),
+            None => alike::add(&mut coming, &servers_of(new, &name.app), &text, ""),
+        }
+    }
+    lines
+        .extend(coming.iter().map(|group| format!("{} will point to {}", group.names.join(", "), group.key)));
+    lines
+}
+
+fn apps(config: &Config) -> Vec<&str> {
+    config.agent.apps.iter().map(|app| &*app.check.name).collect()
+}
+
+fn servers_of(config: &Config, app: &str) -> String {
+    let found = config.agent.apps.iter().find(|one| *one.check.name == *app);
+    let mut text = match found.and_then(|app| app.policy.backup.as_ref()) {
+        Some(backup) => format!("at most {} of the healthy servers", backup.publish_max),
+        None => "the healthy servers".into(),
+    };
+
+    let addresses = addresses(config, Some(app));
+    if !addresses.is_empty() {
+        text += &format!(" among {}", listed(&addresses));
+    }
+    text
+}

@@ -1,0 +1,80 @@
+//! Fetches the home pages by which a new server is judged: its own, and those of the live servers.
+
+use std::net::TcpStream;
+
+use super::facts::CONFIG;
+use super::plan::admission::Visit;
+use crate::config::{Config, Server};
+use crate::driver::disk::files;
+use crate::encoding::json::objects;
+use crate::limits::PING_TIME_MAX;
+use crate::tools::lookup::{self, Client};
+use crate::tools::release::visit::home_page::{Grade, HomePage};
+use crate::tools::release::visit::site::{OTHERS_MAX, Site};
+
+objects! {
+    pub struct Apps {
+        /// Those that are new on any server, and those that are new on this one.
+        pub all: Vec<String>,
+        pub own: Vec<String>,
+    }
+}
+
+/// It uses the staged file.
+pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
+    let (config, _) = files::load_staged(format!("{CONFIG}.new").as_ref()).map_err(|error| error.text(""))?;
+    let mut client = Client::default();
+
+    let mut visits = Vec::new();
+    for app in config.agent.apps.iter().filter(|app| apps.all.iter().any(|name| **name == *app.check.name)) {
+        let Some(site) = Site::of(&config, app) else { continue };
+        let mut visit =
+            Visit { app: app.check.name.to_string(), own: HomePage::visit(&site), ..Visit::default() };
+
+        if apps.own.contains(&visit.app) {
+            let live = live_servers(&config, &visit.app, &mut client);
+            visit.is_published = live.is_none();
+            for server in live.unwrap_or_default() {
+                visit
+                    .live
+                    .extend(site.on(server).map(|there| (server.name.to_string(), HomePage::visit(&there))));
+            }
+        }
+        // The first visit may have met an application that was still starting.
+        if visit.own.grade != Grade::Page {
+            visit.own = HomePage::visit(&site);
+        }
+        visits.push(visit);
+    }
+    Ok(visits)
+}
+
+/// The other servers that DNS has, or `None` if it has this one. If it shows none, as behind a proxy, those whose picored
+/// answers count.
+fn live_servers<'a>(config: &'a Config, app: &str, client: &mut Client) -> Option<Vec<&'a Server>> {
+    let managed = lookup::managed(config).into_iter().find(|managed| managed.handler.has_app(app));
+    let answer = managed.and_then(|managed| client.look_up(&managed)).unwrap_or_default();
+    let is_in_dns = |server: &&Server| server.addresses(app).iter().any(|&addr| answer.has(addr));
+    let is_other = |server: &&Server| *server.name != *config.agent.membership.node;
+
+    let published = Vec::from_iter(config.servers.iter().filter(is_in_dns));
+    if !published.iter().all(is_other) {
+        return None;
+    }
+    if !published.is_empty() {
+        return Some(published.into_iter().take(OTHERS_MAX).collect());
+    }
+    Some(
+        config
+            .servers
+            .iter()
+            .filter(is_other)
+            .take(OTHERS_MAX)
+            .filter(|server| runs_picored(server))
+            .collect(),
+    )
+}
+
+fn runs_picored(server: &Server) -> bool {
+    server.gossip.is_some_and(|addr| TcpStream::connect_timeout(&addr, PING_TIME_MAX).is_ok())
+}
