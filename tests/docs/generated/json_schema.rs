@@ -52,7 +52,7 @@ fn of_type(key: &Entry, of: &Type, durations: &mut Durations) -> Value {
             durations.insert(range, settings::ends(of));
             json!({ "$ref": format!("#/$defs/duration_{}", settings::ends(of).join("_")) })
         }
-        Type::Number { .. } => integer,
+        Type::Number { .. } => json!({ "anyOf": [integer, string(&patterns::count(range.min, range.max))] }),
         Type::NumberOrPercentage { .. } => json!({ "anyOf": [integer, string(&patterns::percent())] }),
         Type::Size { .. } => json!({ "anyOf": [integer, string(&patterns::size(range.min, range.max))] }),
         Type::Text { format, .. } => limited(string(&patterns::of(format)), "Length", &range),

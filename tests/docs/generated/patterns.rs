@@ -36,6 +36,11 @@ pub fn of(format: Format) -> String {
     }
 }
 
+/// A whole number in quotes.
+pub fn count(from: u64, to: u64) -> String {
+    format!(r"^{}(?:\.0)?$", range(from, to))
+}
+
 /// One of the whole numbers from `from` to `to`, without leading zeros.
 fn range(from: u64, to: u64) -> String {
     let (mut parts, mut at) = (Vec::new(), from);
