@@ -160,16 +160,17 @@ impl Wanted {
 }
 
 impl Ttl {
-    /// A proxied record can have no other.
     pub fn keeps(&self, record: &Record) -> bool {
-        record.is_proxied || record.ttl.is_some_and(|ttl| self.kept.contains(&ttl))
+        record.ttl.is_some_and(|ttl| self.kept.contains(&ttl))
     }
 }
 
 impl Change {
     fn of(set: Set, records: &[Record], wanted: &Wanted) -> Self {
         let current: Vec<Record> = records.iter().filter(|record| record.is_in(&set)).cloned().collect();
-        let has_wrong_ttl = !current.iter().all(|record| wanted.ttl.keeps(record));
+        // Visitors of a proxied name get the proxy's TTL.
+        let is_proxied = records.iter().any(|record| record.name == set.name && record.is_proxied);
+        let has_wrong_ttl = !is_proxied && !current.iter().all(|record| wanted.ttl.keeps(record));
         Self {
             wanted: wanted.of_family(set.family),
             new_ttl: has_wrong_ttl.then_some(wanted.ttl.secs),
@@ -208,7 +209,7 @@ impl Plan {
             for record in &change.current {
                 if !change.stays(record) {
                     removals.push(RecordStep::Remove(record.clone()));
-                } else if !ttl.keeps(record) {
+                } else if change.new_ttl.is_some() && !ttl.keeps(record) {
                     ttls.push(RecordStep::SetTtl(record.clone(), ttl.secs));
                 }
             }

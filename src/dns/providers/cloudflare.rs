@@ -255,10 +255,8 @@ impl Cloudflare<'_> {
         }
     }
 
-    /// A record of a proxied name stays as it is, because this run may have proxied it.
     fn set_ttl(&self, update: &Update<'_>, record: &Record, ttl: u32) -> Result<()> {
-        let is_proxied = addresses_of(&record.name, &update.first).any(|other| other.is_proxied);
-        let Some(content) = record.address().filter(|_| !is_proxied) else { return Ok(()) };
+        let Some(content) = record.address() else { return Ok(()) };
 
         let kind = Family::of(content).as_str();
         let path = format!("{}/{}", records_path(update.zone), record.id);
