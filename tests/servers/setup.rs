@@ -128,7 +128,8 @@ fn it_joins_the_retired_ones_of_the_file(operator: &Operator) {
 
 fn a_new_webhook_is_tested(operator: &Operator) {
     let [fra1, dns] = ["fra1", "dns"].map(|name| operator.net.at(name));
-    let chat = "events { } http { server { listen 8082; access_log /run/chat; return 204; } }";
+    let chat =
+        "events { } error_log /dev/null; http { server { listen 8082; access_log /run/chat; return 204; } }";
     dns.write("/etc/nginx/nginx.conf", chat);
     dns.run("mkdir -p /var/log/nginx /var/lib/nginx; nginx");
     fra1.run("umount $(command -v curl) || true");

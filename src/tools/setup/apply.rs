@@ -7,7 +7,7 @@ use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde::Serialize;
@@ -193,7 +193,7 @@ fn write_note(path: &str, entries: &[impl Serialize]) -> Result<(), String> {
 
 /// It replaces the file, because the undo keeps a link to the old one.
 fn write_private(path: &Path, text: &str, owner: Option<(u32, u32)>) -> Result<(), String> {
-    let part = path.with_added_extension("part");
+    let part = PathBuf::from(format!("{}.part", path.display()));
     let write = || -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?;
         let _ = fs::remove_file(&part);

@@ -35,7 +35,10 @@ pub fn run(step: &str) -> Result<String, String> {
         "judge" => serve(|trial| Ok(admission::judge(trial))),
 
         "note" => serve(|work| apply::note(&work)),
-        "number-release" => serve(|work| Ok(apply::number_release(&work))),
+        "number-release" => serve(|work| {
+            apply::number_release(&work);
+            Ok(())
+        }),
         "finish-names" => serve(|work| apply::finish_names(&work)),
         "test-alerts" => serve(|work| apply::test_alerts(&work)),
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directives::Directive;
 
-pub const PATH: &str = "/.well-known/acme-challenge";
+pub const CHALLENGES: &str = "/.well-known/acme-challenge";
 const NAME: &str = "acme-challenge";
 
 #[derive(Default, Serialize, Deserialize)]
@@ -39,8 +39,10 @@ impl Challenges {
         }
 
         if let Some(root) = location.children("root").first() {
-            self.folders.push([trimmed(root.word(1)), PATH].concat());
-        } else if let Some((alias, rest)) = location.children("alias").first().zip(PATH.strip_prefix(path)) {
+            self.folders.push([trimmed(root.word(1)), CHALLENGES].concat());
+        } else if let Some((alias, rest)) =
+            location.children("alias").first().zip(CHALLENGES.strip_prefix(path))
+        {
             self.folders.push([trimmed(alias.word(1)), rest].concat());
         } else {
             let answers = |name: &str| ["return", "alias"].contains(&name) || name.ends_with("_pass");
@@ -50,7 +52,7 @@ impl Challenges {
 
     fn read_apache(&mut self, line: &str) {
         match line.split_whitespace().map(trimmed).collect::<Vec<_>>()[..] {
-            ["Alias", PATH, folder] => self.folders.push(folder.into()),
+            ["Alias", CHALLENGES, folder] => self.folders.push(folder.into()),
             // These only exempt the challenges from other rules.
             ["RewriteCond" | "<Directory", ..] | [_, _, "!" | "-", ..] => {}
             _ => self.has_rules = true,

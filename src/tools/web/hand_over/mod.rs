@@ -25,7 +25,7 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
 use crate::tools::web::renewals;
-pub use challenges::PATH as CHALLENGES;
+pub use challenges::CHALLENGES;
 use plan::Plan;
 use proof::Tester;
 pub use survey::{Survey, names_of_app, survey};
