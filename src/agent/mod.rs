@@ -30,6 +30,7 @@ use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, safety};
 use decisions::rule_state::NodeRules;
 pub use history::HistoryJob;
+use inputs::admission::Admission;
 use inputs::attempts::Attempts;
 use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
@@ -183,8 +184,7 @@ pub(crate) struct Identity {
     start: u16,
     /// The last release that this server got from `scripts/deploy`, or 0.
     release: u64,
-    /// See `inputs/admission.rs`.
-    is_newcomer: bool,
+    admission: Admission,
 }
 
 impl Agent {
@@ -234,7 +234,7 @@ impl Agent {
             addresses: OwnAddresses::default(),
             start: seed.rng as u16,
             release: saved.as_ref().and_then(|saved| saved.release).unwrap_or(0),
-            is_newcomer,
+            admission: if is_newcomer { Admission::Awaited } else { Admission::Granted },
         };
         let key_source = keys::KeySource { file: config.keys_file, stored: config.membership.keys.clone() };
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);

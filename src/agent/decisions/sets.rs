@@ -87,7 +87,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
     let Evidence { now, me, membership, rules } = evidence;
     let shared = own.shared_record(delivery);
     let mut unreachable = own.observer.unreachable(membership, me, own.name());
-    unreachable.append(&mut admission::newcomers(membership, own.name()));
+    unreachable.extend(admission::newcomers(membership));
 
     Ranking {
         now,

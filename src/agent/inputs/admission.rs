@@ -6,39 +6,47 @@
 use std::rc::Rc;
 
 use crate::agent::{Agent, OwnApp};
-use crate::membership::{Member, Membership};
+use crate::membership::Membership;
 use crate::safety::outside;
+use crate::safety::ranking::Verdict;
 use crate::tags::Name;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Admission {
+    Awaited,
+    /// It is not admitted, but is the visitors' only chance, because all other servers are dead.
+    Needed,
+    Granted,
+}
 
 impl Agent {
     pub(crate) fn review_admission(&mut self) {
+        if self.identity.admission == Admission::Granted {
+            return;
+        }
+        let me = &self.identity.node;
         let is_reached = |own: &OwnApp| {
             let running = self.membership.members().filter(|member| member.state.is_running());
             let mut tags = running.filter_map(|member| member.tags().get(Name::Observer(own.name())));
-            tags.any(|tag| outside::has_answered(tag, &self.identity.node))
+            tags.any(|tag| outside::has_answered(tag, me))
         };
         // An app that is down is not probed, and the others have the same firewall.
         let mut observed =
             self.apps.iter().filter(|own| own.policy.outside.is_some() && own.app.has_instance()).peekable();
+        let instances = self.decisions.iter().flat_map(|app| &app.instances);
+        let mut others = instances.filter(|other| other.node != *me).peekable();
 
-        if self.identity.is_newcomer && (observed.peek().is_none() || observed.any(is_reached)) {
-            self.identity.is_newcomer = false;
-        }
+        self.identity.admission = if observed.peek().is_none() || observed.any(is_reached) {
+            Admission::Granted
+        } else if others.peek().is_some() && others.all(|other| other.verdict() == Verdict::Dead) {
+            Admission::Needed
+        } else {
+            Admission::Awaited
+        };
     }
 }
 
-/// The servers that wait for their admission. One that is left alone with the app waits no longer, because it is the
-/// only chance for the visitors.
-pub fn newcomers(membership: &Membership, app: &str) -> Vec<Rc<str>> {
-    let knows_app =
-        |member: &Member| member.tags().has(Name::App(app)) || member.tags().has(Name::Observer(app));
-
-    let mut waiting = Vec::new();
-    for member in membership.members().filter(|member| member.tags().has(Name::Newcomer)) {
-        let mut others = membership.members().filter(|other| other.name != member.name);
-        if others.any(|other| other.state.is_running() && knows_app(other)) {
-            waiting.push(member.name.clone());
-        }
-    }
-    waiting
+/// The servers that wait for their admission.
+pub fn newcomers(membership: &Membership) -> impl Iterator<Item = Rc<str>> {
+    membership.members().filter(|member| member.tags().has(Name::Newcomer)).map(|member| member.name.clone())
 }

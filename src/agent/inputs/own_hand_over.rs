@@ -71,6 +71,11 @@ impl OwnHandOver {
         )
     }
 
+    /// It has worked, and its tests have failed for long enough to be an alarm.
+    pub fn is_lost(&self) -> bool {
+        self.loss.is_alarm == Some(true)
+    }
+
     pub fn needs_watching(&self) -> bool {
         match self.protection {
             Protection::Off => self.loss.is_present,

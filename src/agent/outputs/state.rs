@@ -8,6 +8,7 @@ use std::rc::Rc;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::agent::inputs::admission::Admission;
 use crate::agent::inputs::own_addresses::OwnAddresses;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
@@ -383,7 +384,7 @@ impl Agent {
                 .filter_map(|own| Some((own.name(), own.copy.saved(own.standing.despite_copy.is_in())?)))
                 .collect(),
             leads: self.apps.iter().filter_map(|own| Some((own.name(), own.copy.known_lead?))).collect(),
-            is_newcomer: self.identity.is_newcomer,
+            is_newcomer: self.identity.admission != Admission::Granted,
             started_apps: Some(started).filter(|apps| is_restarting || !apps.is_empty()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

@@ -2,6 +2,7 @@
 
 use core::net::IpAddr;
 
+use crate::agent::inputs::admission::Admission;
 use crate::agent::operator::overrides::{Override, Overrides};
 use crate::agent::outputs::{fingerprint, turn_tag};
 use crate::agent::{AppConfig, Identity, OwnApp, VERSION};
@@ -82,7 +83,8 @@ pub fn own(
     let is_public = |address: &Address| !view::is_private(address.addr);
     let sees_public = |own: &OwnApp| own.published(delivery).is_some_and(|set| set.iter().any(is_public));
     let gossip = identity.advertise.ip();
-    let mut hints = Vec::from_iter(identity.is_newcomer.then(|| Name::Newcomer.with("1")));
+    let mut hints =
+        Vec::from_iter((identity.admission == Admission::Awaited).then(|| Name::Newcomer.with("1")));
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         hints.push(Name::Publish.with(view::UNSET));
     }

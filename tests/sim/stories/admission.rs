@@ -62,14 +62,22 @@ fn a_blocked_one_is_never_published_until_its_port_opens_even_after_a_restart() 
 }
 
 #[test]
-fn a_new_server_that_is_left_alone_takes_over() {
+fn a_blocked_one_replaces_no_server_that_still_serves_but_is_better_than_a_dead_one() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed, 2);
         world.block_apps("n1");
         world.start_all();
         world.run_for(mins(5));
+        world.crash("n2", Down::Process);
+        assert_eq!(world.run_until(mins(20), |world| world.records("web") != ["n2"]), None);
+
+        world.start("n2");
+        world.run_for(mins(5));
         world.crash("n2", Down::Machine);
-        world.expect_within(mins(3), "it takes over", |world| world.records("web") == ["n1"]);
+        world.expect_within(mins(3), "it takes over", |world| has_published(world));
+
+        world.start("n2");
+        world.expect_within(mins(5), "it gives way", |world| world.records("web") == ["n2"]);
     });
 }
 

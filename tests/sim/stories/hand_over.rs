@@ -168,6 +168,7 @@ fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
         for (is_broken, expected) in [(true, 1), (false, 2)] {
             world.node_mut("n1").has_broken_line = is_broken;
             world.run_for(mins(14));
+            assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["code"], u8::from(is_broken));
             assert_eq!(mails(&world), expected, "{}", crate::judges::mailbox::list(&world.outside.mails));
         }
     });
@@ -185,7 +186,7 @@ fn a_published_server_without_the_relay_is_a_warning_and_one_alarm_of_each_serve
             world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("fail to renew on n1")
         };
 
-        world.ask(1, r#"{"cmd":"maint","to":"on"}"#);
+        world.maint("n2", "n2", "web", true);
         world.run_for(mins(1));
         world.node_mut("n2").lacks_relay = true;
         world.run_for(mins(14));
@@ -194,7 +195,7 @@ fn a_published_server_without_the_relay_is_a_warning_and_one_alarm_of_each_serve
             "the CA does not ask a server that is out of DNS"
         );
 
-        world.ask(1, r#"{"cmd":"maint","to":"off"}"#);
+        world.maint("n2", "n2", "web", false);
         world.run_for(mins(30));
         assert!(words(&world, true) == 3 && warns(&mut world));
 

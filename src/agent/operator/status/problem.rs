@@ -156,7 +156,8 @@ impl fmt::Display for Problem<'_> {
             }
             Self::Newcomer { node } => write!(
                 f,
-                "{node} is new, and stays out of DNS until another server reaches its web port; check its firewall"
+                "{node} is new, and stays out of DNS until another server reaches its web port; check its firewall, or set \
+                 \"outside\" to \"off\""
             ),
             Self::Renewal { node, cause } => {
                 write!(f, "certificates would fail to renew on {node}: {}", renewals::explain(cause))

@@ -245,6 +245,11 @@ impl<'a> View<'a> {
     fn faults(&'a self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
         let (app, overall) = (&*decision.name, &decision.overall);
         let reports = Reports::read(app, own.policy.outside, self.membership.members());
+        if own.hand_over.is_lost() {
+            problems.push(Problem::Logged(format!(
+                "{app}: the hand-over no longer works here; run `picored doctor`"
+            )));
+        }
         if own.awaits_checks() && own.app.has_just_failed() {
             problems.push(Problem::NotStarted { app, checks: own.summary(self.now) });
         }
