@@ -57,6 +57,13 @@ fn a_forgotten_server_shows_and_an_old_folder_undoes_nothing() {
     assert!(said.contains("picored install --go-back picored-setup"), "{said}");
     par1.run(&format!("{from_folder} --go-back"));
 
+    // No tag shows this edit. The folder for the other server has an edit of its own by now.
+    fra1.run(r#"cd; sed -i '1s/{/{"forget_after":"99h",/' picored-current/picored.json"#);
+    let said =
+        fra1.run(r#"cd; sed -i '1s/{/{"forget_after":"48h",/' /etc/picored.json; picored install --yes"#);
+    assert!(said.contains("install the same change on par1") && said.contains("never installed"), "{said}");
+    fra1.run("cd; grep 99h picored-current/picored.json && rm -r picored-current && picored install --yes --go-back picored-setup");
+
     // No tag shows a secret, so the other server is named in any case.
     let said = fra1.run(&format!("echo A=1 >>~/picored-setup/dns.env; {from_folder}"));
     assert!(said.contains("install the same change on par1"), "{said}");

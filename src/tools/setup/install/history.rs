@@ -16,6 +16,8 @@ use crate::encoding::json::{self, members};
 use crate::text::alike;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::changes;
+use crate::tools::setup::survey::read_text;
+use crate::tools::web::includes::Files;
 
 const PATH: &str = "/etc/picored/.deployed/history";
 const VERSIONS_MAX: usize = 100;
@@ -51,6 +53,19 @@ impl History {
         Some(format!("put an earlier secret back into {path}"))
     }
 
+    /// Whether this text of the file at `path` has been live here.
+    pub fn has(&self, path: &str, text: &str) -> bool {
+        self.versions.iter().any(|(known, version)| known == path && *version == version_of(path, text))
+    }
+
+    /// Whether the live files were edited since the last install.
+    pub fn is_behind(&self, live: &Files) -> bool {
+        live.iter().any(|(path, text)| {
+            let last = self.versions.iter().rfind(|(known, _)| known == path);
+            last.is_some_and(|(_, version)| *version != version_of(path, text))
+        })
+    }
+
     /// An edited copy is old if an earlier version is closer to it than the live one. That test is skipped for the copy that
     /// the live settings came from, because there it would refuse to replace a server that was just added.
     fn is_old(&self, source: &Path, live: &Version, new: &Version) -> bool {
@@ -70,7 +85,11 @@ impl History {
         }
 
         let settings = replaced.is_object().then(|| of_settings(replaced)).into_iter().chain([live]);
-        let secrets = secrets(wanted).map(|(path, text)| (path.clone(), of_text(text)));
+        let kept = wanted
+            .kept_secrets
+            .iter()
+            .filter_map(|path| Some((path.clone(), of_text(&read_text(path.as_ref()).ok()?))));
+        let secrets = secrets(wanted).map(|(path, text)| (path.clone(), of_text(text))).chain(kept);
         for entry in settings.map(|version| (CONFIG.to_owned(), version)).chain(secrets) {
             self.versions.retain(|earlier| *earlier != entry);
             self.versions.push(entry);
@@ -91,6 +110,13 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_default()
 }
 
+fn version_of(path: &str, text: &str) -> Version {
+    match json::read(text) {
+        Ok(settings) if path == CONFIG => of_settings(&settings),
+        _ => of_text(text),
+    }
+}
+
 fn of_text(text: &str) -> Version {
     [Fnv::start().write(text.as_bytes()).hash()].into()
 }
@@ -102,9 +128,10 @@ fn of_settings(settings: &Value) -> Version {
 }
 
 fn add_hashes(path: &str, value: &Value, version: &mut Version) {
+    // With its name, a new setting is as far away as another value.
+    version.extend(of_text(path));
     match value {
         Value::Object(_) => {
-            version.extend(of_text(path));
             members(value).for_each(|(key, inner)| add_hashes(&format!("{path}/{key}"), inner, version));
         }
         Value::Array(items) => {
@@ -133,6 +160,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn another_value_for_a_setting_that_deploy_has_added_is_not_old() {
+        let [first, live, new] =
+            [json!({}), json!({ "fall": 4 }), json!({ "fall": 5 })].map(|file| of_settings(&file));
+        let history = History { versions: vec![(CONFIG.into(), first.clone())], source: None };
+        assert!(!history.is_old("/a".as_ref(), &live, &new) && history.is_old("/a".as_ref(), &live, &first));
+    }
 
     #[test]
     fn a_copy_is_old_if_it_comes_from_an_earlier_version() {

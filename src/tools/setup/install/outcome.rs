@@ -25,12 +25,15 @@ const SHORT_PATIENCE: Duration = Duration::from_secs(20);
 /// For a quorum, the first checks and two probes.
 const ADMISSION_PATIENCE: Duration = Duration::from_secs(45);
 
-/// Returns once the servers whose picored has `answered` are members.
-pub fn join(server: &mut Server, former: &[Former], answered: &[String]) -> Result<(), String> {
+/// The daemon refuses that for a member that still runs.
+pub fn forget(server: &mut Server, former: &[Former]) {
     for Former { name, .. } in former {
         let _ = server.shell.call(&["ask", "forget", name]);
     }
+}
 
+/// Returns once the servers whose picored has `answered` are members.
+pub fn join(answered: &[String]) -> Result<(), String> {
     retry(SHORT_PATIENCE, || {
         status()?;
         let peers = daemon::peers();

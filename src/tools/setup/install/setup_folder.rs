@@ -6,12 +6,14 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use super::history::History;
 use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
 use crate::driver::disk::files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init;
+use crate::tools::setup::survey::read_text;
 use crate::tools::web::includes::Files;
 
 pub const FOLDER: &str = "picored-setup";
@@ -75,6 +77,7 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
     // It may be the folder that was just installed, with other servers' secrets and the operator's notes.
     let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
     if !is_source {
+        refuse_to_lose_an_edit(&contents)?;
         let earlier = remembered()
             .into_iter()
             .filter(|copy| copy.parent() == std::path::absolute(EXPORT).ok().as_deref());
@@ -88,6 +91,20 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
         "The folder {EXPORT} has this server's file and secrets. Delete it once all servers have them."
     ));
     Ok(EXPORT)
+}
+
+fn refuse_to_lose_an_edit(contents: &Files) -> Result<(), String> {
+    let history = History::read();
+    for (path, new) in contents {
+        let copy = copy_of(path, EXPORT.as_ref());
+        if read_text(&copy).is_ok_and(|text| text != *new && !history.has(path, &text)) {
+            return Err(format!(
+                "{} has an edit that was never installed here, so that folder stays as it is.",
+                copy.display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Notes the copies of the `installed` files for `uninstall --purge`, if picored has written their folder here or elsewhere.

@@ -95,7 +95,8 @@ impl<'a> Install<'a> {
         if !options.goes_back {
             refuse_old_file(&wanted, &server)?;
         }
-        let is_change = server.facts.status.is_some() && wanted.is_change(&server.facts);
+        let is_change = server.facts.status.is_some()
+            && (wanted.is_change(&server.facts) || History::read().is_behind(&server.facts.files));
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
@@ -272,8 +273,13 @@ impl<'a> Install<'a> {
     }
 
     fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
+        outcome::forget(&mut self.server, &self.plan.former);
+        let joined = outcome::join(&findings.running_peers());
+        // A server that still has the old file may have told this one of a dead member.
+        let again = request(&mut self.server, &self.wanted, plan::Options::default())?;
+        outcome::forget(&mut self.server, &plan::members::former(&again)?);
+
         let config = &self.wanted.config;
-        let joined = outcome::join(&mut self.server, &self.plan.former, &findings.running_peers());
         apply::number_release(&self.work);
         let mut result =
             joined.and(report(apply::finish_names(&self.work))).and(report(apply::test_alerts(&self.work)));
@@ -353,14 +359,18 @@ impl<'a> Install<'a> {
     }
 }
 
-fn make_plan(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<(Plan, Work), String> {
+fn request(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<Request, String> {
     let facts = server.survey_for(&wanted.files)?;
     let own =
         Surveyed { name: wanted.node.clone(), files: wanted.files.clone(), facts, digest: String::new() };
-    let mut request = Request { servers: vec![own], options, ..Request::default() };
+    Ok(Request { servers: vec![own], options, ..Request::default() })
+}
 
+fn make_plan(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<(Plan, Work), String> {
+    let mut request = request(server, wanted, options)?;
     let mut plan = plan::make(&request)?;
     server.facts = request.servers.remove(0).facts;
+
     let mut work = plan.work.remove(0);
     work.obstacle.take().map_or(Ok((plan, work)), Err)
 }

@@ -13,6 +13,11 @@ const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's
 const CLOSED_TO_ALL: &str = "no server reaches another's web port. That is fine if the firewalls admit only a CDN, but \
                              a server then leaves DNS while its picored is down.";
 
+const ALONE: &str =
+    "it is unknown whether visitors reach this server's web port, because no other server can test that";
+const TRY_IT: &str =
+    "Before you go live, fetch the site from this address on your own machine, with `curl --resolve`.";
+
 objects! {
     pub struct Trial {
         pub servers: Vec<Tested>,
@@ -48,10 +53,14 @@ objects! {
 pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     let unproven = Vec::from_iter(servers.iter().map(|server| lacks_probe(server, &servers)));
     let pages = Vec::from_iter(servers.iter().map(|server| of_pages(server, &servers)));
+    let is_alone = matches!(&servers[..], [only] if probes(only).next().is_none());
     judge_ports(&mut servers);
 
     for ((server, is_unproven), pages) in servers.iter_mut().zip(unproven).zip(pages) {
         server.awaits_admission = is_unproven;
+        if is_alone && server.must_answer && server.visits.iter().any(|visit| !visit.is_published) {
+            server.findings.push(Finding::new(Verdict::Note, Test::Newcomer, "", ALONE, TRY_IT));
+        }
         server.findings.extend(pages.into_iter().filter(|_| !admits_any_page));
         server.visits.clear();
     }

@@ -7,9 +7,12 @@ use serde_json::Value;
 
 use super::names;
 use super::request::{Request, Surveyed};
+use crate::check::AppState;
 use crate::config::Config;
+use crate::control::Instance;
 use crate::encoding::json::members;
 use crate::membership::State;
+use crate::safety::ranking::Verdict;
 use crate::tools::setup::facts::{Facts, is_running, listed, settings_in};
 
 #[derive(Debug, Default, PartialEq, Serialize)]
@@ -81,6 +84,37 @@ pub fn kept_out(request: &Request, former: &[Former]) -> Vec<String> {
     }
     names.extend(former.iter().filter(|one| may_go_on(one, request)).map(|one| one.name.clone()));
     names.into_iter().filter(|name| file["nodes"][name].is_null()).collect()
+}
+
+/// A site must not lose the only server that works. A server that is new to the site has its tests instead.
+pub fn refuse_last_server(request: &Request, new: &Config, former: &[Former]) -> Result<(), String> {
+    let works = |one: &&Instance| {
+        one.member == State::Alive && one.state == AppState::Up && one.verdict != Verdict::Unreachable
+    };
+    let leaves = |one: &&Instance| former.iter().any(|it| it.name == one.node && !it.is_replaced);
+    let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
+
+    for app in apps {
+        let serves = |name: &str| {
+            new.servers.iter().any(|it| *it.name == *name && !it.addresses(&app.name).is_empty())
+        };
+        let is_new = |server: &Surveyed| {
+            let is_known =
+                server.facts.status.is_some() && app.instances.iter().any(|one| one.node == server.name);
+            serves(&server.name) && !is_known
+        };
+        let stays = new.servers.iter().any(|server| serves(&server.name));
+
+        let mut working = app.instances.iter().filter(works).peekable();
+        let Some(last) = working.peek().map(|one| &one.node) else { continue };
+        if stays && working.all(|one| leaves(&one)) && !request.servers.iter().any(is_new) {
+            return Err(format!(
+                "{last} leaves the file, but no server that stays has a working {}. Repair or add one first; see `picored why`",
+                app.name
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Whether its picored may run on, or return, after this run.

@@ -49,6 +49,7 @@ pub fn make(request: &Request) -> Result<Plan, String> {
     work.extend(request.leaving.iter().map(Work::of_leaving));
 
     let new = configs.first().ok_or("there is no server to set up")?;
+    members::refuse_last_server(request, new, &former)?;
     let old = Vec::from_iter(request.surveyed().map(|server| server.facts.config()));
     let mut sites = names::changes(&Vec::from_iter(old.iter().flatten()), new);
 

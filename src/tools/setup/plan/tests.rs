@@ -112,6 +112,26 @@ fn a_server_that_is_not_stopped_is_kept_out_until_it_is_in_the_file_again() {
 }
 
 #[test]
+fn the_only_server_that_works_is_not_retired_unless_a_new_one_comes() {
+    for (state, verdict, is_refused) in
+        [("down", "down", true), ("up", "unreachable", true), ("up", "well", false)]
+    {
+        let mut server = running("a", &file("ab", "www"), "ab");
+        server["status"]["apps"][0]["instances"] = json!([
+            { "node": "a", "member": "alive", "state": state, "verdict": verdict },
+            { "node": "b", "member": "alive", "state": "up", "verdict": "well" },
+        ]);
+
+        let refusal = make(&request(&file("ac", "www"), core::slice::from_ref(&server))).err();
+        assert_eq!(
+            refusal.is_some_and(|text| text.starts_with("b leaves the file, but no server")),
+            is_refused
+        );
+        assert!(make(&request(&file("ac", "www"), &[server, fresh("c")])).is_ok());
+    }
+}
+
+#[test]
 fn only_a_difference_is_work() {
     let (installed, servers) = (file("a", "www"), [running("a", &file("a", "www"), "a")]);
     let same = &plan(&installed, &servers).work[0];
@@ -276,6 +296,12 @@ fn a_new_server_that_no_other_has_probed_waits_for_its_admission() {
     assert!(awaits(vec![joins(prober('c', "", "c"))]));
     assert!(!awaits(vec![joins(prober('c', "", "c")), prober('a', "", "c")]));
     assert!(!awaits(vec![joins(prober('c', "ab", "c"))]) && !awaits(vec![prober('c', "", "c")]));
+}
+
+#[test]
+fn the_port_of_a_lone_server_is_unknown_unless_visitors_get_it_already() {
+    let alone = |is_published| json!({ "must_answer": true, "visits": [{ "is_published": is_published }] });
+    assert_eq!([verdicts(vec![alone(false)]), verdicts(vec![alone(true)])], ["n", "-"]);
 }
 
 #[test]

@@ -96,8 +96,11 @@ impl<'a> Tester<'a> {
                 Finding::NoLine => {
                     let flaws = self.web_servers.flaws(self.plan, name);
                     has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
-                    proof.lacks_line = true;
-                    proof.faults.push(format!("picored's line is not in effect for {name}"));
+                    // The web server refuses the test itself then.
+                    if !flaws.contains(&Flaw::ClientCertificates) {
+                        proof.lacks_line = true;
+                        proof.faults.push(format!("picored's line is not in effect for {name}"));
+                    }
                     proof.faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
                 }
                 Finding::Line { mut faults, open, lacks_pools, .. } => {
