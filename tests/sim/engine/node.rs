@@ -194,6 +194,8 @@ pub struct Node {
     pub has_broken_line: bool,
     /// Its web server does not pass the CA's requests on.
     pub lacks_relay: bool,
+    /// The set-up has marked it for the admission rule.
+    pub is_new: bool,
     /// When its own `settings` were last changed.
     pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
@@ -315,6 +317,7 @@ impl Node {
             impaired_until: None,
             has_broken_line: false,
             lacks_relay: false,
+            is_new: false,
             marks: Default::default(),
             edited_at: Instant::ZERO,
             failure_share: 0.0,

@@ -511,11 +511,18 @@ impl Case<'_> {
             && self.tried(world, addr).is_some_and(is_mute)
     }
 
-    /// The outside rule: two nodes have failed to reach the address three times in a row.
+    /// The outside rule: two nodes have failed to reach the address three times in a row. The admission rule: its server is
+    /// new, and blocked for all others.
     fn is_unreachable(&self, world: &World, addr: IpAddr) -> bool {
         let app = world.settings.apps.iter().position(|app| *app == self.told.app).expect("the app is known");
         let endpoint = SocketAddr::new(addr, self.settings.public_port(app));
-        self.settings.outside.is_some_and(|outside| outside.removes) && world.reports_about(endpoint) >= 2
+        let is_blocked = |node: &Node| {
+            world.nodes.iter().all(|other| {
+                other.index == node.index || world.net.firewalls.contains(&(other.index, node.index))
+            })
+        };
+        (self.settings.outside.is_some_and(|outside| outside.removes) && world.reports_about(endpoint) >= 2)
+            || world.nodes.iter().any(|node| node.is_new && node.had(addr) && is_blocked(node))
     }
 
     /// The longest time between the ends of a round's first and last probe. Probes wait for their turn, and

@@ -8,6 +8,7 @@ use crate::stories::readme;
 use crate::{for_seeds, mins, secs};
 
 pub fn mark_as_new(world: &mut World, node: &str) {
+    world.node_mut(node).is_new = true;
     world.node_mut(node).disk.write(OF_NEWCOMER.into()).expect("the disk works");
 }
 
