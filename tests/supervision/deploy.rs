@@ -91,6 +91,9 @@ fn without_any_it_refuses() {
         let room = Room::new(&[SSH], "ip link set lo up");
         bring_sources(&room);
         let said = room.must(&format!("! ({DEPLOY})"));
-        assert!(said.contains("FAIL  n1: supervisor") && !room.path("etc/picored").exists(), "{said}");
+        assert!(
+            said.contains("FAIL  n1: nothing would start picored") && !room.path("etc/picored").exists(),
+            "{said}"
+        );
     }
 }
