@@ -17,7 +17,8 @@ SETTLE_SECS = 60
 def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool) -> None:
     servers = cluster.servers
     cluster.check_skipped(set())
-    begin_job(servers, gives_way=options.is_dry_run)
+    # The operator may still say no, and must not have ended another deploy by then.
+    begin_job(servers, gives_way=options.is_dry_run or not options.is_confirmed)
 
     def unpack(server: Server) -> None:
         server.call("unpack", data=package.archive(server.call("uname", "-m")).content)
