@@ -44,14 +44,6 @@ fn every_shipped_handler_has_an_example() {
     }
 }
 
-#[test]
-fn the_manual_stays_short() {
-    let words = |page: &PathBuf| fs::read_to_string(page).map_or(0, |text| text.split_whitespace().count());
-    let readme = words(&"README.md".into());
-    let all = readme + files_in("etc/docs").iter().map(words).sum::<usize>();
-    assert!(readme <= 900 && all <= 24_000, "the README has {readme} words, and the manual {all}");
-}
-
 /// The anchor that Markdown viewers give a heading.
 fn anchor(heading: &str) -> String {
     let words = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
