@@ -41,8 +41,12 @@ pub enum Name<'a> {
     FailingName(&'a str),
     /// The number of this app's last failure, if the app has backups.
     LastFailure(&'a str),
-    /// The node's file makes it the only writer of this app. The value says since when.
+    /// The node takes itself for the only writer of this app. The value is its term.
     Writer(&'a str),
+    /// Which data the node has, as the primary or a read-only standby of this app.
+    Position(&'a str),
+    /// Why the node's copies of this app's data keep failing.
+    CopyFailure(&'a str),
     /// The node is a read-only standby of this app, and has no proof that it refuses writes.
     Writable(&'a str),
     /// The node was this app's only published server when its turn began.
@@ -132,6 +136,8 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
             .chain(subject.strip_prefix("p.").map(Writer))
+            .chain(subject.strip_prefix("r.").map(Position))
+            .chain(subject.strip_prefix("e.").map(CopyFailure))
             .chain(subject.strip_prefix("w.").map(Writable))
             .chain(subject.strip_prefix("t.").map(Place))
             .chain(subject.strip_prefix("q.").map(Finding))
@@ -169,6 +175,8 @@ impl<'a> Name<'a> {
             Self::FailingName(app) => ("w.n.", app),
             Self::LastFailure(app) => ("w.f.", app),
             Self::Writer(app) => ("w.p.", app),
+            Self::Position(app) => ("w.r.", app),
+            Self::CopyFailure(app) => ("w.e.", app),
             Self::Writable(app) => ("w.w.", app),
             Self::Place(app) => ("w.t.", app),
             Self::Finding(app) => ("w.q.", app),

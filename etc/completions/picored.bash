@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --chat | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --primary | --reason | --skip | --status-page | --ttl | --user | --wait | --zone | -n | -o)
+        -c | --config | --socket | --app | --chat | --copy | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --primary | --reason | --skip | --status-page | --ttl | --user | --wait | --zone | -n | -o)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -53,7 +53,7 @@ _picored() {
     maint:--wait) all="15m 1h 8h 1d" ;;
     maint:--drain) all="15m 1h 8h 1d" ;;
     maint:--skip) all="$(_picored_names members)" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered setup-differs setup-recovered renewal-failing renewal-recovered" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered data-copy-failing data-copy-recovered primary-failing primary-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered setup-differs setup-recovered renewal-failing renewal-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac
@@ -62,13 +62,15 @@ _picored() {
         run) all="--cron $global" ;;
         install) all="--yes --node --any-page --go-back --no-cron $global" ;;
         uninstall) all="--yes --leave --purge $global" ;;
-        init) all="--dns --dns-server --zone --ttl --mail --chat --primary --refuse --each --status-page --nodes -o --output --join --node $global" ;;
+        init) all="--dns --dns-server --zone --ttl --mail --chat --primary --copy --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;
         members) all="--json $global" ;;
         events) all="-f --follow -n --lines --json $global" ;;
         ping) all="--json $global" ;;
+        copy) all="--force $global" ;;
+        promote) all="--force $global" ;;
         why) all="--json $global" ;;
         uptime) all="--json --page $global" ;;
         holds) all="--writes $global" ;;
@@ -81,8 +83,10 @@ _picored() {
         esac
     elif [[ -z $option ]]; then
         case ${words[0]-}:${#words[@]} in
-        :0 | help:1) all="run install uninstall init doctor check-config status members events ping join caught-up forget why uptime holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
+        :0 | help:1) all="run install uninstall init doctor check-config status members events ping join caught-up copy promote forget why uptime holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
         ping:1) all="$(_picored_names members)" ;;
+        copy:1) all="$(_picored_names apps)" ;;
+        promote:1) all="$(_picored_names apps)" ;;
         forget:1) all="$(_picored_names members)" ;;
         why:1) all="$(_picored_names apps)" ;;
         holds:1) all="$(_picored_names apps)" ;;

@@ -38,6 +38,8 @@ use inputs::own_addresses::OwnAddresses;
 use inputs::own_app::OwnApp;
 pub use inputs::renewals::RENEWAL_FAULT;
 use inputs::renewals::Renewals;
+pub use inputs::roles::StandbyJob;
+use inputs::roles::StandbyJobs;
 pub use inputs::setup::Setup;
 use inputs::setup::SetupAlarm;
 use inputs::transitions::Transitions;
@@ -51,7 +53,7 @@ pub use operator::reload;
 use operator::shutdown::Shutdown;
 use operator::{Operator, keys};
 use outputs::hand_over::HandOver;
-pub use outputs::hand_over::{HandOverJob, READ_ONLY};
+pub use outputs::hand_over::{HandOverJob, PRIMARY, READ_ONLY};
 pub use outputs::state;
 use outputs::state::Saved;
 use outputs::tags;
@@ -121,6 +123,8 @@ pub enum Action {
     Audit { questions: String },
     /// Start a child with this input, and call `handle_hand_over`.
     HandOver { job: HandOverJob, input: String },
+    /// Start a child, and call `handle_standby_job`.
+    Standby { job: StandbyJob },
     /// Restart in place. Only the operator's restart executes the program that is now on disk.
     Restart { by_operator: bool },
     /// Exit the process.
@@ -159,6 +163,7 @@ pub struct Agent {
     hand_over: HandOver,
     setup_alarm: SetupAlarm,
     renewals: Renewals,
+    standby_jobs: StandbyJobs,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -274,6 +279,7 @@ impl Agent {
             hand_over: HandOver::new(now),
             setup_alarm: SetupAlarm::default(),
             renewals: Renewals::default(),
+            standby_jobs: StandbyJobs::default(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -544,6 +550,7 @@ impl Agent {
             self.history.next_pass,
             self.hand_over.next_deadline(),
             self.setup_alarm.next_deadline(),
+            self.roles_deadline(),
         ])
     }
 }

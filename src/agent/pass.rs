@@ -14,6 +14,7 @@ use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent, HandOverJob, OwnApp, VERSION};
 use crate::delivery::{self, AppDecision, Delivery, MemberEvent, ReportKind};
 use crate::membership::{Member, SILENCE_LONG};
+use crate::safety::ranking::position::Stage;
 use crate::tags::Name;
 use crate::text;
 use crate::time::Instant;
@@ -110,15 +111,8 @@ impl Agent {
         self.review_copies(now);
         for own in &mut self.apps {
             own.review(now, own.standing.situation);
-            let app = &own.app.config().name;
-            own.term.update(
-                &self.identity.node,
-                app,
-                &own.policy,
-                &self.membership,
-                self.wall.unix_secs(now),
-            );
         }
+        self.review_roles(now);
         self.rules.primary = self.agreed_primary();
 
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
@@ -142,6 +136,7 @@ impl Agent {
         self.report_reachability(now);
         self.report_names(now);
         self.report_hand_over(now);
+        self.report_roles(now);
         self.report_setup(now);
         self.report_renewals(now);
         self.note_servers_out(now);
@@ -158,6 +153,7 @@ impl Agent {
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.drain_hand_over(now);
+        self.start_standby_jobs(now);
         self.update_tags(now);
     }
 
@@ -200,13 +196,15 @@ impl Agent {
     }
 
     /// Starts the children that write the marks and test the hand-over. After a restart, the old marks stay until this
-    /// node has settled, or its first checks show an app that does not start.
+    /// node has settled, its first checks show an app that does not start, or it must refuse writes.
     fn drain_hand_over(&mut self, now: Instant) {
         let Self { hand_over, identity, apps, decisions, actions, rules, .. } = self;
 
+        let has_roles = apps.iter().any(OwnApp::has_role);
         let mut starting = apps.iter().filter(|own| own.awaits_checks()).peekable();
         let fails_to_start = starting.peek().is_some() && starting.all(|own| own.app.has_just_failed());
-        if (rules.has_settled || fails_to_start)
+        let must_refuse = apps.iter().any(|own| !matches!(own.role.stage, Stage::Ready | Stage::New));
+        if (rules.has_settled || fails_to_start || must_refuse || (has_roles && hand_over.has_written()))
             && let Some(input) = hand_over.poll_marks(now, &identity.node, apps, decisions)
         {
             actions.push_back(Action::HandOver { job: HandOverJob::Mark, input });

@@ -7,11 +7,15 @@
 use std::env::ArgsOs;
 use std::path::PathBuf;
 
+use super::arguments::{self, Action, Invocation};
+use super::usage;
 use crate::check::version::READ_FILE;
-use crate::driver::children::{AUDIT, HAND_OVER, RESOLVE, STORE};
-use crate::driver::os::console::print_or_fail;
+use crate::daemon;
+use crate::driver::children::{AUDIT, COPY, HAND_OVER, RESOLVE, STORE};
+use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
-use crate::tools::dispatch::{self, Command, CommonOptions};
+use crate::tools::copy;
+use crate::tools::dispatch;
 use crate::tools::release::visit;
 use crate::tools::setup::install::Sources;
 use crate::tools::setup::{check_config, doctor, last_run, phases, records};
@@ -28,9 +32,9 @@ pub enum Child {
     Https,
 }
 
-pub enum Tool<'a> {
+pub enum Tool {
     Internal(Internal, ArgsOs),
-    Command(Box<Command>, &'a CommonOptions, Shipped),
+    CommandLine(Shipped),
 }
 
 /// The commands that the daemon, `install` and `scripts/deploy` run. They need no parsing of options.
@@ -39,6 +43,7 @@ pub enum Internal {
     Resolve,
     Audit,
     HandOver,
+    Copy,
     Visit,
     Store,
     ReadFile,
@@ -64,10 +69,22 @@ pub fn child(child: Child) -> u8 {
 }
 
 #[inline(never)]
-pub fn tool(tool: Tool<'_>) -> u8 {
+pub fn tool(tool: Tool) -> u8 {
     match tool {
         Tool::Internal(command, args) => command.run(args),
-        Tool::Command(command, options, shipped) => dispatch::run(*command, options, Sources(shipped())),
+        Tool::CommandLine(shipped) => match arguments::parse(lexopt::Parser::from_env()) {
+            Ok(invocation) => perform(invocation, shipped),
+            Err(error) => fail(exit::USAGE, &error),
+        },
+    }
+}
+
+fn perform(Invocation { action, options }: Invocation, shipped: Shipped) -> u8 {
+    match action {
+        Action::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
+        Action::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
+        Action::Daemon => daemon::run(&options.config, options.socket.as_deref()),
+        Action::Command(command) => dispatch::run(*command, &options, Sources(shipped())),
     }
 }
 
@@ -82,6 +99,7 @@ impl Internal {
             RESOLVE => Self::Resolve,
             AUDIT => Self::Audit,
             HAND_OVER => Self::HandOver,
+            COPY => Self::Copy,
             visit::VISIT => Self::Visit,
             STORE => Self::Store,
             READ_FILE => Self::ReadFile,
@@ -101,6 +119,7 @@ impl Internal {
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
             Self::HandOver => hand_over::run(args),
+            Self::Copy => copy::run_internal(args),
             Self::Visit => visit::run(args),
             Self::Store => store::run(args),
             Self::ReadFile => version::run(&path(args)),

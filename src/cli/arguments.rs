@@ -71,6 +71,20 @@ impl RawArgs {
     }
 }
 
+/// The configuration and the socket of a plain `run`. The daemon thus keeps [`parse`] and the help out of its memory.
+pub fn of_daemon(mut parser: lexopt::Parser) -> Option<(PathBuf, Option<PathBuf>)> {
+    let (mut has_run, mut config, mut socket) = (false, CONFIG_DEFAULT.into(), None);
+    while let Some(arg) = parser.next().ok()? {
+        match arg {
+            Short('c') | Long("config") => config = parser.value().ok()?.into(),
+            Long("socket") => socket = Some(parser.value().ok()?.into()),
+            Value(word) if word == "run" && !has_run => has_run = true,
+            _ => return None,
+        }
+    }
+    has_run.then_some((config, socket))
+}
+
 pub fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
     let mut args = RawArgs::default();
     let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
@@ -191,6 +205,8 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
         ("uptime", []) => Command::Uptime { page: args.value("page") },
         ("holds", [app]) if args.has("writes") => Command::IsPrimary { app: app.clone() },
         ("holds", [app]) => Command::Holds { app: app.clone() },
+        ("copy", [] | [_]) => Command::Copy { app: words.first().cloned(), is_forced: args.has("force") },
+        ("promote", [app]) => Command::Promote { app: app.clone(), is_forced: args.has("force") },
         ("maint", _) => maint(words, args)?,
         _ => Command::Ask(request(name, words, args)?),
     })
@@ -252,6 +268,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
             "mail",
             "chat",
             "primary",
+            "copy",
             "refuse",
             "each",
             "status-page",
@@ -287,6 +304,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         each: args.has("each"),
         status_page: args.value("status-page"),
         primary: args.value("primary").map(|name| name.trim().into()),
+        copy: args.list("copy"),
         refuse: args.has("refuse"),
         nodes: init::nodes::parse(&args.list("nodes"))?,
         node: args.value("node"),

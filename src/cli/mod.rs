@@ -14,10 +14,7 @@ use std::process::ExitCode;
 use crate::daemon;
 use crate::driver::children::EXEC;
 use crate::driver::disk::files::DNS_PROGRAM;
-use crate::driver::os::console::{fail, print};
-use crate::driver::os::exit;
 use apart::{Child, Internal, Shipped, Tool};
-use arguments::{Action, Invocation};
 
 /// `shipped` returns the files that `install` brings.
 pub fn main(shipped: Shipped) -> ExitCode {
@@ -38,9 +35,9 @@ pub fn main(shipped: Shipped) -> ExitCode {
         (EXEC, _) => apart::child(Child::Trampoline(args)),
         (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args)),
         (_, Some(command)) => apart::tool(Tool::Internal(command, args)),
-        (_, None) => match arguments::parse(lexopt::Parser::from_env()) {
-            Ok(invocation) => perform(invocation, shipped),
-            Err(error) => fail(exit::USAGE, &error),
+        (_, None) => match arguments::of_daemon(lexopt::Parser::from_env()) {
+            Some((config, socket)) => daemon::run(&config, socket.as_deref()),
+            None => apart::tool(Tool::CommandLine(shipped)),
         },
     })
 }
@@ -48,13 +45,4 @@ pub fn main(shipped: Shipped) -> ExitCode {
 /// The name may have an ending, as in `picored-dns-x86_64`.
 fn is_called(program: &OsStr, name: &str) -> bool {
     Path::new(program).file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(name.as_bytes()))
-}
-
-fn perform(Invocation { action, options }: Invocation, shipped: Shipped) -> u8 {
-    match action {
-        Action::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
-        Action::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
-        Action::Daemon => daemon::run(&options.config, options.socket.as_deref()),
-        Action::Command(command) => apart::tool(Tool::Command(command, &options, shipped)),
-    }
 }

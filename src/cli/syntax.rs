@@ -8,7 +8,7 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 52] = [
+pub const OPTIONS: [CommandOption; 55] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "install", long: "yes", short: None, has_value: false },
     CommandOption { command: "install", long: "node", short: None, has_value: true },
@@ -25,6 +25,7 @@ pub const OPTIONS: [CommandOption; 52] = [
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "chat", short: None, has_value: true },
     CommandOption { command: "init", long: "primary", short: None, has_value: true },
+    CommandOption { command: "init", long: "copy", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
     CommandOption { command: "init", long: "each", short: None, has_value: false },
     CommandOption { command: "init", long: "status-page", short: None, has_value: true },
@@ -40,6 +41,8 @@ pub const OPTIONS: [CommandOption; 52] = [
     CommandOption { command: "status", long: "prometheus", short: None, has_value: false },
     CommandOption { command: "events", long: "follow", short: Some('f'), has_value: false },
     CommandOption { command: "events", long: "lines", short: Some('n'), has_value: true },
+    CommandOption { command: "copy", long: "force", short: None, has_value: false },
+    CommandOption { command: "promote", long: "force", short: None, has_value: false },
     CommandOption { command: "uptime", long: "page", short: None, has_value: true },
     CommandOption { command: "holds", long: "writes", short: None, has_value: false },
     CommandOption { command: "app", long: "for", short: None, has_value: true },
@@ -67,11 +70,13 @@ pub const WITH_JSON: [&str; 9] =
     ["doctor", "status", "members", "events", "ping", "why", "uptime", "sync", "test-handler"];
 
 /// The commands that take words.
-pub const USAGES: [(&str, &str); 12] = [
+pub const USAGES: [(&str, &str); 14] = [
     ("install", "[FILE] [--yes] [--node NAME] [--any-page] [--go-back] [--no-cron]"),
     ("init", "SITE --dns PROVIDER --nodes NAME=ADDR,... [--mail ADDRESS]"),
     ("ping", "[NODE] [--json]"),
     ("join", "ADDR..."),
+    ("copy", "[APP] [--force]"),
+    ("promote", "APP [--force]"),
     ("forget", "NODE"),
     ("why", "[APP] [--json]"),
     ("holds", "APP [--writes]"),

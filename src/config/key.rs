@@ -110,6 +110,7 @@ pub enum Format {
     HttpUrl,
     HttpsUrl,
     PathOrUrl,
+    Data,
     Ip,
     Socket,
     JoinTarget,

@@ -6,6 +6,7 @@
 pub mod address;
 mod apps;
 mod cluster;
+pub mod data;
 mod environment;
 mod examples;
 mod field;

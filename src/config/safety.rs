@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::data::{self, Data};
 use super::file::Kind;
 use super::report::{Report, join};
 use super::schema::app::{self, App, OutsideWord};
@@ -88,15 +89,15 @@ pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) ->
     }
 }
 
-/// Reads an app's `publish_max`, `prefer` and `standby`.
+/// Reads an app's `publish_max`, `prefer`, `standby` and `copy`.
 pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
     let standby = app.get(&app::STANDBY, report);
     let mut backup = None;
     if app.is_set(&app::PUBLISH_MAX) {
         let publish_max =
             usize::try_from(app.field(&app::PUBLISH_MAX).get_or(report, 0)).unwrap_or(usize::MAX);
-        backup =
-            Some(Backup { publish_max, prefer: lists::node_names(report, app.field(&app::PREFER)), standby });
+        let prefer = lists::node_names(report, app.field(&app::PREFER));
+        backup = Some(Backup { publish_max, prefer, standby, copy: copied(report, app) });
     } else {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
         app.field(&app::PREFER).reject(report, text);
@@ -106,7 +107,30 @@ pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
         let text = "needs a primary; set \"publish_max\": 1, and name that server first in \"prefer\"";
         app.field(&app::STANDBY).reject(report, text);
     }
+    if standby != Standby::ReadOnly && !app.field(&app::COPY).is_empty_list() {
+        app.field(&app::COPY)
+            .reject(report, "would overwrite a standby's writes; set \"standby\": \"read-only\"");
+    }
     backup
+}
+
+fn copied(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
+    let entries = app.field(&app::COPY).texts(report, "entries");
+    let mut copied: Vec<Box<str>> = Vec::new();
+    for (text, spot) in &entries {
+        match Data::parse(text) {
+            None => report.at(spot, data::FORMS),
+            Some(Data::Age(_)) if entries.len() > 1 => report.at(spot, "must be the only entry"),
+            Some(_) if copied.contains(&(*text).into()) => {
+                report.at(spot, "is the same entry again; remove it")
+            }
+            Some(_) => copied.push((*text).into()),
+        }
+    }
+    if !copied.is_empty() {
+        report.show_list(&app::COPY, &copied);
+    }
+    copied
 }
 
 fn max_remove(report: &mut Report, section: &Section<'_, Safety>) -> Option<u8> {

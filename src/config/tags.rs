@@ -85,6 +85,8 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::DnsDiffers(_)
             | Name::LastFailure(_)
             | Name::Writer(_)
+            | Name::Position(_)
+            | Name::CopyFailure(_)
             | Name::Writable(_)
             | Name::Place(_)
             | Name::Finding(_)

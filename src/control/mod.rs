@@ -24,10 +24,12 @@ use crate::safety::Reason;
 use crate::safety::copies::CopyState;
 use crate::safety::hand_over::Protection;
 use crate::safety::ranking::Verdict;
+use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::site::SiteState;
 
 pub use request::{
-    FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level, target_text, targets,
+    CopyStep, FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level,
+    target_text, targets,
 };
 pub use word::Word;
 
@@ -87,6 +89,31 @@ replies! {
     /// The reply to `take-turn` while the node has to wait.
     pub struct NotYet {
         pub waiting: String,
+    }
+
+    /// This server's part in an app with read-only standbys.
+    pub struct Role {
+        pub has_settled: bool,
+        pub stage: Word<Stage>,
+        /// The first in `prefer`.
+        pub named: String,
+        pub primary: Option<String>,
+        /// The primary takes writes, as far as this node knows.
+        pub has_writes: bool,
+        /// A change of `prefer` has asked for this server's promotion.
+        pub is_called: bool,
+        /// On the primary: how often it has stopped its writes for a promotion.
+        pub freezes: u64,
+        /// The rest is about a standby's data.
+        pub term: u64,
+        pub serial: u64,
+        pub age_secs: Option<u64>,
+        /// For how long the primary has taken writes after the last copy.
+        pub missing_secs: u64,
+        /// A promotion without a new copy needs the operator's word.
+        pub is_stale: bool,
+        /// Why the last copy has failed, or empty.
+        pub failure: String,
     }
 
     /// The reply to `reload`.
@@ -448,6 +475,8 @@ replies! {
         pub published: bool,
         /// Its server has returned, and waits for `hold_up`.
         pub held_out: bool,
+        /// The age of a standby's copy of the data, if `copy` is set.
+        pub copy_age_secs: Option<u64>,
     }
 
     pub struct Check {

@@ -24,7 +24,7 @@ use super::disk::paths::HISTORY;
 use super::disk::statefile::StateFile;
 use super::os::clock::wait_until;
 use super::os::nonblocking::{Unsent, read_some};
-use crate::agent::{AttemptId, HandOverJob, HistoryJob};
+use crate::agent::{AttemptId, HandOverJob, HistoryJob, StandbyJob};
 use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
 use crate::check::version;
@@ -44,6 +44,8 @@ pub const RESOLVE: &str = "__resolve";
 pub const AUDIT: &str = "__audit";
 /// The internal command that tests the hand-over or writes its marks: `__hand-over STEP CONFIG`.
 pub const HAND_OVER: &str = "__hand-over";
+/// The internal command that copies a primary's data: `__copy STEP CONFIG`.
+pub const COPY: &str = "__copy";
 /// The internal command for file I/O. `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. Subcommands such
 /// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
@@ -80,6 +82,7 @@ pub enum DiskJob {
     /// It reads the configuration, and asks name servers.
     Audit,
     HandOver(HandOverJob),
+    Standby(StandbyJob),
 }
 
 /// Prepares a handler's output for display.
@@ -176,6 +179,10 @@ impl<'a> Job<'a> {
 
     pub fn hand_over(job: HandOverJob, config: &Path, input: String) -> Self {
         Self::internal(&[&HAND_OVER, &job.as_str(), &config], input)
+    }
+
+    pub fn standby(job: StandbyJob, config: &Path) -> Self {
+        Self::internal(&[&COPY, &job.as_str(), &config], String::new())
     }
 
     pub fn store(state: &StateFile, text: String) -> Self {
@@ -281,7 +288,8 @@ impl Child {
                 | DiskJob::ReadSecrets(_)
                 | DiskJob::History(_)
                 | DiskJob::Audit
-                | DiskJob::HandOver(_),
+                | DiskJob::HandOver(_)
+                | DiskJob::Standby(_),
             )
             | Purpose::Resolve { .. } => Kept::Start(Vec::new(), ANSWERS_MAX),
             _ => Kept::Start(Vec::new(), HEAD_MAX),

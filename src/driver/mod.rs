@@ -486,6 +486,7 @@ impl Driver {
             Action::Persist { text } => self.store(now, text),
             Action::Audit { questions } => self.start_audit(now, questions),
             Action::HandOver { job, input } => self.start_hand_over(now, job, input),
+            Action::Standby { job } => self.start_standby_job(now, job),
             Action::History { job, input } => self.start_history(now, job, input),
             Action::Restart { by_operator: true } => self.end(now, End::Restart(Program::OnDisk)),
             Action::Restart { by_operator: false } => self.end(now, End::Restart(Program::Running)),

@@ -7,6 +7,7 @@ use core::time::Duration;
 use super::{AppPolicy, Decision};
 use crate::check::Findings;
 use crate::encoding::names::names;
+use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::tags::KeptPlace;
 use crate::safety::ranking::{Instance, Rank, Verdict};
 
@@ -92,7 +93,8 @@ fn head<'a>(all: &'a [Instance], policy: &AppPolicy, decision: &Decision) -> Opt
         // A standby can safely answer reads, so it does that at the first doubt.
         let is_trusted = |server: &Instance| {
             let is_impaired = server.strain().is_some() || server.verdict().rank() == Rank::Impaired;
-            !server.may_have_failed() && (!is_impaired || decision.desires(&server.node))
+            let is_sure = matches!(server.stage, Stage::Ready | Stage::Frozen);
+            is_sure && !server.may_have_failed() && (!is_impaired || decision.desires(&server.node))
         };
         return serving.find(|server| server.is_only_writer && is_trusted(server));
     }
@@ -100,15 +102,19 @@ fn head<'a>(all: &'a [Instance], policy: &AppPolicy, decision: &Decision) -> Opt
     in_turn.or_else(|| serving.find(|server| decision.desires(&server.node)))
 }
 
+/// Whether it is the only writer, and its role lets it take writes.
+pub fn is_primary(server: &Instance) -> bool {
+    server.is_only_writer && server.stage == Stage::Ready
+}
+
 /// Whether it is the only writer, and of use as that. One that fails some writes is better than none.
 pub fn takes_writes(server: &Instance) -> bool {
-    server.is_only_writer && (!is_out(server) || server.verdict().fails_some_requests())
+    is_primary(server) && (!is_out(server) || server.verdict().fails_some_requests())
 }
 
 /// Whether its web server must keep writes from its application. `maint on` freezes the primary's data for a last copy.
 pub fn refuses_writes(server: &Instance, policy: &AppPolicy) -> bool {
-    policy.has_read_only_standby()
-        && (!server.is_only_writer || (server.in_maintenance() && !server.has_turn))
+    policy.has_read_only_standby() && (!is_primary(server) || (server.in_maintenance() && !server.has_turn))
 }
 
 /// The servers that may get the visitors of `server`: the primary, and the others in the order in which DNS would get them.
@@ -139,6 +145,9 @@ pub fn takers<'a>(
 
 /// Whether its application should get no visitors. `hold_up` and `grace` delay only DNS.
 pub fn is_out(server: &Instance) -> bool {
+    if server.is_barred() {
+        return true;
+    }
     // No other server can take the writes, so the only writer gets them from its first passed check.
     if server.keeps_place(KeptPlace::Serves) || (server.is_only_writer && server.is_recovering()) {
         return false;

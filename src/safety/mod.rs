@@ -4,6 +4,7 @@
 //! - Which addresses are desired: [`ranking`], which also calls [`stranger`] and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Whether this server refuses its visitors: [`fence`].
+//! - Whether it is the primary of read-only standbys: [`role`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
@@ -16,6 +17,7 @@ pub mod outside;
 pub mod quorum;
 pub mod ranking;
 mod reason;
+pub mod role;
 pub mod self_check;
 pub mod settle;
 pub mod stranger;
@@ -30,6 +32,7 @@ use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
 use crate::encoding::names::names;
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
+use ranking::backup::{AGE_PREFIX, Copying};
 pub use reason::{Reason, advise};
 pub use voters::Saved;
 
@@ -96,6 +99,19 @@ impl AppPolicy {
 
     pub fn has_read_only_standby(&self) -> bool {
         self.backup.as_ref().is_some_and(|backup| backup.standby == ranking::backup::Standby::ReadOnly)
+    }
+
+    /// The setting `copy`.
+    pub fn copied(&self) -> &[Box<str>] {
+        self.backup.as_ref().map_or(&[], |backup| &backup.copy)
+    }
+
+    pub fn copying(&self) -> Copying {
+        match self.copied().first() {
+            None => Copying::Unknown,
+            Some(first) if first.starts_with(AGE_PREFIX) => Copying::Watched,
+            Some(_) => Copying::Made,
+        }
     }
 }
 

@@ -43,6 +43,8 @@ pub enum Reason {
     NewCluster { missing: Box<str> },
     /// No published set is known, and a running instance has no check result yet.
     NoFirstResult { node: Rc<str> },
+    /// Role: this primary has booted, and has not heard a standby since.
+    UnheardStandby,
     /// The instance has no check result yet.
     NoResultYet { node: Rc<str> },
     /// Verify: the probe of the failed node is pending.
@@ -225,6 +227,9 @@ impl fmt::Display for Reason {
             Self::NewCluster { missing } => write!(f, "no quorum yet: it waits for {missing} to join"),
             Self::NoFirstResult { node } => {
                 write!(f, "{node} has no check result yet, and nothing has been published so far")
+            }
+            Self::UnheardStandby => {
+                f.write_str("a standby may have been promoted, so DNS is left alone for now")
             }
             Self::NoResultYet { node } => write!(f, "{node} has no check result yet: left unchanged"),
             Self::NotTried { node } => {

@@ -4,8 +4,10 @@ use core::time::Duration;
 use std::path::PathBuf;
 
 use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime, withdraw};
+use super::copy;
 use super::release::maint_run;
 use super::setup::{check_config, doctor, init, install};
+use super::web::hand_over::marks;
 use crate::control::Request;
 use crate::driver::os::console::{complain, fail, print, print_or_fail};
 use crate::driver::os::exit;
@@ -53,6 +55,16 @@ pub enum Command {
     /// The same for being its primary.
     IsPrimary {
         app: String,
+    },
+    /// Copies the primary's data now.
+    Copy {
+        app: Option<String>,
+        is_forced: bool,
+    },
+    /// Makes this server the primary.
+    Promote {
+        app: String,
+        is_forced: bool,
     },
     /// Shows the uptime, or writes the data of a private page.
     Uptime {
@@ -104,7 +116,11 @@ pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) 
         Command::Keygen { from_raw } => {
             print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
         }
-        Command::IsPrimary { app } => requests::is_primary(&common.control_socket(), app),
+        Command::IsPrimary { app } => {
+            requests::is_primary(&common.control_socket(), &app, &|| marks::is_primary_for_anyone(&app))
+        }
+        Command::Copy { app, is_forced } => copy::copy(config, app.as_deref(), is_forced),
+        Command::Promote { app, is_forced } => copy::promote(config, &app, is_forced),
         Command::Holds { app } => requests::holds(&common.control_socket(), app),
         Command::Prometheus => requests::prometheus(&common.control_socket(), config),
         Command::Uptime { page: None } => {

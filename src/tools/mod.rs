@@ -3,6 +3,7 @@
 //! It stays out of the daemon's resident memory as long as it is called only through `cli/apart.rs`.
 
 pub mod commands;
+pub mod copy;
 pub mod dispatch;
 mod exec_failure;
 mod history_files;

@@ -17,6 +17,26 @@ pub fn user_name(uid: u32) -> Option<String> {
     accounts(&passwd).find(|account| account.uid.as_raw() == uid).map(|account| account.name.to_owned())
 }
 
+pub struct User {
+    pub uid: u32,
+    pub gid: u32,
+    pub home: String,
+}
+
+pub fn find(name: &str) -> Option<User> {
+    let passwd = read_limited("/etc/passwd").ok()?;
+    let account = accounts(&passwd).find(|account| account.name == name)?;
+    Some(User { uid: account.uid.as_raw(), gid: account.gid.as_raw(), home: account.home.into() })
+}
+
+/// `USER:GROUP`, with a number in place of an unknown name.
+pub fn owner_names(uid: u32, gid: u32) -> String {
+    let groups = read_limited("/etc/group").unwrap_or_default();
+    let group = groups.lines().find(|line| line.split(':').nth(2).and_then(number) == Some(gid));
+    let group = group.and_then(|line| line.split(':').next()).map_or(gid.to_string(), String::from);
+    format!("{}:{group}", user_name(uid).unwrap_or(uid.to_string()))
+}
+
 /// Switches to the user and the user's groups. Returns the home directory.
 pub fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let own = Account { name: "", uid: getuid(), gid: getgid(), home: "/" };

@@ -56,8 +56,16 @@ fn every_link_leads_to_a_file_and_a_heading() {
     pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
     let others = ["README.md", "src/README.md", "src/dns/README.md", "tests/README.md", "tests/FIGURES.md"];
     pages.extend(others.map(PathBuf::from));
-    let beside_code =
-        ["changing", "tags", "delivery/README", "driver/README", "safety/README", "safety/ranking/README"];
+    let beside_code = [
+        "changing",
+        "tags",
+        "delivery/README",
+        "driver/README",
+        "safety/README",
+        "safety/ranking/README",
+        "safety/role/README",
+        "tools/copy/README",
+    ];
     pages.extend(beside_code.map(|page| PathBuf::from(format!("src/{page}.md"))));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();

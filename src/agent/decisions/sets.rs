@@ -58,6 +58,7 @@ impl Inputs<'_> {
             has_backups: own.policy.backup.is_some(),
             primary: own.memory.primary.clone(),
             has_read_only_standby: own.policy.has_read_only_standby(),
+            has_copy_ages: !own.policy.copied().is_empty(),
         }
     }
 

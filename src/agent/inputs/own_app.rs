@@ -3,7 +3,9 @@
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
+use crate::agent::inputs::own_copy::OwnDataCopy;
 use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
+use crate::agent::inputs::roles::Vacancy;
 use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;
@@ -15,10 +17,10 @@ use crate::delivery::{Delivery, EventKind, Record};
 use crate::rng::Rng;
 use crate::safety::copies::{CopyState, OwnCopy};
 use crate::safety::ranking::Memory;
-use crate::safety::ranking::primary::Term;
 use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
 use crate::safety::ranking::steadiness::LastFailure;
 use crate::safety::ranking::tags::SelfReport;
+use crate::safety::role::Role;
 use crate::safety::{self};
 use crate::time::Instant;
 use core::net::IpAddr;
@@ -55,7 +57,9 @@ pub struct OwnApp {
     pub history: AppHistory,
     pub hand_over: OwnHandOver,
     pub standby: OwnStandby,
-    pub term: Term,
+    pub role: Role,
+    pub data_copy: OwnDataCopy,
+    pub vacancy: Vacancy,
 }
 
 impl OwnApp {
@@ -85,7 +89,9 @@ impl OwnApp {
             history: AppHistory::default(),
             hand_over: OwnHandOver::default(),
             standby: OwnStandby::default(),
-            term: Term::default(),
+            role: Role::default(),
+            data_copy: OwnDataCopy::default(),
+            vacancy: Vacancy::default(),
         }
     }
 

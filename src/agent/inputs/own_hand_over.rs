@@ -73,7 +73,7 @@ impl OwnHandOver {
 
     /// It has worked, and its tests have failed for long enough to be an alarm.
     pub fn is_lost(&self) -> bool {
-        self.loss.is_alarm == Some(true)
+        self.loss.is_alarm()
     }
 
     pub fn needs_watching(&self) -> bool {
@@ -99,6 +99,11 @@ impl OwnStandby {
         if self.is_standby {
             self.no_proof.handle_test(now, !has_refused);
         }
+    }
+
+    /// Its tests have failed for long enough to be an alarm.
+    pub fn has_lost_proof(&self) -> bool {
+        self.no_proof.is_alarm()
     }
 
     pub fn lacks_proof(&self) -> bool {
@@ -127,6 +132,15 @@ impl Fault {
         if now.since(since) >= BROKEN_MAX {
             self.is_alarm = Some(true);
         }
+    }
+
+    /// For a fault that has its own rule for when it is an alarm.
+    pub(super) fn set(&mut self, is_alarm: bool) {
+        self.is_alarm = Some(is_alarm);
+    }
+
+    pub(super) fn is_alarm(&self) -> bool {
+        self.is_alarm == Some(true)
     }
 
     fn clear(&mut self) {

@@ -1,6 +1,7 @@
 //! The operator's commands and signals. `requests.rs` dispatches those of the control socket to the other files.
 
 mod claim;
+mod copy_steps;
 pub mod keys;
 mod maintenance;
 mod out;

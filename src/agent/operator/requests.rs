@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
+use crate::agent::operator::copy_steps::CopyRequest;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::overrides::{Lease, Scope};
 use crate::agent::operator::rolling::TurnRequest;
@@ -111,6 +112,15 @@ impl Agent {
             Request::CaughtUp => {
                 let message = self.declare_caught_up()?;
                 self.reply_when_stored(now, client, message);
+            }
+            Request::Copy { app, step, text, term, number } => {
+                let (term, number) = (term.unwrap_or(0), number.unwrap_or(0));
+                self.take_copy_step(
+                    now,
+                    client,
+                    &app,
+                    CopyRequest { step, text: &text.unwrap_or_default(), term, number },
+                )?;
             }
             Request::Ping => self.reply(client, reply_line(&Done { message: "here".into() })),
         }

@@ -107,7 +107,8 @@ fn policy(policy: &AppPolicy) -> String {
     let backup = policy.backup.as_ref().map(|it| format!("{} {}", it.publish_max, it.prefer.join(" ")));
     let (hold_up, outside) = (policy.hold_up.as_millis() as u64, policy.outside.is_some_and(|it| it.removes));
     let standby = if policy.has_read_only_standby() { ";read-only" } else { "" };
-    format!("{min_up};{all_down};{port};{hold_up};{outside};{}{standby}", backup.unwrap_or_default())
+    let copied = policy.copied().join(" ");
+    format!("{min_up};{all_down};{port};{hold_up};{outside};{}{standby}{copied}", backup.unwrap_or_default())
 }
 
 /// Compares the running members. One that lacks a handler, an app or the whole tag is not compared in that.

@@ -14,9 +14,13 @@ use crate::time::{Instant, earliest};
 /// While a site needs watching, the pause begins with the first and doubles up to the second.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
+/// A standby stays out of DNS until its next test passes.
+const PAUSE_WITHOUT_PROOF: Duration = Duration::from_secs(30);
 
 /// After an app's name, a further line of both jobs: its writes are to be refused, or a test write was.
 pub const READ_ONLY: &str = "\tread-only";
+/// The same for the marks alone: this server is the app's primary.
+pub const PRIMARY: &str = "\tprimary";
 
 names! {
     /// Both have one line for each app, with tabs between its fields.
@@ -37,6 +41,8 @@ pub struct HandOver {
     running: Vec<HandOverJob>,
     /// The hash of the last marks.
     written: Option<u32>,
+    /// This process has replaced those of the last one.
+    has_written: bool,
     /// They could not be written.
     are_marks_stale: bool,
     /// This server has become a read-only standby, which can be tested once the marks say so.
@@ -51,6 +57,7 @@ impl HandOver {
             pause: PAUSE_MIN,
             running: Vec::new(),
             written: None,
+            has_written: false,
             are_marks_stale: false,
             tests_next_marks: false,
         }
@@ -75,7 +82,7 @@ impl HandOver {
                     self.read_result(now, own, output);
                 }
                 self.has_plan = !output.is_empty();
-                let lacks_proof = apps.iter().any(|own| own.standby.lacks_proof());
+                let lacks_proof = apps.iter().any(lacks_proof);
                 if !self.has_plan && !lacks_proof {
                     return;
                 }
@@ -100,7 +107,9 @@ impl HandOver {
                 }
             }
         }
-        self.test_at = earliest([self.test_at, Some(now + self.pause)]);
+        let pause =
+            if apps.iter().any(lacks_proof) { self.pause.min(PAUSE_WITHOUT_PROOF) } else { self.pause };
+        self.test_at = earliest([self.test_at, Some(now + pause)]);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
     }
 
@@ -117,6 +126,8 @@ impl HandOver {
         if has_refused || !(self.tests_next_marks || own.app.has_just_failed()) {
             own.standby.handle_test(now, has_refused);
         }
+        let saved = &mut own.role.saved;
+        saved.is_proven = has_refused || (saved.is_proven && !own.standby.has_lost_proof());
     }
 
     /// Returns the input for [`HandOverJob::Mark`], if that is to start.
@@ -161,6 +172,9 @@ impl HandOver {
             if refuses_writes(local, &own.policy) {
                 marks.extend([own.name(), READ_ONLY, "\n"]);
             }
+            if app.confirmed_primary(me) == Some(me) {
+                marks.extend([own.name(), PRIMARY, "\n"]);
+            }
         }
 
         let hash = Some(Fnv::start().write(marks.as_bytes()).hash());
@@ -175,8 +189,13 @@ impl HandOver {
             return None;
         }
         self.written = hash;
+        self.has_written = true;
         self.running.push(HandOverJob::Mark);
         Some(marks)
+    }
+
+    pub fn has_written(&self) -> bool {
+        self.has_written
     }
 
     /// Returns whether [`HandOverJob::Prove`] is to start.
@@ -192,4 +211,8 @@ impl HandOver {
     pub fn next_deadline(&self) -> Option<Instant> {
         self.test_at.filter(|_| !self.running.contains(&HandOverJob::Prove))
     }
+}
+
+fn lacks_proof(own: &OwnApp) -> bool {
+    own.standby.lacks_proof() || (own.has_role() && own.role.term.is_none() && !own.role.saved.is_proven)
 }

@@ -21,6 +21,7 @@ use crate::limits::APPS_MAX;
 use crate::membership::{Listed, PacketLoss};
 use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
 use crate::safety::ranking::standing::Damping;
+use crate::safety::role::{Role, SavedRole};
 use crate::tags::{Entry, Name, from_text};
 use crate::text::shortened;
 use crate::time::Instant;
@@ -74,6 +75,9 @@ objects! {
         /// The term of each app whose only writer this server is.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub terms: Vec<(Rc<str>, u64)>,
+        /// The rest of its role in each app with read-only standbys.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub roles: Vec<(Rc<str>, SavedRole)>,
         /// The strain of each local app that has one.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub strains: Vec<(Box<str>, Box<str>)>,
@@ -123,6 +127,8 @@ struct Saving<'a> {
     last_failures: Vec<(Rc<str>, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     terms: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    roles: Vec<(&'a str, &'a SavedRole)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     strains: Vec<(&'a str, &'static str)>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,6 +216,7 @@ impl Saved {
             self.started_apps = None;
             self.last_failures.clear();
             self.terms.clear();
+            self.roles.clear();
             self.strains.clear();
             self.packet_loss = None;
             self.own_addresses.clear();
@@ -289,7 +296,9 @@ impl Agent {
         for own in &mut self.apps {
             let found = saved.last_failures.iter().find(|(app, _)| **app == *own.name());
             own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
-            own.term.0 = saved.terms.iter().find(|(app, _)| **app == *own.name()).map(|&(_, term)| term);
+            let term = saved.terms.iter().find(|(app, _)| **app == *own.name()).map(|&(_, term)| term);
+            let role = saved.roles.iter().find(|(app, _)| **app == *own.name()).map(|(_, role)| role.clone());
+            own.role = Role::restore(term, role);
             if let Some((_, copy)) = saved.copies.iter().find(|(app, _)| **app == *own.name()) {
                 own.copy = OwnCopy::restore(copy);
                 own.copy.known_lead =
@@ -324,7 +333,10 @@ impl Agent {
         let before = core::mem::replace(&mut self.store.boot, boot.into());
         let strains = core::mem::take(&mut self.store.strains);
         if !before.is_empty() && *before != *boot {
-            self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
+            for own in &mut self.apps {
+                own.app.begin_grace(now);
+                own.role.handle_boot();
+            }
             self.note_absence(now);
             self.history.has_rebooted = true;
             self.delivery.handle_reboot(self.membership.members().len() == 1);
@@ -369,7 +381,13 @@ impl Agent {
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
             last_failures: self.apps.iter().filter_map(numbered).collect(),
-            terms: self.apps.iter().filter_map(|own| Some((own.name().into(), own.term.0?))).collect(),
+            terms: self.apps.iter().filter_map(|own| Some((own.name().into(), own.role.term?))).collect(),
+            roles: self
+                .apps
+                .iter()
+                .filter(|own| own.has_role())
+                .map(|own| (own.name(), &own.role.saved))
+                .collect(),
             strains: self
                 .apps
                 .iter()

@@ -88,11 +88,15 @@ pub fn own(
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         hints.push(Name::Publish.with(view::UNSET));
     }
+    for own in apps.iter().filter(|own| own.has_role()) {
+        hints.extend(own.role.term.map(|term| Name::Writer(own.name()).with(&term.to_string())));
+        hints.push(own.role.position().entry(own.name()));
+    }
     add_copies(&mut hints, identity.release, apps);
     for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
         let number = own.last_failure.number().to_string();
         hints.push(Name::LastFailure(own.name()).with(&number));
-        hints.extend(own.term.0.map(|term| Name::Writer(own.name()).with(&term.to_string())));
+        hints.extend(own.data_copy.is_failing().then(|| Name::CopyFailure(own.name()).with("?")));
         hints.extend(own.standby.lacks_proof().then(|| Name::Writable(own.name()).with("1")));
         hints.extend(
             turn_tag::kept_place(own, overrides).filter(|_| !withdrawn).map(|place| place.entry(own.name())),
@@ -123,12 +127,14 @@ pub fn own(
     if let Some(end) = ends.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min() {
         hints.push(Name::MaintEnd.with(&end.to_string()));
     }
+    let failing_copies = apps.iter().filter(|own| own.data_copy.is_failing());
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> = causes
         .filter_map(|own| Some((Name::Why(own.name()).to_string(), identity.cause(own, overrides)?)))
         .chain(overrides.list().filter_map(reason))
         .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
         .chain(retests())
+        .chain(failing_copies.map(|own| (Name::CopyFailure(own.name()).to_string(), &*own.data_copy.cause)))
         .chain(delivery.failed_audits().map(|(name, fault)| (Name::DnsDiffers(name).to_string(), fault)))
         .chain(
             apps.iter()

@@ -88,6 +88,7 @@ fn every_command_is_understood() {
             "app" => "app web up",
             "maint" => "maint off",
             "holds" => "holds web",
+            "promote" => "promote web",
             "test-handler" => "test-handler dns",
             "log-level" => "log-level info",
             "join" => "join par1 [2001:db8::7]:7947",
@@ -137,4 +138,25 @@ fn a_usage_error_includes_advice() {
     assert!(error("events -n many").contains("not a number"));
     assert!(error("stop --json").contains("--json is for"));
     assert!(error("-c").contains("--help"));
+}
+
+#[test]
+fn the_daemons_short_way_agrees_with_the_parser() {
+    for words in [
+        "run",
+        "-c /a run --socket=/b",
+        "run --config=/a",
+        "run --cron",
+        "run run",
+        "run -h",
+        "-c run",
+        "stop",
+    ] {
+        let full = parsed(words).ok().filter(|invocation| invocation.action == Action::Daemon);
+        assert_eq!(
+            of_daemon(lexopt::Parser::from_args(words.split(' '))),
+            full.map(|invocation| (invocation.options.config, invocation.options.socket)),
+            "{words}"
+        );
+    }
 }

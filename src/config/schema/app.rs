@@ -56,6 +56,8 @@ pub static PREFER: Setting<App, List> = set("prefer", 0..=MEMBERS_MAX, &texts(1.
 
 pub static STANDBY: Setting<App, Standby> = word("standby", Standby::Writable.as_str());
 
+pub static COPY: Setting<App, List> = set("copy", 0..=16, &texts(1..=512, Format::Data));
+
 pub static PUBLISH: Setting<App, List> = top::PUBLISH.repeated();
 
 pub struct App;
@@ -82,6 +84,7 @@ impl Object for App {
         &PUBLISH_MAX.key,
         &PREFER.key,
         &STANDBY.key,
+        &COPY.key,
         &PUBLISH.key,
     ];
 }

@@ -32,6 +32,8 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::CopyRecovered,
     EventKind::HandOverRecovered,
     EventKind::StandbyRecovered,
+    EventKind::DataCopyRecovered,
+    EventKind::PrimaryRecovered,
     EventKind::SetupRecovered,
     EventKind::RenewalRecovered,
 ];

@@ -58,10 +58,14 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
         EventKind::SiteDown
         | EventKind::SiteOverloaded
         | EventKind::HandOverFailing
-        | EventKind::StandbyWritable => Some(EventKind::AppDown),
-        EventKind::SiteRecovered | EventKind::HandOverRecovered | EventKind::StandbyRecovered => {
-            Some(EventKind::AppUp)
-        }
+        | EventKind::StandbyWritable
+        | EventKind::DataCopyFailing
+        | EventKind::PrimaryFailing => Some(EventKind::AppDown),
+        EventKind::SiteRecovered
+        | EventKind::HandOverRecovered
+        | EventKind::StandbyRecovered
+        | EventKind::DataCopyRecovered
+        | EventKind::PrimaryRecovered => Some(EventKind::AppUp),
         EventKind::PacketLoss
         | EventKind::DiskFailing
         | EventKind::SetupDiffers

@@ -45,6 +45,12 @@ names! {
         /// This node is a read-only standby that does not refuse a test write, or that is over.
         StandbyWritable = "standby-writable",
         StandbyRecovered = "standby-recovered",
+        /// This standby's copies of an app's data keep failing, or that is over.
+        DataCopyFailing = "data-copy-failing",
+        DataCopyRecovered = "data-copy-recovered",
+        /// No server takes an app's writes until the operator promotes one, or that is over. One node raises them.
+        PrimaryFailing = "primary-failing",
+        PrimaryRecovered = "primary-recovered",
         /// A node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
@@ -109,6 +115,9 @@ impl EventKind {
             Self::HandOverRecovered => (OwnApp, Up, Recovery(Self::HandOverFailing)),
             Self::StandbyWritable => (OwnApp, Up, Alarm(self)),
             Self::StandbyRecovered => (OwnApp, Up, Recovery(Self::StandbyWritable)),
+            Self::DataCopyFailing | Self::PrimaryFailing => (OwnApp, Up, Alarm(self)),
+            Self::DataCopyRecovered => (OwnApp, Up, Recovery(Self::DataCopyFailing)),
+            Self::PrimaryRecovered => (OwnApp, Up, Recovery(Self::PrimaryFailing)),
             Self::SetupDiffers => (OwnNode, Up, Alarm(self)),
             Self::SetupRecovered => (OwnNode, Up, Recovery(Self::SetupDiffers)),
             Self::RenewalFailing => (OwnNode, Up, Alarm(self)),
@@ -194,6 +203,10 @@ impl EventKind {
             | Self::HandOverRecovered
             | Self::StandbyWritable
             | Self::StandbyRecovered
+            | Self::DataCopyFailing
+            | Self::DataCopyRecovered
+            | Self::PrimaryFailing
+            | Self::PrimaryRecovered
             | Self::PacketLoss
             | Self::PacketLossOver
             | Self::DiskFailing

@@ -8,7 +8,7 @@ use core::fmt;
 use super::world::AppDecision;
 use crate::check::Strain;
 use crate::membership::State;
-use crate::safety::hand_over::{is_out, takes_writes};
+use crate::safety::hand_over::{is_out, is_primary, takes_writes};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
 use crate::safety::ranking::{Instance, Rank, Untried, Verdict};
@@ -76,6 +76,40 @@ pub struct StandIn<'a> {
     pub primary: &'a str,
     /// No server takes writes.
     pub is_read_only: bool,
+    pub instance: &'a Instance,
+}
+
+/// No server can take writes until the operator chooses whose data counts.
+pub struct Vacancy<'a> {
+    app: &'a str,
+    /// A primary that has gone back in time, or has lost its state.
+    older: Option<&'a str>,
+    newest: &'a str,
+    /// The running server with the newest data.
+    pub reporter: &'a str,
+}
+
+impl fmt::Display for Vacancy<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { app, newest, .. } = self;
+        match self.older {
+            Some(older) => write!(
+                f,
+                "{older} has older data than {newest}, so no server takes writes. To keep the newer data, run \
+                 `picored promote {app}` on {newest}. To go on with the older data, run `picored promote {app} --force` \
+                 on {older}"
+            ),
+            None => write!(
+                f,
+                "no server is the primary, so none takes writes. Run `picored promote {app}` on {newest}"
+            ),
+        }
+    }
+}
+
+/// In seconds. The date is by that server's clock.
+pub fn copy_age(standby: &Instance, unix_now: u64) -> Option<u64> {
+    (standby.copied_at > 0).then(|| unix_now.saturating_sub(standby.copied_at.into()))
 }
 
 impl fmt::Display for StandIn<'_> {
@@ -86,6 +120,32 @@ impl fmt::Display for StandIn<'_> {
 }
 
 impl AppDecision {
+    /// A primary that must refuse writes does not call itself that.
+    pub fn confirmed_primary(&self, me: &str) -> Option<&str> {
+        let is_in_doubt = self.instance(me).is_some_and(|own| own.is_only_writer && !is_primary(own));
+        self.primary.as_deref().filter(|_| !is_in_doubt)
+    }
+
+    pub fn vacancy(&self) -> Option<Vacancy<'_>> {
+        let primary = self.instances.iter().find(|server| server.is_only_writer);
+        let is_vacant = primary.map_or(self.primary.is_none(), |primary| primary.stage.lacks_data());
+        if !self.has_read_only_standby || !is_vacant {
+            return None;
+        }
+
+        let running = || self.instances.iter().filter(|server| server.member.is_running());
+        let data = |server: &&Instance| (!server.stage.lacks_data(), server.copied_at);
+        let newest = self.instances.iter().max_by_key(data)?;
+        let older = primary
+            .or_else(|| running().find(|server| server.stage.lacks_data() && server.node != newest.node));
+        Some(Vacancy {
+            app: &self.name,
+            older: older.map(|server| &*server.node),
+            newest: &newest.node,
+            reporter: &running().max_by_key(data)?.node,
+        })
+    }
+
     /// DNS has it, or the primary hands its visitors over to it.
     pub fn stand_in(&self) -> Option<StandIn<'_>> {
         let primary = self.primary.as_deref().filter(|_| self.has_jobs)?;
@@ -97,7 +157,7 @@ impl AppDecision {
         let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
 
         let is_read_only = self.has_read_only_standby && !self.instances.iter().any(takes_writes);
-        Some(StandIn { node: &standby.node, primary, is_read_only })
+        Some(StandIn { node: &standby.node, primary, is_read_only, instance: standby })
     }
 
     pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
@@ -124,8 +184,9 @@ impl AppDecision {
             contact: contact_with(instance),
             placement,
             strain: instance.strain(),
-            is_fit: instance.is_good(),
-            may_serve: instance.is_good() || instance.verdict().rank() <= Rank::Unknown,
+            is_fit: instance.is_good() && !instance.is_barred(),
+            may_serve: !instance.is_barred()
+                && (instance.is_good() || instance.verdict().rank() <= Rank::Unknown),
             fails_to_start: instance.fails_to_start(),
             has_failed_probe: self.has_answered(instance) == Some(false),
         }

@@ -73,6 +73,8 @@ pub struct AppDecision {
     /// Only with `publish_max` 1.
     pub primary: Option<Rc<str>>,
     pub has_read_only_standby: bool,
+    /// `copy` is set.
+    pub has_copy_ages: bool,
     /// The result of the fence rule. The door stays open if this is empty.
     pub substitutes: Vec<Address>,
     /// Its ports on this node, unless it answers wrongly there.

@@ -31,6 +31,7 @@ use crate::check::AppState;
 use crate::membership::{Member, State};
 use crate::safety::Reason;
 use crate::safety::addresses::{Addresses, contains};
+use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::{Instance, ROLLOUT_TIME};
 use crate::time::Instant;
 use audit::{Audit, Question};
@@ -361,8 +362,9 @@ impl Job {
         app: &AppDecision,
         desired: &[&Instance],
     ) -> bool {
-        let has_primary =
-            desired.iter().any(|server| app.primary.as_ref() == Some(&server.node) && server.is_good());
+        let has_primary = desired.iter().any(|server| {
+            app.primary.as_ref() == Some(&server.node) && server.is_good() && server.stage != Stage::Trial
+        });
         let can_repair = self.is_runner && pass.world.may_act.is_ok() && audit::is_audited(config);
         self.resync.watch(pass.now, pass.world.is_half && has_primary && can_repair)
     }
@@ -433,7 +435,7 @@ impl Job {
         reason: &'static str,
     ) -> Run {
         let call = self.calls.as_mut().and_then(|calls| calls.next(&plan.change));
-        let generation = self.begin(&plan, call.clone());
+        let generation = self.begin(pass.now, &plan, call.clone());
         let attempt = self.state.retry.failures.saturating_add(1);
         let publish = match &call {
             Some(call) => vec![call.address.addr],
@@ -454,7 +456,7 @@ impl Job {
     }
 
     /// Enters the run into the record and the tag. Returns its number.
-    fn begin(&mut self, plan: &Plan, call: Option<Call>) -> u32 {
+    fn begin(&mut self, now: Instant, plan: &Plan, call: Option<Call>) -> u32 {
         let Replica { me, record, .. } = &mut self.replica;
         let (change, set) = match &call {
             Some(call) => (call.change(), call.change().applied_to(record.addresses())),
@@ -468,7 +470,7 @@ impl Job {
         let current = Current { desired: plan.desired.clone(), call, has_change, removes, on_success };
         self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
-        self.resync.handle_run();
+        self.resync.handle_run(now);
         self.due_since = None;
         self.verify.reset();
         if let Some(manual) = &mut self.manual {
@@ -584,6 +586,11 @@ impl Job {
     /// Whether this node would make the run that removes another node, if all suspects failed.
     pub fn would_remove(&self, config: &Config, world: &World<'_>) -> bool {
         self.state.would_run(config, world, self.tag())
+    }
+
+    /// When the last run here began, if it has succeeded.
+    pub fn last_success(&self) -> Option<Instant> {
+        self.state.last.as_ref().filter(|run| run.ok).map(|run| run.started)
     }
 
     pub fn record(&self) -> &Record {

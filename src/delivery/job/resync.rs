@@ -7,7 +7,7 @@
 //! The same schedule follows the removal of a server, because a push of the whole zone would bring it back.
 //!
 //! In a cut, the standby keeps publishing itself, because the primary may be dead. So the primary watches DNS, and takes
-//! its name back at once. It does that only once between two scheduled runs, in case both sides think they have the primary.
+//! its name back at once. It then rests until its next scheduled run, in case both sides think they have the primary.
 
 use core::time::Duration;
 
@@ -26,6 +26,8 @@ const GAP_MIN: Duration = Duration::from_secs(10);
 /// How often a primary looks at DNS while the runs are frequent, and afterwards.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const LOOK_LATER_EVERY: Duration = Duration::from_secs(30);
+/// The longest rest. A former primary that has booted takes silence for this one's death (`safety/role/wait.rs`).
+const LOOKOUT_REST: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
 pub struct Resync {
@@ -57,7 +59,9 @@ enum Lookout {
     /// A run is due.
     Displaced,
     /// That run has begun.
-    Spent,
+    Spent {
+        until: Instant,
+    },
 }
 
 impl Resync {
@@ -78,8 +82,9 @@ impl Resync {
         self.was_displaced = is_displaced;
     }
 
-    pub fn handle_run(&mut self) {
-        self.lookout = if self.lookout == Lookout::Displaced { Lookout::Spent } else { Lookout::Off };
+    pub fn handle_run(&mut self, now: Instant) {
+        let spent = Lookout::Spent { until: now + LOOKOUT_REST };
+        self.lookout = if self.lookout == Lookout::Displaced { spent } else { Lookout::Off };
     }
 
     /// Returns whether a run is due, because the other half has taken the primary's name.
@@ -87,7 +92,9 @@ impl Resync {
         if !is_primary_in_half {
             self.lookout = Lookout::Off;
             self.was_displaced = false;
-        } else if self.lookout == Lookout::Off {
+        } else if self.lookout == Lookout::Off
+            || matches!(self.lookout, Lookout::Spent { until } if until <= now)
+        {
             self.lookout = Lookout::Watching { next_look: now };
         }
         self.lookout == Lookout::Displaced

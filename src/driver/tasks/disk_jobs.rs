@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use crate::agent::HandOverJob;
+use crate::agent::{HandOverJob, StandbyJob};
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
 use crate::driver::children::{Child, DiskJob, Job, Purpose};
@@ -28,10 +28,12 @@ impl DiskJob {
             // Shorter than the command line's timeout.
             Self::ReadConfig | Self::WriteKeys => 7,
             // These may ask name servers.
-            Self::History(_) | Self::Audit => 60,
+            Self::History(_) | Self::Audit | Self::Standby(StandbyJob::LookUp) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
             // It makes several requests for each site.
             Self::HandOver(HandOverJob::Prove) => 600,
+            // A first copy may have many gigabytes.
+            Self::Standby(StandbyJob::Copy) => 6 * 3_600,
         })
     }
 
@@ -49,6 +51,7 @@ impl DiskJob {
             Self::ReadSecrets(_) => "read it",
             Self::ReadConfig | Self::Audit => "read the configuration",
             Self::WriteKeys | Self::HandOver(_) => "write them",
+            Self::Standby(_) => "copy the data",
         }
     }
 }
@@ -101,6 +104,7 @@ impl Driver {
                 self.agent.handle_audit(now, output.unwrap_or_default());
             }
             DiskJob::HandOver(job) => self.hand_over_ended(now, *job, result),
+            DiskJob::Standby(job) => self.standby_job_ended(now, *job, result),
             DiskJob::History(job) => self.history_ended(now, *job, result),
         }
     }

@@ -1,7 +1,9 @@
-//! Runs the children that test the hand-over and write its marks.
+//! Runs the children that test the hand-over and write its marks, and those of a standby.
+
+use std::borrow::Cow;
 
 use super::disk_jobs::DiskResult;
-use crate::agent::{HandOverJob, LogEvent};
+use crate::agent::{HandOverJob, LogEvent, StandbyJob};
 use crate::check::attempt::Exit;
 use crate::driver::children::{DiskJob, Job};
 use crate::driver::{Driver, log};
@@ -16,14 +18,28 @@ impl Driver {
     }
 
     pub fn hand_over_ended(&mut self, now: Instant, job: HandOverJob, result: DiskResult<'_>) {
-        let output = result.and_then(|(exit, output)| {
-            let text = String::from_utf8_lossy(output);
-            if *exit == Exit::Code(0) { Ok(text) } else { Err(format!("{exit}: {}", text.trim())) }
-        });
-
+        let output = output_of(result);
         if let Err(why) = &output {
             log::warn(LogEvent::ChildFailed, &format!("the marks for the hand-over are not current: {why}"));
         }
         self.agent.handle_hand_over(now, job, output.as_deref().ok());
     }
+
+    pub fn start_standby_job(&mut self, now: Instant, job: StandbyJob) {
+        if let Err(why) =
+            self.start_disk_job(now, DiskJob::Standby(job), Job::standby(job, &self.reader.path))
+        {
+            self.standby_job_ended(now, job, Err(why));
+        }
+    }
+
+    pub fn standby_job_ended(&mut self, now: Instant, job: StandbyJob, result: DiskResult<'_>) {
+        self.agent.handle_standby_job(now, job, output_of(result).as_deref().map_err(String::as_str));
+    }
+}
+
+fn output_of(result: DiskResult<'_>) -> Result<Cow<'_, str>, String> {
+    let (exit, output) = result?;
+    let text = String::from_utf8_lossy(output);
+    if *exit == Exit::Code(0) { Ok(text) } else { Err(format!("{exit}: {}", text.trim())) }
 }

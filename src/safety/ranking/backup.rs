@@ -9,12 +9,26 @@ use crate::encoding::names::names;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::{Decision, Reason};
 
-/// An app's `publish_max`, `prefer` and `standby`.
+/// An app's `publish_max`, `prefer`, `standby` and `copy`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
     pub publish_max: usize,
     pub prefer: Vec<Box<str>>,
     pub standby: Standby,
+    pub copy: Vec<Box<str>>,
+}
+
+/// In `copy`, this begins a program that tells the age of the operator's own copy.
+pub const AGE_PREFIX: &str = "age:";
+
+/// How the data gets to the read-only standbys.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Copying {
+    /// The operator sees to it.
+    Unknown,
+    /// The same, and a program tells its age.
+    Watched,
+    Made,
 }
 
 names! {
@@ -45,7 +59,7 @@ struct Precedence {
 
 impl Backup {
     pub fn new(publish_max: usize, prefer: Vec<Box<str>>) -> Self {
-        Self { publish_max, prefer, standby: Standby::Writable }
+        Self { publish_max, prefer, standby: Standby::Writable, copy: Vec::new() }
     }
 
     pub fn named_primary(&self) -> Option<&str> {

@@ -4,6 +4,7 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use super::instance::{Fault, Instance, Probe, Untried};
+use super::position::Stage;
 use super::tags::SelfReport;
 use super::{Memory, Ranking};
 use crate::check::AppState;
@@ -47,6 +48,13 @@ impl Ranking<'_> {
         let writer = self.only_writer();
         for server in &mut announced {
             server.is_only_writer = writer == Some(&*server.node);
+            if server.stage == Stage::New && *server.node == *self.me {
+                server.stage = Stage::Ready;
+            }
+            // Case `unheard-primary`: until it knows that its data is the newest, it is neither added nor removed.
+            if matches!(server.stage, Stage::New | Stage::Unheard) && server.app == AppState::Up {
+                server.app = AppState::Unknown;
+            }
         }
 
         let versions = announced.iter().map(|server| self.version_of(server));

@@ -3,6 +3,7 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
+use super::position::{Position, Stage};
 use super::tags::{KeptPlace, Latest, SelfReport};
 use super::verdict::{Rank, Verdict};
 use crate::check::{AppState, Strain};
@@ -38,6 +39,9 @@ pub struct Instance {
     /// The one of several that a failed server seems to have left; see [`view::new_address`]. It is rare, so it is boxed.
     pub old_address: Option<Box<IpAddr>>,
     pub(in crate::safety) report: SelfReport,
+    /// These two are from its [`Position`].
+    pub stage: Stage,
+    pub copied_at: u32,
 
     // The rest is this node's evidence, from `facts.rs`.
     pub fault: Option<Fault>,
@@ -251,6 +255,11 @@ impl Instance {
         self.report.finding == Some(Verdict::Unreachable)
     }
 
+    /// Whether its role keeps all visitors from it.
+    pub fn is_barred(&self) -> bool {
+        self.stage.bar().is_some()
+    }
+
     pub fn is_silent(&self) -> bool {
         self.fault == Some(Fault::Silent)
     }
@@ -337,7 +346,13 @@ impl Instance {
             && view::new_address(member).is_some()
             && addrs.contains(&gossip);
 
+        let position = Position::read(member, app);
+        // Version 0.8 has only this tag.
+        let is_unproven = position == Position::default() && tags.has(Name::Writable(app));
+
         Some(Self {
+            stage: if is_unproven { Stage::Unproven } else { position.stage },
+            copied_at: position.copied_at.try_into().unwrap_or(u32::MAX),
             forced,
             has_turn: tags.has(Name::Until),
             place: KeptPlace::read(member, app),
@@ -371,6 +386,8 @@ impl Instance {
             addrs,
             old_address: None,
             report: SelfReport::default(),
+            stage: Stage::Ready,
+            copied_at: 0,
             fault: None,
             is_behind: false,
             is_published: false,

@@ -4,6 +4,7 @@
 use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
 use super::outage::LastOutage;
+use super::position::Stage;
 use super::{Memory, Ranking};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, union};
@@ -85,13 +86,20 @@ impl Ranking<'_> {
     fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(servers, self.assumed_published(servers, job));
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
-        let public: Vec<Instance>;
-        let instances = if private.is_empty() {
+        // Case `barred`: no rule publishes a server with old data, or a standby that may take writes.
+        let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
+        let eligible: Vec<Instance>;
+        let instances = if servers.iter().all(|server| is_eligible(&server)) {
             servers
         } else {
-            public = servers.iter().filter(|instance| !private.contains(instance)).cloned().collect();
-            &public
+            eligible = servers.iter().filter(is_eligible).cloned().collect();
+            &eligible
         };
+
+        // Its record is from before the boot, so it would only publish itself again.
+        if servers.iter().any(|server| *server.node == *self.me && server.stage == Stage::Unheard) {
+            return Decision { guard: Some(Reason::UnheardStandby), ..Decision::default() };
+        }
 
         // Case `first-results`: nothing is published for the first time until every running server has a result.
         let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual);

@@ -61,6 +61,7 @@ pub enum Strained {
 impl Ranking<'_> {
     pub(super) fn site<'s>(&self, servers: &'s [Instance]) -> Site<'s> {
         let mut unvisited = self.private_servers(servers, self.published.as_deref().unwrap_or_default());
+        unvisited.extend(servers.iter().filter(|server| server.is_barred()));
 
         // Case `spare-backup`: a strained backup does not make the site overloaded while well servers have all places.
         if self.has_well_places(servers) {
@@ -167,7 +168,7 @@ impl Ranking<'_> {
 }
 
 impl<'a> Site<'a> {
-    /// The `unvisited` servers have only private addresses, or are backups that are not needed.
+    /// The `unvisited` servers have only private addresses, are barred, or are backups that are not needed.
     pub fn new(instances: &'a [Instance], unvisited: &[&Instance]) -> Self {
         let is_meant =
             |server: &&Instance| server.is_in_service() && !(server.is_good() && unvisited.contains(server));

@@ -60,6 +60,7 @@ fn member(number: u8, text: &str) -> Member {
             (letter @ ("q" | "l" | "s" | "b"), value) => {
                 entries.push((format!("w.{letter}.web"), value.into()))
             }
+            ("stage", value) => entries.push(Name::Position("web").with(&format!("1 1 0 {value}"))),
             ("p", value) => entries.push(Name::Publish.with(value)),
             ("version", value) => entries.push(Name::Version.with(value)),
             ("release", value) => entries.push(Name::Release.with(value)),
@@ -162,6 +163,17 @@ fn a_server_without_a_current_result_is_not_added_and_delays_the_first_run() {
     node().expect("+up, up unheard", &[1]);
     node().expect("+up release=2, up joined, up", &[1, 3]);
     node().expect("up, unknown", &[]);
+}
+
+#[test]
+fn a_server_whose_data_is_in_doubt_is_not_added() {
+    node().expect("+up, up stage=ok", &[1, 2]);
+    node().expect("+up, up stage=unheard", &[1]);
+    node().expect("+up, +up stage=unheard", &[1, 2]);
+    for stage in ["behind", "no-data", "unproven"] {
+        node().expect(&format!("+up, +up stage={stage}"), &[1]);
+        node().expect(&format!("+down, up stage={stage}"), &[1]);
+    }
 }
 
 #[test]

@@ -80,6 +80,12 @@ impl Metrics {
         let days =
             status.apps.iter().map(|app| (vec![&*app.name], app.certificate_days.map(Into::into))).collect();
         self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
+        let ages = status
+            .apps
+            .iter()
+            .map(|app| (vec![&*app.name], own(app).copy_age_secs.map(Into::into)))
+            .collect();
+        self.add("app_copy_age_seconds", "The age of this standby's copy of the data.", &["app"], ages);
     }
 
     /// Each state has a series, so that none appears or vanishes. An older daemon reports none of these.

@@ -105,11 +105,17 @@ pub fn holds(socket: &Path, app: String) -> u8 {
 }
 
 /// Only a known standby gets [`exit::REFUSED`], because a script may overwrite that server's data.
-pub fn is_primary(socket: &Path, app: String) -> u8 {
-    match reply_to(socket, &Request::Why { app: Some(app) }).and_then(|reply| reply.parse::<Why>()) {
+///
+/// The site's user may not ask the daemon, so he gets the answer `by_marks`.
+pub fn is_primary(socket: &Path, app: &str, by_marks: &dyn Fn() -> Result<bool, String>) -> u8 {
+    match reply_to(socket, &Request::Why { app: Some(app.into()) }).and_then(|reply| reply.parse::<Why>()) {
         Ok(why) => match why.apps.first().and_then(|app| app.primary.as_ref()) {
             Some(primary) => return exit::done_if(*primary == why.node),
-            None => complain("no primary is known: picored has just started, or \"publish_max\" is not 1"),
+            None => complain("no primary is known, or \"publish_max\" is not 1; see `picored status`"),
+        },
+        Err(failure) if failure.code == exit::SYSTEM => match by_marks() {
+            Ok(is_primary) => return exit::done_if(is_primary),
+            Err(why) => complain(&why),
         },
         Err(failure) => complain(&failure.text),
     }

@@ -175,6 +175,7 @@ fn healthy(mut out: String, status: &Status, colour: bool) -> String {
     let checks: Vec<String> = status.apps.iter().map(|app| [&app.name, " ", &app.summary].concat()).collect();
     labelled(&mut out, "checks", &counted(&checks));
     hand_over(&mut out, status);
+    copies(&mut out, status);
     labelled(&mut out, "servers", &takeover_text(status));
     let witnesses = status.witness.as_ref().map(|count| format!("; {count} witnesses answer"));
     labelled(&mut out, "quorum", &(quorum_text(status) + &witnesses.unwrap_or_default()));
@@ -316,6 +317,7 @@ fn cluster(out: &mut String, status: &Status) {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
     hand_over(out, status);
+    copies(out, status);
     safety(out, status.waiting.as_deref());
 }
 
@@ -328,6 +330,21 @@ fn hand_over(out: &mut String, status: &Status) {
         let sites = Vec::from_iter(status.apps.iter().map(|app| [&app.name, " ", &*app.hand_over].concat()));
         let advice = if has_fault { "; see `picored doctor`" } else { "" };
         labelled(out, "visitors", &format!("hand-over: {}{advice}", counted(&sites)));
+    }
+}
+
+/// The oldest come first.
+fn copies(out: &mut String, status: &Status) {
+    let mut ages = Vec::new();
+    for app in &status.apps {
+        ages.extend(app.instances.iter().filter_map(|one| Some((one.copy_age_secs?, &app.name, &one.node))));
+    }
+    ages.sort_unstable_by(|a, b| b.cmp(a));
+
+    let texts =
+        Vec::from_iter(ages.iter().map(|(age, app, node)| format!("{app} on {node} is {} old", secs(*age))));
+    if !texts.is_empty() {
+        labelled(out, "copy", &alike::few(&texts));
     }
 }
 

@@ -14,15 +14,18 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::daemon::{self, retry};
-use super::facts::{LAST_RUNS, LastRun, UNTESTED_ALERTS, last_release, listed};
+use super::facts::{CONFIG, LAST_RUNS, LastRun, UNTESTED_ALERTS, last_release, listed};
 use super::last_run::LAST_RUN;
 use super::plan::json_edit::with_member;
 use super::plan::work::Work;
 use super::survey::read_text;
 use crate::agent::state::{OF_NEWCOMER, Saved};
+use crate::config::Config;
 use crate::control::{Request, TestResult};
 use crate::driver::disk::files;
 use crate::encoding::json;
+use crate::text::visible;
+use crate::tools::copy;
 use crate::tools::lookup::{self, Client};
 
 /// The old file, for a last run.
@@ -95,6 +98,21 @@ pub fn finish_names(work: &Work) -> Result<Done, String> {
         ));
     }
     write_note(LAST_RUNS, &left).map(|()| done)
+}
+
+/// After the start: lets the other servers copy this one's data.
+pub fn authorize_copy(work: &Work) -> Result<Done, String> {
+    let line = copy::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
+    Ok(Done { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
+}
+
+/// Once the primary allows that: makes a standby's first copy, and a promotion that the file asks for.
+pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
+    Ok(copy::set_up::catch_up(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
+}
+
+fn installed_config() -> Result<Config, String> {
+    files::load_parts(CONFIG.as_ref()).map(|(config, _)| config).map_err(|error| error.text(""))
 }
 
 /// Only a real message shows that it is taken. Each server has a mailer of its own.

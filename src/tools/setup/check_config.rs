@@ -176,6 +176,9 @@ fn summary(path: &Path, config: &Config) -> String {
         if app.policy.has_read_only_standby() {
             out += "            only the first of those takes writes\n";
         }
+        if !app.policy.copied().is_empty() {
+            out += &format!("            copy: {}\n", app.policy.copied().join(", "));
+        }
         if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
             out += &format!("            {hint}\n");
         }
@@ -268,7 +271,7 @@ mod tests {
         "members": ["fra1"], "forget_after": "5h", "state": "/s/state.json", "control": "/c.sock",
         "apps": {
           "db": { "checks": [], "all_down": ["203.0.113.9"], "min_up": "50%", "grace": "1s", "hold_up": "2s",
-            "verify": "tcp://{addr}:1", "outside": "warn", "publish_max": 1, "standby": "read-only",
+            "verify": "tcp://{addr}:1", "outside": "warn", "publish_max": 1, "standby": "read-only", "copy": ["/srv/a"],
             "untested_names": ["mail.a.test"], "prefer": ["fra1"] },
           "web": { "interval": "9s", "timeout": "4s", "rise": 3, "fall": 4, "checks": [
             { "http": "http://[::1]:81/x?y", "host": "h", "status": [204], "body_equals": "" },

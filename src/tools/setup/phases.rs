@@ -2,10 +2,11 @@
 //!
 //! Without a step it prints [`PROTOCOL`]. Deploy brings its own build of the program if that is another.
 
+use std::cell::RefCell;
 use std::io;
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::plan::{self, admission, members};
 use super::{apply, survey, verify, visits};
@@ -40,6 +41,12 @@ pub fn run(step: &str) -> Result<String, String> {
             Ok(())
         }),
         "finish-names" => serve(|work| apply::finish_names(&work)),
+        "authorize-copy" => serve(|work| apply::authorize_copy(&work)),
+        "copy-data" => serve(|_: IgnoredAny| {
+            let lines = RefCell::new(Vec::new());
+            let faults = apply::copy_data(&|line| lines.borrow_mut().push(line.into()))?;
+            Ok(apply::Done { lines: lines.take(), faults })
+        }),
         "test-alerts" => serve(|work| apply::test_alerts(&work)),
 
         "verify-membership" => serve(|expected| Ok(verify::membership(&expected))),

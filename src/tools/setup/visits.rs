@@ -8,6 +8,7 @@ use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::limits::PING_TIME_MAX;
+use crate::tools::copy::readiness::awaits_first_copy;
 use crate::tools::lookup::{self, Client};
 use crate::tools::release::visit::home_page::{Grade, HomePage};
 use crate::tools::release::visit::site::{OTHERS_MAX, Site};
@@ -30,6 +31,8 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
         let Some(site) = Site::of(&config, app) else { continue };
         let mut visit =
             Visit { app: app.check.name.to_string(), own: HomePage::visit(&site), ..Visit::default() };
+
+        visit.awaits_copy = awaits_first_copy(&config, &visit.app);
 
         if apps.own.contains(&visit.app) {
             let live = live_servers(&config, &visit.app, &mut client);

@@ -23,6 +23,9 @@ pub fn of(format: Format) -> String {
         Format::HostHeader => "^[!-.0-~]+$".into(),
         Format::HttpUrl => url(),
         Format::HttpsUrl => https_url() + r"|^https://\S*\{(?:site|host)\}\S*$",
+        Format::Data => {
+            r"^(sqlite:|age:)?/[^\u0000-\u001f\u007f-\u009f]*$|^(mariadb|postgresql):[A-Za-z0-9_][A-Za-z0-9_-]{0,49}$".into()
+        }
         Format::PathOrUrl => format!(r"^/[^\u0000-\u001f\u007f-\u009f]*$|{}|{}", url(), of(Format::HttpsUrl)),
         Format::Ip => ip(),
         Format::Socket => socket(),

@@ -48,6 +48,8 @@ def deploy(cluster: Cluster, package: Package, options: Options) -> None:
         say()
         relay.write()
         deployment.act()
+    # A key may have been removed by hand, or have changed in the last round.
+    deployment.copy_data()
     deployment.check_result(advice)
     relay.warn()
 
@@ -61,6 +63,9 @@ class Deployment:
         self.surveys, self.work = self.plan.surveys, self.plan.work
         self.leaving, self.rotation = self.plan.leaving, self.plan.rotation
         self.postponed_until = 0.0
+        # An old file counts too, because its key must go.
+        files = [*self.plan.files.values(), *(survey.files for survey in self.surveys.values())]
+        self.has_copy = any(b'"copy"' in one.get(CONFIG, b"") for one in files)
         self.relay = Relay(cluster)
         # By server, the apps that fail with both the old and the new file.
         self.down: dict[str, set[str]] = {}
@@ -228,6 +233,7 @@ class Deployment:
         # Until the dead are forgotten, the others may have no quorum. The running ones stay until the new ones serve.
         running = {server.name for server in self.leaving if self.surveys[server.name].is_running()}
         self.retire(set(self.plan.former) - running)
+        self.copy_data()
         self.wait("the servers have the new file, but do not work together", self.membership_faults)
         self.retire(running)
         for server in busy:
@@ -242,6 +248,14 @@ class Deployment:
         if faults:
             raise Failure("\n  ".join(["the servers have the new file, but:", *faults]))
         at_once(lambda server: server.call("mark", "unfinished", ""), busy)
+
+    def copy_data(self) -> None:
+        """Makes the standbys' first copies, and a promotion that the file asks for."""
+        if not self.has_copy:
+            return
+        for step in ("authorize-copy", "copy-data"):
+            if faults := [f"{server.name}: {fault}" for server in self.servers for fault in self.report(server, step)]:
+                raise Failure("\n  ".join(["the servers have the new file, but:", *faults]))
 
     def change(self, server: Server) -> None:
         work, files = self.work[server.name], with_keys(self.plan.files[server.name], self.rotation.during)

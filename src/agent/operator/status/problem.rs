@@ -11,10 +11,11 @@ use crate::agent::outputs::fingerprint::{Difference, Part};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
-use crate::delivery::inputs::server_status::StandIn;
+use crate::delivery::inputs::server_status::{StandIn, Vacancy};
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
 use crate::safety::ranking::Verdict;
+use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::site::SiteState;
 use crate::text::{alike, duration, visible};
 
@@ -31,75 +32,188 @@ pub enum Severity {
 /// `{:#}` prints it without the advice of a safety rule.
 pub enum Problem<'a> {
     /// The apps whose sites are in this state.
-    Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
+    Sites {
+        state: SiteState,
+        lacks_text: bool,
+        apps: Vec<String>,
+    },
     /// The primary is out.
-    StandIn { app: &'a str, standby: StandIn<'a> },
+    StandIn {
+        app: &'a str,
+        standby: StandIn<'a>,
+    },
     /// A read-only standby has no proof that it refuses writes.
-    Writable { app: &'a str, node: &'a str },
+    Writable {
+        app: &'a str,
+        node: &'a str,
+    },
+    Vacancy {
+        app: &'a str,
+        vacancy: Vacancy<'a>,
+    },
+    /// The server's role keeps it out of DNS, or keeps it from taking writes.
+    Stage {
+        app: &'a str,
+        node: &'a str,
+        stage: Stage,
+    },
+    CopyFailure {
+        app: &'a str,
+        node: &'a str,
+        cause: String,
+    },
+    /// The file here names another primary than the real one.
+    OtherPrimary {
+        app: &'a str,
+        named: &'a str,
+        primary: &'a str,
+    },
     /// No other server has reached its web port yet.
-    Newcomer { node: &'a str },
+    Newcomer {
+        node: &'a str,
+    },
     /// The web server on `cause` would not pass the CA's request on to `node`.
-    Renewal { node: &'a str, cause: String },
+    Renewal {
+        node: &'a str,
+        cause: String,
+    },
     /// This node has never met another.
-    Alone { electorate: usize, awaited: Box<str>, port: u16 },
+    Alone {
+        electorate: usize,
+        awaited: Box<str>,
+        port: u16,
+    },
     /// It is as severe as its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// Settle, self-check, witness or quorum keeps this node from making changes.
     MayNotAct(&'a Reason),
     /// `alive` of the `electorate` voters are not enough for a quorum. The `awaited` ones have never joined.
-    NoQuorum { alive: usize, electorate: usize, awaited: Option<Box<str>> },
+    NoQuorum {
+        alive: usize,
+        electorate: usize,
+        awaited: Option<Box<str>>,
+    },
     /// A member was declared failed `age` ago.
-    Failed { node: &'a str, age: Duration, new_address: Option<IpAddr> },
+    Failed {
+        node: &'a str,
+        age: Duration,
+        new_address: Option<IpAddr>,
+    },
     /// This server no longer has an address that it should publish.
     LostAddress(IpAddr),
     /// Only TCP or other members reach a running member. `port` is its gossip port.
-    UdpBlocked { node: &'a str, port: u16 },
+    UdpBlocked {
+        node: &'a str,
+        port: u16,
+    },
     /// With `only_peer`, that member may be at fault instead.
-    PacketLoss { node: &'a str, only_peer: Option<Rc<str>> },
+    PacketLoss {
+        node: &'a str,
+        only_peer: Option<Rc<str>>,
+    },
     /// Another node cannot write its state file.
-    Disk { node: &'a str },
+    Disk {
+        node: &'a str,
+    },
     /// A running member's long tags do not arrive, so a failure of its apps would go unnoticed.
-    StatesUnknown { node: &'a str, port: u16 },
+    StatesUnknown {
+        node: &'a str,
+        port: u16,
+    },
     /// Some entries of `join` were never reached. These have not answered at all.
     NotJoined(Vec<JoinEntry<'a>>),
     /// A rule has changed the app's desired set, or keeps one of its servers out.
-    Safety { app: &'a str, reason: Reason },
+    Safety {
+        app: &'a str,
+        reason: Reason,
+    },
     /// A running node cannot start the checks of an app.
-    Untried { app: &'a str, node: &'a str, cause: Option<String> },
+    Untried {
+        app: &'a str,
+        node: &'a str,
+        cause: Option<String>,
+    },
     /// `node` publishes the gossip address of `owner`, as after copying a `publish` setting.
-    PublishesForOther { node: &'a str, addr: IpAddr, owner: &'a str },
+    PublishesForOther {
+        node: &'a str,
+        addr: IpAddr,
+        owner: &'a str,
+    },
     /// An operator has set maintenance here, or forced an app up.
     Override(&'a control::Override),
     /// Every app that this node serves is down, apart from those that cannot fail.
     AllAppsDown,
     /// `checks` is their summary, which is only known for this node.
-    Down { app: &'a str, instance: &'a control::Instance, checks: Option<&'a str> },
+    Down {
+        app: &'a str,
+        instance: &'a control::Instance,
+        checks: Option<&'a str>,
+    },
     /// The checks fail here, and do not count yet.
-    NotStarted { app: &'a str, checks: String },
+    NotStarted {
+        app: &'a str,
+        checks: String,
+    },
     /// The same on another server.
-    NotStartedAt { app: &'a str, node: &'a str },
+    NotStartedAt {
+        app: &'a str,
+        node: &'a str,
+    },
     /// The maintenance was set on another node. One that was set here is an `Override`.
-    Maint { app: &'a str, instance: &'a control::Instance },
+    Maint {
+        app: &'a str,
+        instance: &'a control::Instance,
+    },
     /// The published set is unknown, and the First run rule holds the job back.
-    FirstRun { handler: &'a str, app: &'a str, wait: &'a FirstRunWait },
+    FirstRun {
+        handler: &'a str,
+        app: &'a str,
+        wait: &'a FirstRunWait,
+    },
     /// A handler fails or is stuck here, or its runner publishes other addresses.
     Handler(&'a control::Handler, HandlerFault),
     /// `node` is `None` for this one.
-    DoorClosed { node: Option<&'a str>, handler: &'a str },
+    DoorClosed {
+        node: Option<&'a str>,
+        handler: &'a str,
+    },
     /// The app's certificate on these nodes expires soon.
-    Certificate { app: String, nodes: Vec<String>, left: Duration },
+    Certificate {
+        app: String,
+        nodes: Vec<String>,
+        left: Duration,
+    },
     /// The web server on `node` has no good certificate for one of the app's DNS names.
-    FailingName { app: &'a str, node: &'a str, why: String },
+    FailingName {
+        app: &'a str,
+        node: &'a str,
+        why: String,
+    },
     /// The copy on `node` is not like the others, and the server is not kept out for that.
-    Copy { app: &'a str, node: &'a str, alarm: &'a str, advice: &'a str },
+    Copy {
+        app: &'a str,
+        node: &'a str,
+        alarm: &'a str,
+        advice: &'a str,
+    },
     /// A handler's dry run fails on `node`. `words` is what it printed about the cause.
-    Retest { node: &'a str, handler: &'a str, words: String },
+    Retest {
+        node: &'a str,
+        handler: &'a str,
+        words: String,
+    },
     /// The name servers keep contradicting the handler's successful runs.
-    DnsDiffers { handler: &'a str, fault: String },
+    DnsDiffers {
+        handler: &'a str,
+        fault: String,
+    },
     /// The nodes' files differ in a setting that decides what is published.
     Differs(Difference<'a>),
     /// A name in the setting `key` that no member has.
-    NoSuchServer { key: String, name: &'a str },
+    NoSuchServer {
+        key: String,
+        name: &'a str,
+    },
     /// A message that the log has as well, such as that about the state file.
     Logged(String),
 }
@@ -130,6 +244,7 @@ impl Problem<'_> {
             Self::Mismatch(_, severity) => *severity,
             Self::Sites { state: SiteState::Down, .. }
             | Self::NoQuorum { .. }
+            | Self::Vacancy { .. }
             | Self::AllAppsDown
             | Self::DnsDiffers { .. }
             | Self::Handler(_, HandlerFault::GaveUp | HandlerFault::Failing) => Severity::Critical,
@@ -154,6 +269,25 @@ impl fmt::Display for Problem<'_> {
             Self::Writable { app, node } => {
                 write!(f, "{app}: the standby {node} may take writes; run `picored doctor` there")
             }
+            Self::Vacancy { app, vacancy } => write!(f, "{app}: {vacancy}"),
+            Self::Stage { app, node, stage } => match stage.bar() {
+                Some(bar) => {
+                    write!(f, "{app}: {node} {bar}, so it stays out of DNS; run `picored doctor` there")
+                }
+                None => write!(
+                    f,
+                    "{app}: {node} has booted, and takes no writes until it has heard its standbys; if they are dead, \
+                     that ends within five minutes"
+                ),
+            },
+            Self::CopyFailure { app, node, cause } => {
+                write!(f, "{app}: the copy of the data to {node} keeps failing: {}", visible(cause))
+            }
+            Self::OtherPrimary { app, named, primary } => write!(
+                f,
+                "{app}: {primary} is the primary, but the file here names {named}; correct \"prefer\", or run \
+                 `picored promote {app}` on {named}"
+            ),
             Self::Newcomer { node } => write!(
                 f,
                 "{node} is new, and stays out of DNS until another server reaches its web port; check its firewall, or set \

@@ -19,6 +19,7 @@ use crate::membership::{Knowledge, Member, PacketLoss, State};
 use crate::safety::Reason;
 use crate::safety::copies::{CopyState, release_of};
 use crate::safety::outside::Reports;
+use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Instance, Untried};
 use crate::tags::{Name, to_text};
@@ -170,8 +171,8 @@ impl<'a> View<'a> {
             if let Some(cause) = member.tags().get(Name::Renewal) {
                 problems.push(Problem::Renewal { node: &member.name, cause: to_text(cause) });
             }
-            for (app, _) in member.tags().each(Name::Writable) {
-                problems.push(Problem::Writable { app, node: &member.name });
+            for (app, cause) in member.tags().each(Name::CopyFailure) {
+                problems.push(Problem::CopyFailure { app, node: &member.name, cause: to_text(cause) });
             }
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
@@ -180,7 +181,30 @@ impl<'a> View<'a> {
                 .push(Problem::NotJoined(unreached(&self.membership).filter(|it| !refuses(it)).collect()));
         }
         for (own, app) in self.apps.iter().zip(&self.decisions) {
+            self.of_roles(own, app, problems);
             self.faults(own, app, problems);
+        }
+    }
+
+    fn of_roles(&'a self, own: &'a OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
+        let (app, vacancy) = (&*decision.name, decision.vacancy());
+        for server in decision.instances.iter().filter(|server| server.member.is_running()) {
+            let (node, stage) = (&*server.node, server.stage);
+            let is_explained = vacancy.is_some() && stage.lacks_data();
+
+            if self.membership.member(node).is_some_and(|member| member.tags().has(Name::Writable(app))) {
+                problems.push(Problem::Writable { app, node });
+            } else if (server.is_barred() && !is_explained) || matches!(stage, Stage::Unheard | Stage::Trial)
+            {
+                problems.push(Problem::Stage { app, node, stage });
+            }
+        }
+
+        problems.extend(vacancy.map(|vacancy| Problem::Vacancy { app, vacancy }));
+        if let Some((named, primary)) = own.policy.named_primary().zip(decision.primary.as_deref())
+            && named != primary
+        {
+            problems.push(Problem::OtherPrimary { app, named, primary });
         }
     }
 

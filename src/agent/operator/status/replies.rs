@@ -10,7 +10,7 @@ use crate::agent::operator::turn_state::Before;
 use crate::agent::{OwnApp, VERSION};
 use crate::check::schedule::Schedule;
 use crate::control;
-use crate::delivery::inputs::server_status::Placement;
+use crate::delivery::inputs::server_status::{Placement, copy_age};
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
 use crate::safety::copies::CopyState;
@@ -124,6 +124,7 @@ impl View<'_> {
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),
             held_out: decision.status(instance).placement == Placement::Held,
+            copy_age_secs: copy_age(instance, unix_now).filter(|_| decision.has_copy_ages),
         });
         let checks = own.app.checks().filter(|_| verbose);
         control::App {

@@ -55,7 +55,10 @@ impl View<'_> {
             addresses: self.why_addresses(own, decision),
             not_served: !own.app.has_instance(),
             holds: Some(self.holds(own, decision)),
-            primary: decision.primary.as_deref().filter(|_| self.rules.has_settled).map(Into::into),
+            primary: decision
+                .confirmed_primary(&self.identity.node)
+                .filter(|_| self.rules.has_settled)
+                .map(Into::into),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }
@@ -180,6 +183,9 @@ impl View<'_> {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
             decision.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
         };
+        if let Some(bar) = instance.stage.bar() {
+            return (format!(", but it {bar}"), Some(Flag::Backup));
+        }
         if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
             return (format!(": {}", self.explain(reason)), None);
         }

@@ -8,8 +8,9 @@ use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::server_status::copy_age;
 use crate::delivery::inputs::world::AppDecision;
-use crate::text::{alike, rfc3339, visible};
+use crate::text::{alike, duration, rfc3339, visible};
 
 const OVERLOAD_ADVICE: &str =
     "Too few servers are well, from load or a fault, so picored keeps all that still answer.";
@@ -42,6 +43,7 @@ impl Message<'_> {
         }
 
         lines.extend(self.way_out(shown));
+        lines.extend(self.copy_ages(shown));
 
         let published =
             if self.world.has_many_apps() { self.published_by_set() } else { self.published_by_app() };
@@ -49,6 +51,21 @@ impl Message<'_> {
             lines.push(format!("published: {}", visible(&published)));
         }
         lines
+    }
+
+    /// How old the data is that the standbys show in place of their primaries.
+    fn copy_ages(&self, shown: &[&Item]) -> Vec<String> {
+        let alarms = shown.iter().filter(|item| item.is_firing());
+        let mut groups = Vec::new();
+        for server in alarms.flat_map(|item| self.publication.servers(self.config, &item.event)) {
+            let Some(standby) = server.stand_in().filter(|_| server.app.has_copy_ages) else { continue };
+            let Some(age) = copy_age(standby.instance, self.world.unix_now) else { continue };
+
+            let (app, age) = (&server.app.name, duration(Duration::from_secs(age)));
+            let line = format!("{app}: the copy of the data on {} is {age} old", standby.node);
+            self.add_line(&mut groups, standby.node, app, &visible(&line));
+        }
+        groups.iter().map(alike::line).collect()
     }
 
     /// Names a running server that a failed turn keeps out while its site is down.

@@ -125,6 +125,10 @@ impl Message<'_> {
             EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
             EventKind::RenewalFailing => format!("certificates would fail to renew on {node}{because}"),
             EventKind::StandbyWritable => format!("the standby {node} may take writes{because}"),
+            EventKind::DataCopyFailing => {
+                format!("the copy of the data to {node} {is} failing{so_far}{because}")
+            }
+            EventKind::PrimaryFailing => "no server takes writes until you promote one".into(),
             EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
             }
@@ -148,6 +152,8 @@ impl Message<'_> {
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
             EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
             EventKind::StandbyRecovered => format!("standby alarm ends on {node}"),
+            EventKind::DataCopyRecovered => format!("the copy of the data to {node} no longer fails{after}"),
+            EventKind::PrimaryRecovered => format!("{node} no longer waits for a promotion{after}"),
             EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
             EventKind::RenewalRecovered => format!("certificates can renew on {node} again{after}"),
             EventKind::NameRecovered => format!("no name fails on {node}{after}"),

@@ -2,13 +2,13 @@
 
 mod address;
 mod aliases;
+mod copies;
 mod hand_over;
 mod handlers;
 mod host;
 mod names;
 pub mod pages;
 mod ports;
-mod promotion;
 mod protections;
 mod renewals;
 mod report;
@@ -25,6 +25,7 @@ use crate::check::version::{self, Reading};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
+use crate::tools::copy::readiness::awaits_first_copy;
 use crate::tools::release::visit::release::Folder;
 use crate::tools::web;
 use handlers::Trial;
@@ -70,9 +71,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
     {
         host::rights(&mut report, &config, &user);
         address::own(&mut report, path, &config, options.is_staged);
-        if options.is_staged {
-            promotion::test(&mut report, &config);
-        }
+        copies::test(&mut report, path, &config, options.is_staged);
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
@@ -145,6 +144,10 @@ fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config>
     for app in &config.agent.apps {
         let failures_before = report.failures;
         report.begin(Test::Check, &app.check.name);
+        if awaits_first_copy(config, &app.check.name) {
+            report.note("not tried, because its data has not been copied yet");
+            continue;
+        }
         if broken.split(' ').any(|name| *name == *app.check.name) {
             if is_repaired(report, &app.check, still_broken) {
                 passed.push(&app.check);

@@ -40,6 +40,7 @@ names! {
         Verify = "verify",
         Renewal = "renewal",
         HandOver = "hand-over",
+        Copy = "copy",
         Protection = "protection",
     }
 }

@@ -77,8 +77,10 @@ impl Earlier {
     fn lost_by(&self, new: &Value) -> Vec<String> {
         let stamp = self.0[STAMP].as_str().and_then(|stamp| stamp.split_once(' '));
         let is_unedited = stamp.is_some_and(|(settings, _)| settings == settings_hash(&self.0));
-        // A forgotten `--primary` would let the standbys take writes.
-        if is_unedited && (has_standby(new) || !has_standby(&self.0)) {
+        // A forgotten `--primary` would let the standbys take writes, and a forgotten `--copy` would end the copy.
+        if is_unedited
+            && ["standby", "copy"].iter().all(|key| has_setting(new, key) || !has_setting(&self.0, key))
+        {
             return Vec::new();
         }
 
@@ -95,8 +97,8 @@ impl Earlier {
     }
 }
 
-fn has_standby(file: &Value) -> bool {
-    file["apps"].as_object().is_some_and(|apps| apps.values().any(|app| app.get("standby").is_some()))
+fn has_setting(file: &Value, key: &str) -> bool {
+    file["apps"].as_object().is_some_and(|apps| apps.values().any(|app| app.get(key).is_some()))
 }
 
 /// Adds the stamp as the file's first key.

@@ -17,6 +17,7 @@ use std::path::Path;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use crate::config::Config;
+use crate::config::data::{self, Data};
 use crate::driver::disk::files::{self, INSTALL_HANDLERS};
 use crate::driver::os::console::{fail, print};
 use crate::driver::os::exit;
@@ -56,6 +57,8 @@ pub struct Options {
     pub check_settings: Vec<(&'static str, String)>,
     /// The other servers are its read-only standbys.
     pub primary: Option<String>,
+    /// The data that they copy from it.
+    pub copy: Vec<String>,
     pub refuse: bool,
     pub each: bool,
     /// The folder for the page.
@@ -322,7 +325,16 @@ fn app(site: &Site, options: &Options) -> String {
 
 /// The further settings of an app with a primary.
 fn standby(options: &Options) -> Result<String, String> {
-    let Some(primary) = &options.primary else { return Ok(String::new()) };
+    let Some(primary) = &options.primary else {
+        return if options.copy.is_empty() {
+            Ok(String::new())
+        } else {
+            Err("--copy needs --primary".into())
+        };
+    };
+    if let Some(entry) = options.copy.iter().find(|entry| Data::parse(entry).is_none()) {
+        return Err(format!("{} {}", typed(entry), data::FORMS));
+    }
     let names = Vec::from_iter(options.nodes.iter().map(|node| &*node.name));
     if !names.contains(&&**primary) {
         return Err(format!(
@@ -331,7 +343,14 @@ fn standby(options: &Options) -> Result<String, String> {
             names.join(", ")
         ));
     }
-    Ok(format!(",\n      \"publish_max\": 1, \"prefer\": [{}], \"standby\": \"read-only\"", quote(primary)))
+
+    let mut text =
+        format!(",\n      \"publish_max\": 1, \"prefer\": [{}], \"standby\": \"read-only\"", quote(primary));
+    if !options.copy.is_empty() {
+        let entries = Vec::from_iter(options.copy.iter().map(|entry| quote(entry)));
+        text += &format!(",\n      \"copy\": [{}]", entries.join(", "));
+    }
+    Ok(text)
 }
 
 fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {

@@ -8,7 +8,7 @@ use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
 use crate::tools::web::includes::relay::in_url;
 
-const SSH_PORT: u16 = 22;
+pub const SSH_PORT: u16 = 22;
 /// sudo and a shell or two stand between sshd and this program.
 const PARENTS_MAX: usize = 8;
 
@@ -158,7 +158,7 @@ fn is_plain(word: &str) -> bool {
 }
 
 /// The last field of `SSH_CONNECTION`. sudo drops that variable, so it is looked for in the parents too.
-fn ssh_port() -> Option<u16> {
+pub fn ssh_port() -> Option<u16> {
     let mut process = String::from("self");
     for _ in 0..PARENTS_MAX {
         let environment = fs::read(format!("/proc/{process}/environ")).ok()?;

@@ -1,6 +1,6 @@
 //! Asks for what `init` takes as options, and tests each answer at once. One that fails is asked for again.
 
-use core::net::Ipv4Addr;
+use core::net::{Ipv4Addr, SocketAddr};
 use std::net::TcpStream;
 
 use super::preflight::Findings;
@@ -8,11 +8,12 @@ use super::proposals::{self, Zone};
 use super::remedies::{NONE, Remedies};
 use super::server::Server;
 use super::terminal::{ask, ask_secret, confirm, say};
-use super::{identity, setup_folder, wanted};
+use super::{identity, next_servers, setup_folder, wanted};
 use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
+use crate::tools::copy::readiness;
 use crate::tools::lookup;
 use crate::tools::page::Page;
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
@@ -49,6 +50,7 @@ pub fn run(server: &mut Server) -> Result<String, String> {
         Interview::text,
         Interview::servers,
         Interview::primary,
+        Interview::data,
         Interview::dns,
         Interview::ttl,
         Interview::alerts,
@@ -163,6 +165,30 @@ impl Interview<'_> {
         Ok(self.config().map(drop))
     }
 
+    fn data(&mut self) -> Tested {
+        if self.options.primary.is_none() {
+            return Ok(Ok(()));
+        }
+        say(
+            "\nThe standbys copy the primary's data every minute. List its folders and databases, with spaces between them:",
+        );
+        say("  /var/www/site/wp-content  sqlite:/srv/site.db  mariadb:NAME  postgresql:NAME");
+        let answer = ask("Data to copy, or none", "")?;
+        let is_none = answer.is_empty() || answer.eq_ignore_ascii_case(NONE);
+        self.options.copy = if is_none { Vec::new() } else { list(&answer).map(String::from).collect() };
+        if is_none {
+            say("  note  picored will not copy anything, so keep the standbys current yourself");
+        }
+
+        // The other servers are taken to be like this one.
+        let port = next_servers::ssh_port().filter(|port| !is_none && *port != next_servers::SSH_PORT);
+        let user = std::env::var("SUDO_USER").unwrap_or("root".into());
+        for node in &mut self.options.nodes {
+            node.ssh = port.map(|port| format!("ssh://{user}@{}", SocketAddr::new(node.addrs[0], port)));
+        }
+        Ok(self.config().and_then(|config| test_data(&config)))
+    }
+
     fn dns(&mut self) -> Tested {
         say(
             "\nWho has the site's DNS? cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
@@ -269,6 +295,15 @@ fn check_site(config: &Config) -> Result<(), String> {
         return Err(text);
     }
     say(&format!("  ok    {text}"));
+    Ok(())
+}
+
+fn test_data(config: &Config) -> Result<(), String> {
+    for (_, finding) in readiness::findings(config, CONFIG.as_ref(), true) {
+        if let readiness::Finding::Fail(why) = finding {
+            return Err(why);
+        }
+    }
     Ok(())
 }
 

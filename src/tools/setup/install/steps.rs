@@ -14,6 +14,7 @@ use super::wanted::Wanted;
 use super::web::WebUpdate;
 use super::{include, outcome, setup_folder};
 use crate::text::alike;
+use crate::tools::copy::readiness::awaits_first_copy;
 use crate::tools::setup::doctor::Test;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
@@ -32,6 +33,9 @@ pub struct Options {
     pub goes_back: bool,
     pub no_cron: bool,
 }
+
+const LOST_DATA_ADVICE: &str = "This file names this server as the primary. If the data is on a standby now, name that \
+    one in \"prefer\", and install the file there first. This server then gets the data from it.";
 
 /// Why an install has not succeeded.
 pub enum Stop {
@@ -126,14 +130,24 @@ impl<'a> Install<'a> {
                 let next = "only the web server's files are written. Start or reload it, and install again";
                 return Err(Stop::Unfinished(next.into()));
             }
-            if !self.server.facts.files.contains_key(CONFIG) && !self.web.renews() {
-                say(CERTIFICATE_ADVICE);
+            if !self.server.facts.files.contains_key(CONFIG) {
+                self.advise_new_server();
             }
         }
         Err(Stop::Unchanged(about(
             &self.wanted.source,
             "a test failed. Correct what FAIL says, and install again",
         )))
+    }
+
+    fn advise_new_server(&self) {
+        let agent = &self.wanted.config.agent;
+        let mut copied = agent.apps.iter().filter(|app| !app.policy.copied().is_empty());
+        if copied.any(|app| app.policy.named_primary() == Some(&agent.membership.node)) {
+            say(LOST_DATA_ADVICE);
+        } else if !self.web.renews() {
+            say(CERTIFICATE_ADVICE);
+        }
     }
 
     fn judge_admission(&mut self, findings: Findings) -> Result<Findings, String> {
@@ -206,6 +220,12 @@ impl<'a> Install<'a> {
             retired.map(|former| format!("retire {} from DNS, because it has left \"nodes\"", former.name)),
         );
         steps.extend(self.web.steps());
+        for app in &self.wanted.config.agent.apps {
+            if awaits_first_copy(&self.wanted.config, &app.check.name) {
+                let data = app.policy.copied().join(", ");
+                steps.push(format!("replace {data} here with the primary's, and save what that replaces"));
+            }
+        }
         steps.extend(self.server.facts.status.is_some().then(|| "reload picored".into()));
         steps
     }
@@ -274,6 +294,7 @@ impl<'a> Install<'a> {
 
     fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
         outcome::forget(&mut self.server, &self.plan.former);
+        let authorized = report(apply::authorize_copy(&self.work));
         let joined = outcome::join(&findings.running_peers());
         // A server that still has the old file may have told this one of a dead member.
         let again = request(&mut self.server, &self.wanted, plan::Options::default())?;
@@ -281,8 +302,14 @@ impl<'a> Install<'a> {
 
         let config = &self.wanted.config;
         apply::number_release(&self.work);
-        let mut result =
-            joined.and(report(apply::finish_names(&self.work))).and(report(apply::test_alerts(&self.work)));
+        let copied = authorized.and_then(|()| {
+            let faults = apply::copy_data(&|line| say(&format!("  {line}")))?;
+            report(Ok(apply::Done { lines: Vec::new(), faults }))
+        });
+        let mut result = joined
+            .and(copied.clone())
+            .and(report(apply::finish_names(&self.work)))
+            .and(report(apply::test_alerts(&self.work)));
 
         let absent = outcome::absent(config);
         let behind = outcome::with_other_file(config);
@@ -292,7 +319,7 @@ impl<'a> Install<'a> {
         if next.absent.is_empty() {
             outcome::note_unlisted(config);
             let admitted = outcome::be_admitted();
-            if next.behind.is_empty() && admitted.is_ok() {
+            if next.behind.is_empty() && admitted.is_ok() && copied.is_ok() {
                 let expected = self.expected();
                 result = result.and(outcome::publish(&mut self.server, &expected));
             }

@@ -44,6 +44,8 @@ objects! {
         pub own: HomePage,
         /// DNS has this server already.
         pub is_published: bool,
+        /// It is a standby that has yet to get its data.
+        pub awaits_copy: bool,
         /// The other servers that visitors get now, with their pages.
         pub live: Vec<(String, HomePage)>,
     }
@@ -96,7 +98,10 @@ fn judge_ports(servers: &mut [Tested]) {
         let text = format!("no other server reaches it: {}", probe.text);
         server.findings.push(if reached.is_empty() && closed.len() > 1 {
             Finding::new(Verdict::Note, Test::Verify, "", CLOSED_TO_ALL, "")
-        } else if !reached.is_empty() && server.must_answer {
+        } else if !reached.is_empty()
+            && server.must_answer
+            && server.visits.iter().all(|visit| !visit.awaits_copy)
+        {
             Finding::new(Verdict::Fail, Test::Verify, "", &text, OPEN_IT)
         } else {
             Finding::new(Verdict::Note, Test::Verify, "", &text, &probe.advice)
@@ -105,7 +110,8 @@ fn judge_ports(servers: &mut [Tested]) {
 }
 
 fn of_pages(server: &Tested, all: &[Tested]) -> Vec<Finding> {
-    let visits = server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app));
+    let visits =
+        server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app) && !visit.awaits_copy);
     visits.filter_map(|visit| of_page(visit, all.iter().filter(|other| other.name != server.name))).collect()
 }
 

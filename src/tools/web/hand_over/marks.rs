@@ -10,9 +10,13 @@ use std::os::unix::process::parent_id;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+
 use super::plan::{Plan, Site};
-use crate::agent::READ_ONLY;
+use crate::agent::{PRIMARY, READ_ONLY};
 use crate::safety::hand_over::Mark;
+use crate::text::typed;
 
 /// This server takes no visitors from the others.
 const OUT: &str = "out";
@@ -24,6 +28,11 @@ const PASS: &str = "pass";
 pub const READ_ONLY_FOLDER: &str = ".read-only";
 /// In that folder: all sites refuse writes, so the names that picored does not know do too.
 pub const ANY_NAME: &str = "_any";
+/// Another such folder. It has each app whose primary this server is.
+const PRIMARY_FOLDER: &str = ".primary";
+
+pub const MARKS: &str = "/var/lib/picored-web";
+pub const MARKS_IN_MEMORY: &str = "/run/picored-web";
 
 /// One site's marks.
 struct SiteMarks<'a> {
@@ -34,7 +43,7 @@ struct SiteMarks<'a> {
 
 /// `input` is that of [`crate::agent::HandOverJob::Mark`].
 pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
-    let mut sites = vec![SiteMarks::read_only(plan, input)];
+    let mut sites = vec![SiteMarks::read_only(plan, input), SiteMarks::primary(plan, input)];
     sites.extend(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
 
     // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
@@ -83,6 +92,12 @@ impl<'a> SiteMarks<'a> {
             possible: names(&|site| site.only_writer.is_some()),
             wanted: names(&refuses),
         }
+    }
+
+    fn primary(plan: &Plan, input: &str) -> Self {
+        let possible = plan.sites.iter().filter(|site| site.has_primary).map(|site| site.app.clone());
+        let wanted = input.lines().filter_map(|line| line.strip_suffix(PRIMARY)).map(String::from);
+        Self { app: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
     }
 
     fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
@@ -157,6 +172,27 @@ pub fn unlink_unknown_names(plan: &Plan) -> io::Result<()> {
 
 pub fn is_read_only(plan: &Plan, site: &Site) -> bool {
     site.names.iter().any(|name| plan.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
+}
+
+pub fn is_primary(plan: &Plan, site: &Site) -> bool {
+    plan.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+}
+
+/// For a user who can read neither the configuration nor the plan. The marks in memory do not outlast a reboot.
+pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
+    let running = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
+    let daemon = running.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
+    let memory = Path::new(MARKS_IN_MEMORY);
+
+    if daemon.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH))
+        || !memory.join(PRIMARY_FOLDER).is_dir()
+    {
+        return Err("no primary is known, because picored is not running or has just started".into());
+    }
+    if app.contains('/') || app.starts_with('.') || !memory.join(app).is_dir() {
+        return Err(format!("there is no app {}", typed(app)));
+    }
+    Ok(memory.join(PRIMARY_FOLDER).join(app).is_file())
 }
 
 pub fn had_line(plan: &Plan, name: &str) -> bool {

@@ -25,7 +25,7 @@ impl Writes {
                 .into(),
             Self::Refused => format!("The standby {node} refuses writes."),
             Self::Unproven(why) => {
-                format!("WARNING: the standby {node} may take writes, which the next copy would overwrite: {why}.")
+                format!("WARNING: the standby {node} may take writes, so it stays out of DNS: {why}.")
             }
         }
     }
@@ -34,16 +34,14 @@ impl Writes {
 /// `None` for a site without a primary, and on the primary of read-only standbys.
 pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
     let Some(writer) = &site.only_writer else { return site.has_primary.then_some(Writes::Taken) };
-    if *writer == plan.node && !marks::is_read_only(plan, site) {
+    if (*writer == plan.node || marks::is_primary(plan, site)) && !marks::is_read_only(plan, site) {
         return None;
     }
 
     let mut writes = Writes::Unproven("it redirects a test write, so it lacks picored's line".into());
     for name in &site.names {
         match post(site, name) {
-            Ok(page) if page.status == 503 && page.header("picored-read-only").is_some() => {
-                writes = Writes::Refused
-            }
+            Ok(page) if is_refusal(&page) => writes = Writes::Refused,
             // The name has no application of its own.
             Ok(page) if page.status / 100 == 3 => {}
             Ok(page) => {
@@ -53,6 +51,16 @@ pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
         }
     }
     Some(writes)
+}
+
+/// A web server that does not answer takes none.
+pub fn takes_test_write(site: &Site) -> bool {
+    let mut pages = site.names.iter().filter_map(|name| post(site, name).ok());
+    pages.any(|page| !is_refusal(&page) && page.status / 100 != 3)
+}
+
+fn is_refusal(page: &Page) -> bool {
+    page.status == 503 && page.header("picored-read-only").is_some()
 }
 
 /// A site without TLS has the line at port 80.

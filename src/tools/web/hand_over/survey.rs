@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::challenges::Challenges;
+use super::marks::{MARKS, MARKS_IN_MEMORY};
 use super::plan::{Peer, Plan, Site, answer_of};
 use super::trust::Trust;
 use super::web_servers::{self, FOLDER, WebServers};
@@ -21,8 +22,6 @@ use crate::safety::AppPolicy;
 use crate::tools::lookup;
 use crate::view::is_private;
 
-const MARKS: &str = "/var/lib/picored-web";
-const MARKS_IN_MEMORY: &str = "/run/picored-web";
 /// For one site. Each takes one of nginx's ten internal redirects.
 const PEERS_MAX: usize = 4;
 

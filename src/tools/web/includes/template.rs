@@ -25,7 +25,7 @@ macro_rules! templates {
 templates! {
     "apache-relay.conf" "apache.conf" "caddy-ask.conf" "caddy-errors.conf" "caddy-pass.conf"
     "caddy-proxy.conf" "caddy-read-only.conf" "caddy-refuse.conf" "caddy-relay-site.conf" "caddy-relay-step.conf"
-    "caddy-relay.conf" "caddy-requests.conf" "caddy-visitor.conf" "caddy.conf" "nginx-http.conf"
+    "caddy-relay.conf" "caddy-requests.conf" "caddy-visitor.conf" "caddy-write.conf" "caddy.conf" "nginx-http.conf"
     "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf" "nginx-restore-captures.conf"
     "nginx-save-captures.conf" "nginx.conf"
 }

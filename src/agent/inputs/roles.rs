@@ -1,0 +1,194 @@
+//! Applies `safety/role/` to this server's apps, raises its alarms, and starts the children of `tools/copy/`.
+
+use core::time::Duration;
+
+use super::own_hand_over::Fault;
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent, OwnApp};
+use crate::delivery::{AppDecision, EventKind};
+use crate::encoding::names::names;
+use crate::safety::hand_over::takes_writes;
+use crate::safety::ranking::backup::Copying;
+use crate::safety::role::{Facts, Role};
+use crate::time::{Instant, earliest};
+
+/// From the start of one copy to that of the next. A long copy is followed by a pause of its own length.
+const COPY_EVERY: Duration = Duration::from_secs(60);
+const LOOK_UP_PAUSE: Duration = Duration::from_secs(5);
+/// In a promotion, no server is the primary for a moment.
+const VACANCY_MAX: Duration = Duration::from_secs(20);
+
+names! {
+    pub enum StandbyJob {
+        /// Copies the data of each app, and reports through the control socket.
+        Copy = "run",
+        /// Prints a line for each app: its name, and the servers that DNS has, with tabs between them.
+        LookUp = "look-up",
+    }
+}
+
+/// When the children run, by [`StandbyJob`].
+#[derive(Default)]
+pub struct StandbyJobs([Timer; 2]);
+
+#[derive(Default)]
+struct Timer {
+    is_wanted: bool,
+    due_at: Instant,
+    started: Option<Instant>,
+}
+
+/// The alarm that no server has the newest data and takes writes.
+#[derive(Default)]
+pub struct Vacancy {
+    alarm_at: Option<Instant>,
+    fault: Fault,
+}
+
+impl StandbyJobs {
+    pub fn copy_soon(&mut self, now: Instant) {
+        self.0[StandbyJob::Copy as usize].due_at = now;
+    }
+}
+
+impl Timer {
+    fn deadline(&self) -> Option<Instant> {
+        (self.is_wanted && self.started.is_none()).then_some(self.due_at)
+    }
+}
+
+impl Agent {
+    pub(crate) fn review_roles(&mut self, now: Instant) {
+        for own in &mut self.apps {
+            let Some(named) = own.policy.named_primary().filter(|_| own.has_role()) else {
+                own.role = Role::default();
+                continue;
+            };
+            let app = &*own.app.config().name;
+            let mut runs = self.delivery.jobs_of(app).map(|(_, job)| job.last_success()).peekable();
+            // Without a handler, a decision counts as published.
+            let published_at = if runs.peek().is_some() { runs.max().flatten() } else { Some(now) };
+
+            let was_called = own.role.saved.is_called;
+            own.role.update(&Facts {
+                now,
+                unix_secs: self.wall.unix_secs(now),
+                me: &self.identity.node,
+                app,
+                named,
+                copying: own.policy.copying(),
+                membership: &self.membership,
+                may_act: self.rules.may_act.is_ok(),
+                has_majority: self.rules.votes.has_majority(),
+                can_save: self.store.problem().is_none(),
+                published_at,
+            });
+            if own.role.saved.is_called && !was_called {
+                self.standby_jobs.copy_soon(now);
+            }
+        }
+    }
+
+    pub(crate) fn report_roles(&mut self, now: Instant) {
+        let mut findings = Vec::new();
+        for (own, app) in self.apps.iter_mut().zip(&self.decisions).filter(|_| self.rules.has_settled) {
+            if !own.copies_data() {
+                own.data_copy.handle_success();
+            }
+            let has_writes = own.copies_data() && app.instances.iter().any(takes_writes);
+            own.data_copy.update(now, self.wall.unix_secs(now), has_writes);
+            if let Some(found) = own.data_copy.poll_event() {
+                let text = if found.kind.is_alarm() { &own.data_copy.cause } else { found.text };
+                findings.push((app.name.clone(), text.to_owned(), found));
+            }
+
+            own.vacancy.update(now, &self.identity.node, app);
+            let recovery = (EventKind::PrimaryRecovered, "a server is the primary again");
+            if let Some(found) = own.vacancy.fault.poll_event((EventKind::PrimaryFailing, ""), recovery) {
+                let text = app.vacancy().map_or(found.text.into(), |vacancy| vacancy.to_string());
+                findings.push((app.name.clone(), text, found));
+            }
+        }
+
+        for (app, text, found) in findings {
+            self.delivery.handle_own_state(found.kind, Some(&app), &text);
+            if found.is_news {
+                self.emit(event_text::of_own_app(now, found.kind, &app, &text));
+            }
+        }
+    }
+
+    pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
+        let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
+        let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
+
+        for (job, is_wanted) in [(StandbyJob::Copy, copies), (StandbyJob::LookUp, looks_up)] {
+            let timer = &mut self.standby_jobs.0[job as usize];
+            timer.is_wanted = is_wanted;
+            if timer.deadline().is_some_and(|at| at <= now) {
+                timer.started = Some(now);
+                self.actions.push_back(Action::Standby { job });
+            }
+        }
+    }
+
+    /// Takes the output of [`Action::Standby`], or why that has failed.
+    pub fn handle_standby_job(&mut self, now: Instant, job: StandbyJob, result: Result<&str, &str>) {
+        self.begin(now);
+        let timer = &mut self.standby_jobs.0[job as usize];
+        let started = timer.started.take().unwrap_or(now);
+
+        match job {
+            // A promotion that was asked for during the run does not wait.
+            StandbyJob::Copy if timer.due_at > started => {}
+            StandbyJob::Copy => timer.due_at = (started + COPY_EVERY).max(now + now.since(started)),
+            StandbyJob::LookUp => timer.due_at = now + LOOK_UP_PAUSE,
+        }
+        for own in &mut self.apps {
+            match (job, result) {
+                (StandbyJob::Copy, Ok(_)) => {}
+                (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),
+                (StandbyJob::LookUp, _) => {
+                    let mut lines = result.unwrap_or_default().lines();
+                    let line = lines.find_map(|line| line.strip_prefix(own.name())?.strip_prefix('\t'));
+                    let answer = Vec::from_iter(line.into_iter().flat_map(|line| line.split('\t')));
+                    own.role.handle_look_up(now, &self.identity.node, &answer, &self.membership);
+                }
+            }
+        }
+        self.dirty = true;
+        self.finish_frequent(now);
+    }
+
+    pub(crate) fn roles_deadline(&self) -> Option<Instant> {
+        let of_app = |own: &OwnApp| {
+            let vacancy = own.vacancy.alarm_at.filter(|_| !own.vacancy.fault.is_alarm());
+            earliest([own.role.next_deadline(), own.data_copy.next_deadline(), vacancy])
+        };
+        earliest(self.standby_jobs.0.iter().map(Timer::deadline).chain(self.apps.iter().map(of_app)))
+    }
+}
+
+impl Vacancy {
+    /// One server raises it, so that there is one message.
+    fn update(&mut self, now: Instant, me: &str, app: &AppDecision) {
+        let is_mine = app.vacancy().is_some_and(|vacancy| vacancy.reporter == me);
+        self.alarm_at = is_mine.then(|| self.alarm_at.unwrap_or(now + VACANCY_MAX));
+        match self.alarm_at {
+            None => self.fault.set(false),
+            Some(at) if at <= now => self.fault.set(true),
+            Some(_) => {}
+        }
+    }
+}
+
+impl OwnApp {
+    /// Whether this server is the app's primary or one of its read-only standbys.
+    pub fn has_role(&self) -> bool {
+        self.policy.has_read_only_standby() && self.app.has_instance()
+    }
+
+    fn copies_data(&self) -> bool {
+        self.has_role() && self.role.term.is_none() && self.policy.copying() != Copying::Unknown
+    }
+}

@@ -1,0 +1,99 @@
+//! The request `copy`, by which `tools/copy/` learns this server's role, and reports what it has done.
+
+use crate::agent::operator::Result;
+use crate::agent::{Agent, ClientId};
+use crate::control::{self, CopyStep, reply_line};
+use crate::delivery::test_run;
+use crate::safety::hand_over::takes_writes;
+use crate::safety::ranking::position::{Position, Stage};
+use crate::safety::role::PROMOTION_LEASE;
+use crate::time::Instant;
+
+/// The fields of [`control::Request::Copy`].
+pub struct CopyRequest<'a> {
+    pub step: CopyStep,
+    pub text: &'a str,
+    pub term: u64,
+    pub number: u64,
+}
+
+impl Agent {
+    pub(super) fn take_copy_step(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        app: &str,
+        CopyRequest { step, text, term, number }: CopyRequest<'_>,
+    ) -> Result<()> {
+        let Some(index) = self.apps.iter().position(|own| own.name() == app) else {
+            return Err(test_run::unknown("app", app, self.apps.iter().map(|own| own.name())));
+        };
+        let unix_secs = self.wall.unix_secs(now);
+        let own = &mut self.apps[index];
+        if !own.has_role() {
+            return Err(format!("{app} has no read-only standby, or does not run on this server"));
+        }
+
+        let (role, mut message) = (&mut own.role, String::new());
+        match step {
+            CopyStep::Ask => {
+                self.reply(client, reply_line(&self.role_reply(now, index)));
+                return Ok(());
+            }
+            CopyStep::Export => {
+                let standby = self.membership.member(text).ok_or("the standby is no member here")?;
+                let position = Position { term, serial: number, ..Position::default() };
+                let serial = role.export(&standby.name, position, unix_secs).ok_or(NO_SOURCE)?;
+                message = format!("{} {serial}", role.saved.term);
+            }
+            CopyStep::Resign if role.stage == Stage::Frozen && role.freezes == number => {
+                role.resign(unix_secs)
+            }
+            CopyStep::Resign => return Err("the primary has taken writes again".into()),
+            CopyStep::Promote => role.promote(&self.membership, app, unix_secs),
+
+            _ if role.term.is_some() => return Err("this server is the primary".into()),
+            CopyStep::Begin => (role.saved.term, role.saved.serial) = (term, number),
+            CopyStep::Done => {
+                role.saved.copied_at = unix_secs.saturating_sub(number);
+                if text.is_empty() {
+                    own.data_copy.handle_success()
+                } else {
+                    own.data_copy.handle_failure(text)
+                }
+            }
+            CopyStep::Fail => own.data_copy.handle_failure(text),
+            CopyStep::Freeze => role.promoting_until = Some(now + PROMOTION_LEASE),
+            CopyStep::Thaw => role.promoting_until = None,
+        }
+
+        self.run_pass(now);
+        self.reply_when_stored(now, client, message);
+        Ok(())
+    }
+
+    fn role_reply(&self, now: Instant, index: usize) -> control::Role {
+        let (own, app) = (&self.apps[index], &self.decisions[index]);
+        let primary = app.instances.iter().find(|server| server.is_only_writer);
+        let saved = &own.role.saved;
+        let copied_at = Some(saved.copied_at).filter(|at| *at > 0);
+
+        control::Role {
+            has_settled: self.rules.has_settled,
+            stage: own.role.stage.into(),
+            named: saved.named.to_string(),
+            primary: primary.map(|server| server.node.to_string()),
+            has_writes: primary.is_some_and(takes_writes),
+            is_called: saved.is_called,
+            freezes: own.role.freezes,
+            term: saved.term,
+            serial: saved.serial,
+            age_secs: copied_at.map(|at| self.wall.unix_secs(now).saturating_sub(at)),
+            missing_secs: own.data_copy.missing_secs(saved.copied_at),
+            is_stale: own.data_copy.is_stale(saved.copied_at),
+            failure: own.data_copy.cause.to_string(),
+        }
+    }
+}
+
+const NO_SOURCE: &str = "this server is not the primary, or has older data than the standby";

@@ -1,0 +1,298 @@
+//! This server's role in an app with read-only standbys. `README.md` beside this file explains the rules.
+
+mod wait;
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use super::ranking::backup::Copying;
+use super::ranking::position::{self, Position, Stage};
+use crate::encoding::json::objects;
+use crate::membership::{Knowledge, Member, Membership, State};
+use crate::tags::Name;
+use crate::time::Instant;
+use wait::Wait;
+
+/// A server without state takes this term if its file names it. Any data in the cluster is of a higher one.
+const TERM_OF_NEW: u64 = 1;
+/// It gets this one once it knows that there is no such data. A promotion begins a term with the date.
+const FIRST_TERM: u64 = 2;
+/// How often a primary counts its serial up, if picored does not make the copies.
+const TICK: Duration = Duration::from_secs(300);
+/// A promotion that is not renewed for this long has ended, and the primary takes writes again.
+pub const PROMOTION_LEASE: Duration = Duration::from_secs(20);
+
+objects! {
+    /// What the state file has, beside the term.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedRole {
+        /// The primary that the file has last named.
+        pub named: Box<str>,
+        /// The file has changed to name this server, and the promotion is still to come.
+        pub is_called: bool,
+        /// These four are the fields of its [`Position`].
+        pub successor: Box<str>,
+        pub term: u64,
+        pub serial: u64,
+        pub copied_at: u64,
+        /// On the primary: the serial of the last copy that each standby has got.
+        pub served: Vec<(Rc<str>, u64)>,
+        /// The primary has yet to hear its standbys.
+        pub is_waiting: bool,
+        /// The standby has refused a test write.
+        pub is_proven: bool,
+    }
+}
+
+#[derive(Default)]
+pub struct Role {
+    /// Set while this server takes itself for the primary.
+    pub term: Option<u64>,
+    pub saved: SavedRole,
+    pub stage: Stage,
+    /// Counts the times that this primary has stopped its writes.
+    pub freezes: u64,
+    pub promoting_until: Option<Instant>,
+    wait: Wait,
+    next_tick: Instant,
+}
+
+/// What a pass knows.
+pub struct Facts<'a> {
+    pub now: Instant,
+    pub unix_secs: u64,
+    pub me: &'a str,
+    pub app: &'a str,
+    /// The first in `prefer`.
+    pub named: &'a str,
+    pub copying: Copying,
+    pub membership: &'a Membership,
+    pub may_act: bool,
+    pub has_majority: bool,
+    /// The last write of the state file has succeeded.
+    pub can_save: bool,
+    /// When the last successful run for the app began here.
+    pub published_at: Option<Instant>,
+}
+
+impl Role {
+    pub fn restore(term: Option<u64>, saved: Option<SavedRole>) -> Self {
+        // Version 0.8 has saved only the term.
+        let saved = saved.unwrap_or(SavedRole { term: term.unwrap_or(0), ..SavedRole::default() });
+        Self { term, saved, ..Self::default() }
+    }
+
+    /// Anything may have happened while the machine was off, and its disk may be an old snapshot.
+    pub fn handle_boot(&mut self) {
+        self.saved.is_waiting = self.term.is_some();
+    }
+
+    /// `answer` has the servers that the name servers give, and is empty if they do not tell.
+    pub fn handle_look_up(&mut self, now: Instant, me: &str, answer: &[&str], membership: &Membership) {
+        let is_missing = |name: &&str| !membership.member(name).is_some_and(is_heard);
+        let is_taken = !answer.contains(&me) && answer.iter().any(is_missing);
+        self.wait.handle_look_up(now, (!answer.is_empty()).then_some(is_taken));
+    }
+
+    pub fn update(&mut self, facts: &Facts<'_>) {
+        self.promoting_until.take_if(|until| *until <= facts.now);
+        self.follow_file(facts);
+        self.follow_terms(facts);
+
+        let stage = if self.term.is_some() { self.lead(facts) } else { self.stand_by(facts) };
+        self.freezes += u64::from(stage == Stage::Frozen && self.stage != stage);
+        self.stage = stage;
+    }
+
+    /// Only a change of `prefer` asks for a promotion. An old file, or a new server's, does not.
+    fn follow_file(&mut self, &Facts { me, named, .. }: &Facts<'_>) {
+        let saved = &mut self.saved;
+        let has_changed = !saved.named.is_empty() && *saved.named != *named;
+
+        if has_changed {
+            saved.is_called = named == me && self.term.is_none();
+            saved.successor = if self.term.is_some() && named != me { named.into() } else { "".into() };
+            self.term.take_if(|term| *term == TERM_OF_NEW);
+        }
+        if *saved.named != *named {
+            saved.named = named.into();
+        }
+        if named == me && self.term.is_none() && saved.term == 0 {
+            self.term = Some(TERM_OF_NEW);
+            saved.is_waiting = true;
+        }
+    }
+
+    fn follow_terms(&mut self, facts: &Facts<'_>) {
+        let own = self.term.unwrap_or(0);
+        let outranks = |other: &Member| match position::term_of(other, facts.app) {
+            Some(term) => (term, &*other.name) > (own, facts.me),
+            None => Position::read(other, facts.app).term > own,
+        };
+        if self.term.is_some() && facts.others().any(outranks) {
+            self.resign(facts.unix_secs);
+            self.saved.successor = "".into();
+        }
+        if self.term.is_some() {
+            return;
+        }
+
+        let writer = facts.writer().map(|writer| Position::read(writer, facts.app));
+        if writer.is_some_and(|writer| writer.term > self.saved.term) {
+            self.saved.successor = "".into();
+        }
+        self.saved.is_called |= facts.named == facts.me && writer.is_some_and(|it| it.successor == facts.me);
+        // Otherwise the copy's child makes the last copy first.
+        if self.saved.is_called && facts.copying != Copying::Made {
+            self.promote(facts.membership, facts.app, facts.unix_secs);
+        }
+    }
+
+    fn lead(&mut self, facts: &Facts<'_>) -> Stage {
+        self.saved.is_proven = false;
+        self.saved.is_called = false;
+        if facts.others().any(|other| self.is_behind(&other.name, Position::read(other, facts.app))) {
+            return Stage::Behind;
+        }
+        if let Some(stage) = self.wait_for_standbys(facts) {
+            return stage;
+        }
+
+        if self.term == Some(TERM_OF_NEW) {
+            self.term = Some(FIRST_TERM);
+            self.saved.term = FIRST_TERM;
+        }
+        let mut running = facts.others().filter(|other| other.state.is_running() && other.heard).peekable();
+        let has_audience = running.peek().is_some() && facts.copying != Copying::Made;
+        if has_audience && facts.can_save && self.next_tick <= facts.now {
+            self.saved.serial = self.last_serial() + 1;
+            self.next_tick = facts.now + TICK;
+        }
+
+        let is_promoting = |other: &Member| Position::read(other, facts.app).stage == Stage::Promoting;
+        if running.any(is_promoting) { Stage::Frozen } else { Stage::Ready }
+    }
+
+    fn wait_for_standbys(&mut self, facts: &Facts<'_>) -> Option<Stage> {
+        if !self.saved.is_waiting {
+            return None;
+        }
+        // The first server of a new cluster has the live site.
+        if self.term == Some(TERM_OF_NEW) && !facts.others().any(is_heard) {
+            return Some(Stage::New);
+        }
+
+        let has_heard_all = facts.membership.is_joined()
+            && facts.others().all(|other| is_heard(other) || !may_have_data(other, facts.app));
+        let stage = if has_heard_all { None } else { self.wait.update(facts) };
+        if stage.is_none() {
+            self.saved.is_waiting = false;
+            self.wait = Wait::default();
+        }
+        stage
+    }
+
+    fn stand_by(&mut self, facts: &Facts<'_>) -> Stage {
+        let saved = &mut self.saved;
+        let writer = facts.writer();
+
+        if let Some(writer) = writer.filter(|_| facts.copying != Copying::Made)
+            && let Some(term) = position::term_of(writer, facts.app).filter(|term| *term >= FIRST_TERM)
+        {
+            (saved.term, saved.serial) =
+                (saved.term, saved.serial).max((term, Position::read(writer, facts.app).serial));
+        }
+
+        let has_lost_state = saved.term == 0 && facts.named == facts.me && writer.is_none();
+        if self.promoting_until.is_some() {
+            Stage::Promoting
+        } else if has_lost_state || (facts.copying == Copying::Made && saved.copied_at == 0) {
+            Stage::NoData
+        } else if saved.is_proven {
+            Stage::Ready
+        } else {
+            Stage::Unproven
+        }
+    }
+
+    /// Whether the standby has data that this primary has never given it. A power cut may lose one tick.
+    fn is_behind(&self, standby: &str, position: Position<'_>) -> bool {
+        let served = self.saved.served.iter().find(|(node, _)| **node == *standby);
+        let known = served.map_or(0, |(_, serial)| *serial).max(self.saved.serial + 1);
+        self.term == Some(position.term) && position.serial > known
+    }
+
+    fn last_serial(&self) -> u64 {
+        self.saved.served.iter().map(|(_, serial)| *serial).fold(self.saved.serial, u64::max)
+    }
+
+    /// Numbers a copy for a standby. Returns `None` unless this server is the primary, and has all of that standby's data.
+    pub fn export(&mut self, standby: &Rc<str>, position: Position<'_>, unix_secs: u64) -> Option<u64> {
+        let is_primary =
+            matches!(self.stage, Stage::Ready | Stage::Frozen) && self.term >= Some(position.term);
+        if !is_primary || self.is_behind(standby, position) {
+            return None;
+        }
+
+        let serial = self.last_serial() + 2;
+        self.saved.served.retain(|(node, _)| node != standby);
+        self.saved.served.push((standby.clone(), serial));
+        self.saved.copied_at = unix_secs;
+        Some(serial)
+    }
+
+    /// The term begins with the date, because a former primary may have been forgotten.
+    pub fn promote(&mut self, membership: &Membership, app: &str, unix_secs: u64) {
+        let term = position::highest_term(membership, app).saturating_add(1).max(unix_secs);
+        let saved =
+            SavedRole { named: self.saved.named.clone(), term, copied_at: unix_secs, ..SavedRole::default() };
+        *self = Self { term: Some(term), saved, freezes: self.freezes, ..Self::default() };
+    }
+
+    pub fn resign(&mut self, unix_secs: u64) {
+        if self.term.take() >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
+            self.saved.copied_at = unix_secs;
+        }
+        self.saved.serial = 0;
+        self.saved.served.clear();
+        self.saved.is_waiting = false;
+        self.wait = Wait::default();
+    }
+
+    pub fn position(&self) -> Position<'_> {
+        let SavedRole { term, serial, copied_at, ref successor, .. } = self.saved;
+        let copied_at = if self.term.is_some() { 0 } else { copied_at };
+        Position { term, serial, copied_at, stage: self.stage, successor }
+    }
+
+    /// Whether the name servers must tell who has the name.
+    pub fn needs_look_up(&self) -> bool {
+        matches!(self.stage, Stage::Unheard | Stage::Trial)
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.promoting_until
+    }
+}
+
+impl<'a> Facts<'a> {
+    fn others(&self) -> impl Iterator<Item = &'a Member> {
+        self.membership.members().filter(|member| *member.name != *self.me)
+    }
+
+    /// This server's own tags may be a pass behind.
+    fn writer(&self) -> Option<&'a Member> {
+        position::writer(self.membership, self.app).filter(|writer| *writer.name != *self.me)
+    }
+}
+
+fn is_heard(member: &Member) -> bool {
+    member.heard && member.knowledge() == Knowledge::Current
+}
+
+fn may_have_data(member: &Member, app: &str) -> bool {
+    member.state != State::Left
+        && (member.tags().has(Name::App(app)) || member.knowledge() != Knowledge::Current)
+}

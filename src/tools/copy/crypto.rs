@@ -1,0 +1,79 @@
+//! The few functions that the copy needs from ring, which a build without TLS lacks.
+
+#[cfg(feature = "https")]
+pub use with_ring::*;
+#[cfg(not(feature = "https"))]
+pub use without_ring::*;
+
+#[cfg(feature = "https")]
+mod with_ring {
+    use ring::signature::{Ed25519KeyPair, KeyPair};
+    use ring::{digest, hmac};
+
+    use crate::wire::base64;
+
+    pub fn require() -> Result<(), String> {
+        Ok(())
+    }
+
+    /// HMAC-SHA-256.
+    pub fn sign(key: &[u8], message: &str) -> Vec<u8> {
+        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message.as_bytes()).as_ref().into()
+    }
+
+    /// Ed25519.
+    pub fn public_key(seed: &[u8]) -> Vec<u8> {
+        Ed25519KeyPair::from_seed_unchecked(seed)
+            .expect("a signature has 32 bytes")
+            .public_key()
+            .as_ref()
+            .into()
+    }
+
+    /// SHA-256.
+    pub struct Digest(digest::Context);
+
+    impl Digest {
+        pub fn start() -> Self {
+            Self(digest::Context::new(&digest::SHA256))
+        }
+
+        pub fn add(&mut self, bytes: &[u8]) {
+            self.0.update(bytes);
+        }
+
+        pub fn text(self) -> String {
+            base64::encode(self.0.finish().as_ref())
+        }
+    }
+}
+
+/// No key can be made, so nothing gets as far as the other functions.
+#[cfg(not(feature = "https"))]
+mod without_ring {
+    pub fn require() -> Result<(), String> {
+        Err("this build of picored has no TLS, which \"copy\" needs".into())
+    }
+
+    pub fn sign(_: &[u8], _: &str) -> Vec<u8> {
+        unreachable!()
+    }
+
+    pub fn public_key(_: &[u8]) -> Vec<u8> {
+        unreachable!()
+    }
+
+    pub struct Digest;
+
+    impl Digest {
+        pub fn start() -> Self {
+            unreachable!()
+        }
+
+        pub fn add(&mut self, _: &[u8]) {}
+
+        pub fn text(self) -> String {
+            unreachable!()
+        }
+    }
+}

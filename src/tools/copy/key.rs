@@ -1,0 +1,151 @@
+//! The SSH key of the copy. It is derived from the gossip key, so all servers have it without any exchange.
+//!
+//! root's `authorized_keys` lets it run `serve.rs`, and nothing else.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::site::FOLDER;
+use super::{crypto, disk};
+use crate::config::Config;
+use crate::driver::children::COPY;
+use crate::tools::users;
+use crate::wire::base64;
+
+/// The step of `__copy` that sshd runs.
+pub const SERVE: &str = "serve";
+/// It marks our lines in `authorized_keys`.
+const COMMENT: &str = "picored-copy";
+const KIND: &str = "ssh-ed25519";
+/// Unlike `restrict`, older versions of dropbear know these too.
+const RESTRICTIONS: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty";
+const PEM_WIDTH: usize = 70;
+
+pub struct Key {
+    seed: Vec<u8>,
+}
+
+impl Key {
+    /// One for each gossip key. The first is in use, and the others are accepted while the key is changed.
+    pub fn all(config: &Config) -> Result<Vec<Self>, String> {
+        crypto::require()?;
+        let keys = &config.agent.membership.keys.keys;
+        if keys.is_empty() {
+            return Err("\"copy\" needs a gossip key; add one from `picored keygen` to \"keys\"".into());
+        }
+        Ok(keys.iter().map(|key| Self { seed: crypto::sign(key.bytes(), COMMENT) }).collect())
+    }
+
+    /// Shows that the server has this key too.
+    pub fn proof(&self, challenge: &str) -> String {
+        base64::encode(&crypto::sign(&self.seed, &format!("host {challenge}")))
+    }
+
+    /// Returns the path of the file, for `ssh -i`.
+    pub fn write(&self) -> Result<PathBuf, String> {
+        let path = Path::new(FOLDER).join("key");
+        if fs::read_to_string(&path).ok() != Some(self.private_text()) {
+            disk::replace(&path, &self.private_text())?;
+        }
+        Ok(path)
+    }
+
+    fn public_blob(&self) -> Vec<u8> {
+        strings(&[KIND.as_bytes(), &crypto::public_key(&self.seed)])
+    }
+
+    /// OpenSSH's PROTOCOL.key, without encryption.
+    fn private_text(&self) -> String {
+        let pair = [&self.seed[..], &crypto::public_key(&self.seed)].concat();
+        let mut private = [&[0; 8][..], &self.public_blob(), &strings(&[&pair, COMMENT.as_bytes()])].concat();
+        private.extend((1..).take(private.len().next_multiple_of(8) - private.len()));
+
+        let head =
+            [&b"openssh-key-v1\0"[..], &strings(&[b"none", b"none", b""]), &1_u32.to_be_bytes()].concat();
+        let text = base64::encode(&[head, strings(&[&self.public_blob(), &private])].concat());
+        let lines = Vec::from_iter(text.as_bytes().chunks(PEM_WIDTH).map(String::from_utf8_lossy));
+        format!(
+            "-----BEGIN OPENSSH PRIVATE KEY-----\n{}\n-----END OPENSSH PRIVATE KEY-----\n",
+            lines.join("\n")
+        )
+    }
+}
+
+/// RFC 4251, 5.
+fn strings(all: &[&[u8]]) -> Vec<u8> {
+    all.iter()
+        .flat_map(|bytes| (bytes.len() as u32).to_be_bytes().into_iter().chain(bytes.iter().copied()))
+        .collect()
+}
+
+/// Makes these `keys` the only ones of the copy. Returns whether that has changed anything.
+pub fn authorize(keys: &[Key], program: &str, config: &str) -> Result<bool, String> {
+    if [program, config].iter().any(|path| path.contains(['\'', '"', '\\', '\n'])) {
+        return Err(format!("{program} has a character in its path that sshd cannot take"));
+    }
+    let command = format!("'{program}' {COPY} {SERVE} '{config}'");
+    let line = |key: &Key| {
+        format!(
+            "{RESTRICTIONS},command=\"{command}\" {KIND} {} {COMMENT}\n",
+            base64::encode(&key.public_blob())
+        )
+    };
+
+    let path = authorized_keys();
+    let old = match fs::read(&path) {
+        Err(_) if keys.is_empty() => return Ok(false),
+        Err(_) if !path.exists() => Vec::new(),
+        read => read.map_err(disk::error(&path))?,
+    };
+    let new = with_lines(&old, &String::from_iter(keys.iter().map(line)));
+    if new != old {
+        disk::replace(&path, &new)?;
+    }
+    Ok(new != old)
+}
+
+pub fn is_authorized(key: &Key) -> bool {
+    let text = fs::read(authorized_keys()).unwrap_or_default();
+    String::from_utf8_lossy(&text).contains(&base64::encode(&key.public_blob()))
+}
+
+/// The file may be a link, as on Proxmox.
+fn authorized_keys() -> PathBuf {
+    let home = users::find("root").map_or("/root".into(), |root| root.home);
+    let path = Path::new(&home).join(".ssh/authorized_keys");
+    path.canonicalize().unwrap_or(path)
+}
+
+fn with_lines(old: &[u8], ours: &str) -> Vec<u8> {
+    let is_ours = |line: &&[u8]| {
+        line.trim_ascii_end().ends_with(COMMENT.as_bytes()) && line.starts_with(RESTRICTIONS.as_bytes())
+    };
+    let (present, others): (Vec<_>, Vec<_>) = old.split_inclusive(|byte| *byte == b'\n').partition(is_ours);
+    if present.concat() == ours.as_bytes() {
+        return old.into();
+    }
+
+    let mut new = others.concat();
+    if !ours.is_empty() && new.last().is_some_and(|last| *last != b'\n') {
+        new.push(b'\n');
+    }
+    new.extend(ours.as_bytes());
+    new
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_operators_own_keys_stay_as_they_are() {
+        let ours = format!("{RESTRICTIONS},command=\"a\" {KIND} A {COMMENT}\n");
+        let own = b"ssh-rsa B caf\xe9\r\nssh-rsa C picored-copy";
+
+        let added = with_lines(own, &ours);
+        assert_eq!(added, [own, &b"\n"[..], ours.as_bytes()].concat());
+        assert_eq!(with_lines(&added, &ours), added);
+        assert_eq!(with_lines(&added, ""), [own, &b"\n"[..]].concat());
+        assert_eq!(with_lines(own, ""), own);
+    }
+}

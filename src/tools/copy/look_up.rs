@@ -1,0 +1,30 @@
+//! Finds which servers DNS has, for a primary that has booted and cannot hear its standbys.
+
+use core::time::Duration;
+use std::path::Path;
+
+use super::site::Site;
+use crate::config::Config;
+use crate::tools::lookup::{self, Client};
+
+const TIME_MAX: Duration = Duration::from_secs(20);
+
+/// The output of [`crate::agent::StandbyJob::LookUp`].
+pub fn lines(config: &Config) -> String {
+    let (mut client, names) = (Client::for_time(TIME_MAX), lookup::managed(config));
+    let mut lines = String::new();
+
+    for site in Site::all(config, Path::new("")) {
+        let name = names.iter().find(|name| name.handler.has_app(site.app));
+        let answer = name.and_then(|name| client.look_up(name)).unwrap_or_default();
+        let published = config
+            .servers
+            .iter()
+            .filter(|server| server.addresses(site.app).iter().any(|&addr| answer.has(addr)));
+
+        lines += site.app;
+        lines.extend(published.map(|server| format!("\t{}", server.name)));
+        lines.push('\n');
+    }
+    lines
+}

@@ -1,0 +1,127 @@
+//! Copies a primary's data to its read-only standbys, and promotes one. `README.md` beside this file has the steps.
+
+mod crypto;
+mod daemon;
+mod disk;
+mod drain;
+mod fetch;
+mod key;
+mod kinds;
+mod link;
+mod look_up;
+mod program;
+mod promotion;
+pub mod readiness;
+mod record;
+mod serve;
+pub mod set_up;
+mod site;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::Mode;
+
+use crate::agent::StandbyJob;
+use crate::config::Config;
+use crate::control::CopyStep;
+use crate::driver::disk::files;
+use crate::driver::os::console::{print, print_or_fail};
+use crate::driver::os::exit;
+use crate::safety::ranking::backup::Copying;
+use crate::text::{typed, visible};
+use site::Site;
+
+/// The site's visitors come first.
+const NICE: i32 = 10;
+
+/// `__copy STEP CONFIG`, for the daemon, sshd and the uninstaller.
+pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let step = args.next().unwrap_or_default();
+    let path = PathBuf::from(args.next().unwrap_or_default());
+
+    let result = match (StandbyJob::parse(&step.to_string_lossy()), step.to_str()) {
+        (Some(StandbyJob::Copy), _) => load(&path).map(|config| copy_all(&config, &path)),
+        (Some(StandbyJob::LookUp), _) => load(&path).map(|config| look_up::lines(&config)),
+        (None, Some(key::SERVE)) => load(&path).and_then(|config| serve::run(&config, &path)),
+        (None, Some("remove")) => set_up::remove(),
+        (None, _) => Err("there is no such step".into()),
+    };
+    print_or_fail(result, exit::REFUSED)
+}
+
+/// `picored copy`.
+pub fn copy(path: &Path, app: Option<&str>, is_forced: bool) -> u8 {
+    let result = load(path).and_then(|config| {
+        let mut sites = named_sites(&config, path, app)?;
+        sites.retain(|site| site.copying() != Copying::Unknown);
+        if sites.is_empty() {
+            return Err("there is nothing to copy; list the data in the app's \"copy\"".into());
+        }
+
+        let results = Vec::from_iter(sites.iter().map(|site| with_app(site, catch_up(site, is_forced))));
+        results.into_iter().collect::<Result<(), _>>().map(|()| String::new())
+    });
+    print_or_fail(result, exit::REFUSED)
+}
+
+/// `picored promote`.
+pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
+    let result = load(path).and_then(|config| {
+        let site = named_sites(&config, path, Some(app))?.remove(0);
+        let _lock = record::lock(&site)?;
+        with_app(&site, promotion::run(&site, is_forced, &|line| say(&site, line)))?;
+
+        let (me, named) = (site.node(), site.policy.named_primary().unwrap_or_default());
+        Ok(if me == named {
+            String::new()
+        } else {
+            format!("Name {me} first in \"prefer\", and install that file on all servers.\n")
+        })
+    });
+    print_or_fail(result, exit::REFUSED)
+}
+
+fn load(path: &Path) -> Result<Config, String> {
+    rustix::process::umask(Mode::from_raw_mode(0o077));
+    files::load_parts(path).map(|(config, _)| config).map_err(|error| error.text(""))
+}
+
+fn named_sites<'a>(config: &'a Config, path: &'a Path, app: Option<&str>) -> Result<Vec<Site<'a>>, String> {
+    let sites = Vec::from_iter(Site::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)));
+    match app {
+        Some(app) if sites.is_empty() => {
+            Err(format!("this server has no app {} with \"standby\": \"read-only\"", typed(app)))
+        }
+        _ => Ok(sites),
+    }
+}
+
+/// The daemon has each failure already. A site that the operator is working on is left out.
+fn copy_all(config: &Config, path: &Path) -> String {
+    // The daemon then ends this process together with its children.
+    let _ = rustix::process::setsid();
+    let _ = rustix::process::setpriority_process(None, NICE);
+
+    for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+        match record::try_lock(&site) {
+            Ok(None) => {}
+            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, false, &|_| {})),
+            Err(why) => drop(site.daemon().report(CopyStep::Fail, &why)),
+        }
+    }
+    String::new()
+}
+
+fn catch_up(site: &Site<'_>, is_forced: bool) -> Result<(), String> {
+    let _lock = record::lock(site)?;
+    set_up::follow_primary(site, is_forced, &|line| say(site, line))
+}
+
+fn with_app(site: &Site<'_>, result: Result<(), String>) -> Result<(), String> {
+    result.map_err(|why| format!("{}: {}", site.app, visible(&why)))
+}
+
+fn say(site: &Site<'_>, line: &str) {
+    print(&format!("{}: {}\n", site.app, visible(line)));
+}

@@ -1,0 +1,164 @@
+//! Makes this server the primary: stops the old one's writes, makes the last copy, and switches.
+
+use core::time::Duration;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+
+use super::daemon::Daemon;
+use super::fetch::{self, Occasion};
+use super::link::{Link, Step};
+use super::site::{Say, Site};
+use crate::control::{CopyStep, Member, Role};
+use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::position::{Position, Stage};
+use crate::safety::role::PROMOTION_LEASE;
+use crate::tags::Name;
+use crate::text::duration;
+
+pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
+    let (daemon, me) = (site.daemon(), site.node());
+    let role = daemon.role()?;
+    if !role.has_settled {
+        return Err("picored has just started; try again in a minute".into());
+    }
+    if role.primary.as_deref() == Some(me) && (role.stage == Stage::Ready || role.stage == Stage::Frozen) {
+        say(&format!("{me} is the primary"));
+        return Ok(());
+    }
+
+    let members = daemon.members()?;
+    let is_running =
+        |name: &&str| members.iter().any(|member| member.name == *name && is_source(site, member));
+    let primary = role.primary.as_deref().filter(is_running);
+
+    let last_copy = match primary.filter(|_| site.copying() == Copying::Made) {
+        Some(primary) => {
+            take_over(site, primary, say).inspect_err(|why| drop(daemon.report(CopyStep::Fail, why)))
+        }
+        None => Err(String::new()),
+    };
+    if let Err(why) = last_copy {
+        let why = if why.is_empty() { why } else { format!("the last copy has failed: {why}; ") };
+        go_on_without_primary(site, &role, &members, is_forced, say).map_err(|obstacle| why + &obstacle)?;
+    }
+
+    daemon.report(CopyStep::Promote, "")?;
+    say(&format!("{me} is the primary now, and takes writes"));
+    Ok(())
+}
+
+/// Why a standby whose primary makes no last copy needs `--force`.
+pub fn obstacle(site: &Site<'_>, role: &Role) -> Option<String> {
+    let me = site.node();
+    let way_on = format!("To promote {me} anyway, run `picored promote {} --force` on it", site.app);
+    let primary = role.primary.as_deref().unwrap_or_default();
+
+    if role.stage == Stage::Behind {
+        Some(format!("{me} has older data than a standby. {way_on}"))
+    } else if role.stage == Stage::NoData {
+        Some(format!("{me} has no copy of the data. {way_on}"))
+    } else if primary == me {
+        Some(format!("a standby that {me} cannot reach may have newer data. {way_on}"))
+    } else if role.has_writes && site.copying() == Copying::Made {
+        Some(format!("{primary} still takes writes, which would be lost. {way_on}"))
+    } else if role.has_writes {
+        Some(format!("{primary} still takes writes; run `picored maint on` there, and copy its data"))
+    } else if role.is_stale && site.copying() != Copying::Unknown {
+        Some(format!("{}. {way_on}", describe_age(me, role)))
+    } else {
+        None
+    }
+}
+
+pub fn describe_age(me: &str, role: &Role) -> String {
+    let Some(age) = role.age_secs else { return format!("it is unknown how old the data on {me} is") };
+    let [age, missing] = [age, role.missing_secs].map(|secs| duration(Duration::from_secs(secs)));
+    let failure = if role.failure.is_empty() {
+        String::new()
+    } else {
+        format!("; the copy has failed: {}", role.failure)
+    };
+    format!("the data on {me} is {age} old, and lacks up to {missing} of writes{failure}")
+}
+
+/// The first copy keeps the time without writes short, and shows that the last one can work.
+fn take_over(site: &Site<'_>, primary: &str, say: Say<'_>) -> Result<(), String> {
+    let link = Link::open(site, primary)?;
+    fetch::run(&link, Occasion::Routine, say)?;
+
+    while_frozen(site.daemon(), || {
+        let freeze: u64 = link.ask(Step::Drain)?;
+        say(&format!("{primary} has stopped its writes"));
+        fetch::run(&link, Occasion::Last, say)?;
+        link.ask(Step::Resign { freeze })
+    })
+}
+
+/// If this process dies, the lease runs out, and the primary takes writes again.
+fn while_frozen(daemon: Daemon<'_>, work: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
+    daemon.report(CopyStep::Freeze, "")?;
+    let (keep_going, stop) = mpsc::channel::<()>();
+
+    let result = thread::scope(|scope| {
+        scope.spawn(move || {
+            while stop.recv_timeout(PROMOTION_LEASE / 4) == Err(RecvTimeoutError::Timeout) {
+                let _ = daemon.report(CopyStep::Freeze, "");
+            }
+        });
+        let _keep_going = keep_going;
+        work()
+    });
+    let _ = daemon.report(CopyStep::Thaw, "");
+    result
+}
+
+fn go_on_without_primary(
+    site: &Site<'_>,
+    before: &Role,
+    members: &[Member],
+    is_forced: bool,
+    say: Say<'_>,
+) -> Result<(), String> {
+    let is_standby = before.primary.as_deref() != Some(site.node());
+    if site.copying() == Copying::Made && is_standby && !before.has_writes {
+        let fetched = match newer_standby(site, members) {
+            Some(other) => Link::open(site, other)
+                .and_then(|link| fetch::run(&link, Occasion::FromStandby, say))
+                .map_err(|why| {
+                    format!("{other} has a newer copy, which cannot be fetched: {why}. Promote that server")
+                }),
+            None => fetch::finish_loads(site),
+        };
+        fetched.or_else(|why| if is_forced { Ok(()) } else { Err(why) })?;
+    }
+
+    // A promotion that has failed half way has made the primary refuse writes for a moment.
+    let mut role = site.daemon().role()?;
+    role.has_writes |= before.has_writes;
+    match obstacle(site, &role) {
+        Some(obstacle) if !is_forced => return Err(obstacle),
+        _ if site.copying() != Copying::Unknown && is_standby => say(&describe_age(site.node(), &role)),
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Both the serial and the date must say so, because a serial is taken before its copy is complete.
+fn newer_standby<'a>(site: &Site<'_>, members: &'a [Member]) -> Option<&'a str> {
+    let own = position(site, members.iter().find(|member| member.is_self)?);
+    let is_newer = |other: Position<'_>| {
+        (other.term, other.serial) > (own.term, own.serial) && other.copied_at > own.copied_at
+    };
+
+    let newer = members.iter().filter(|member| is_source(site, member) && is_newer(position(site, member)));
+    newer.max_by_key(|member| position(site, member).serial).map(|member| &*member.name)
+}
+
+fn is_source(site: &Site<'_>, member: &Member) -> bool {
+    let is_running = member.state.known().is_some_and(|state| state.is_running());
+    is_running && !member.is_self && !position(site, member).stage.lacks_data()
+}
+
+fn position<'a>(site: &Site<'_>, member: &'a Member) -> Position<'a> {
+    Position::parse(member.tags.get(&Name::Position(site.app).to_string()).map_or("", String::as_str))
+}

@@ -1,0 +1,59 @@
+//! Tests the copy of the data, and keeps a new file from promoting a standby that lacks writes.
+
+use std::path::Path;
+
+use super::report::{Report, Test};
+use crate::config::Config;
+use crate::control::{CopyStep, Request, Why};
+use crate::safety::ranking::Rank;
+use crate::tools::commands::client::reply_to;
+use crate::tools::copy::readiness::{self, Finding};
+
+pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
+    for (app, finding) in readiness::findings(config, path, is_staged) {
+        report.begin(Test::Copy, app);
+        match finding {
+            Finding::Ok(text) => report.ok(&text),
+            Finding::Note(text) => report.note(&text),
+            Finding::Fail(text) => report.fail(&text, ""),
+        }
+    }
+    if is_staged {
+        test_without_role(report, config);
+    }
+}
+
+/// The running daemon knows no roles if it is version 0.8, or if its standbys are not read-only yet.
+fn test_without_role(report: &mut Report, config: &Config) {
+    let ask = |request| reply_to(Path::new(&*config.control), &request);
+
+    for app in config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby()) {
+        let name = app.check.name.to_string();
+        if ask(Request::Copy { app: name.clone(), step: CopyStep::Ask, text: None, term: None, number: None })
+            .is_ok()
+        {
+            continue;
+        }
+        let Ok(why) = ask(Request::Why { app: Some(name) }).and_then(|reply| reply.parse::<Why>()) else {
+            continue;
+        };
+        let Some(live) = why.apps.first() else { continue };
+        let Some((old, new)) =
+            live.primary.as_deref().zip(app.policy.named_primary()).filter(|(old, new)| old != new)
+        else {
+            continue;
+        };
+
+        let addresses = live.addresses.iter().filter(|address| address.node == old);
+        let mut verdicts = addresses.filter_map(|address| address.verdict.as_ref()?.known());
+        report.begin(Test::File, "");
+        if verdicts.any(|verdict| verdict.rank() <= Rank::Impaired) {
+            report.fail(
+                &format!("it makes {new} the primary of {}, which lacks the latest writes to {old}", live.name),
+                &format!("Name {old} first in \"prefer\", and install that. Promote {new} afterwards; see standby.md."),
+            );
+        } else {
+            report.note(&format!("{new} becomes the primary of {}, in place of {old}", live.name));
+        }
+    }
+}
