@@ -6,6 +6,7 @@
 //! the tests share: seeds, units, printing.
 
 mod behaviour;
+mod data;
 mod engine;
 mod judges;
 mod mixes;

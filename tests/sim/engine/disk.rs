@@ -54,6 +54,11 @@ impl Disk {
         Ok(())
     }
 
+    /// Makes `text` the file that [`Memory::Older`] finds.
+    pub fn keep_only(&mut self, text: &str) {
+        self.older = [text.to_owned()].into();
+    }
+
     /// Reads the state file as the driver does at startup.
     pub fn read(&mut self, memory: Memory) -> Option<Saved> {
         match memory {

@@ -235,6 +235,7 @@ impl World {
             Input::Exit { id, exit } => agent.handle_exit(now, id, exit, says.as_bytes()),
             Input::Persisted(result) => agent.handle_persisted(now, result),
             Input::HandOver(job, output) => agent.handle_hand_over(now, job, Some(&output)),
+            Input::Standby(job, output) => agent.handle_standby_job(now, job, Ok(&output)),
             Input::Audit(output) => agent.handle_audit(now, &output),
             Input::History { job, output } => {
                 agent.handle_history(now, job, output.as_deref().map_err(Clone::clone))
@@ -361,6 +362,7 @@ impl World {
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
             Action::LogLevel { .. } => {}
             Action::HandOver { job, input } => self.run_hand_over(index, job, &input),
+            Action::Standby { job } => self.start_standby_job(index, job),
             Action::Audit { questions } => self.run_audit(index, &questions),
             Action::History { job, input } => self.run_history_job(index, job, &input),
             Action::Persist { text } => {

@@ -78,6 +78,7 @@ pub enum Input {
     },
     Audit(String),
     HandOver(picored::agent::HandOverJob, String),
+    Standby(picored::agent::StandbyJob, String),
     Persisted(Result<(), String>),
     History {
         job: HistoryJob,
@@ -192,6 +193,10 @@ pub struct Node {
     pub impaired_until: Option<Instant>,
     pub marks: crate::stories::hand_over::Marks,
     pub has_broken_line: bool,
+    pub data: crate::data::children::Data,
+    /// Its daemon has started the child that copies the data.
+    pub is_copy_due: bool,
+    pub copy_fails: bool,
     /// Its web server does not pass the CA's requests on.
     pub lacks_relay: bool,
     /// The set-up has marked it for the admission rule.
@@ -316,6 +321,9 @@ impl Node {
             misbehaved_at: BTreeMap::new(),
             impaired_until: None,
             has_broken_line: false,
+            data: Default::default(),
+            is_copy_due: false,
+            copy_fails: false,
             lacks_relay: false,
             is_new: false,
             marks: Default::default(),
@@ -434,6 +442,7 @@ impl Node {
         self.wake = None;
         self.inbox.clear();
         self.attempts.clear();
+        self.is_copy_due = false;
         for (id, running) in std::mem::take(&mut self.runs) {
             self.orphans.insert((self.life, id), running);
         }

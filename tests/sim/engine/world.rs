@@ -76,6 +76,12 @@ pub struct World {
     pub kept_place: Option<IpAddr>,
     /// The primary, although some files name another.
     pub promoted: Option<Box<str>>,
+    /// A server was promoted without a last copy.
+    pub has_promoted_blindly: bool,
+    /// The number of the last write that a server has stored.
+    pub last_write: u32,
+    /// The name servers give a proxy's addresses.
+    pub hides_dns: bool,
     /// Each endpoint, and the node whose probes of it have failed three times in a row. An answer sets the time until
     /// which that still counts.
     pub failed_thrice: BTreeMap<(SocketAddr, usize), Option<Instant>>,
@@ -116,6 +122,9 @@ impl World {
             ever_withdrawn: BTreeSet::new(),
             kept_place: None,
             promoted: None,
+            has_promoted_blindly: false,
+            last_write: 0,
+            hides_dns: false,
             failed_thrice: BTreeMap::new(),
             always: Vec::new(),
             overheard: None,

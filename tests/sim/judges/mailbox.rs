@@ -23,7 +23,9 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 19] = [
+const TOPICS: [(&str, &str); 21] = [
+    ("data-copy-recovered", "data-copy-failing"),
+    ("primary-recovered", "primary-failing"),
     ("renewal-recovered", "renewal-failing"),
     ("setup-recovered", "setup-differs"),
     ("disk-recovered", "disk-failing"),

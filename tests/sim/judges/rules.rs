@@ -126,6 +126,12 @@ fn has_old_copy(world: &World, node: &Node) -> bool {
     world.nodes.iter().any(|other| other.read_version.0 != version && other.read_version.1 > since)
 }
 
+/// The primary of the first app, as this node knows it.
+pub fn known_writer(world: &World, index: usize) -> Option<Box<str>> {
+    let membership = world.nodes[index].agent.as_ref()?.membership();
+    picored::safety::ranking::position::writer(membership, "web").map(|member| (*member.name).into())
+}
+
 fn is_calm(world: &World) -> bool {
     world.now.since(world.disturbed_at) >= CALM && world.net.is_whole()
 }
@@ -381,6 +387,7 @@ impl Case<'_> {
                 ("broken", owner_is(&|node| !node.health.contains(&Health::Up))),
                 ("impaired", owner_is(&Node::was_impaired)),
                 ("strained", owner_is(&|node| self.is_still_strained(world, node))),
+                ("lacks data", self.copies_data() && owner_is(&|node| self.is_barred(world, node))),
                 ("old copy", owner_is(&|node| has_old_copy(world, node))),
             ];
             if !is_excused("removals", &excuses)
@@ -390,6 +397,17 @@ impl Case<'_> {
                 panic!("{}", world.blame(&what));
             }
         }
+    }
+
+    fn copies_data(&self) -> bool {
+        self.settings.backup.as_ref().is_some_and(|backup| !backup.copy.is_empty())
+    }
+
+    fn is_barred(&self, world: &World, node: &Node) -> bool {
+        let members = world.nodes[self.index].agent.iter().flat_map(|agent| agent.membership().members());
+        Instance::all(&self.told.app, members)
+            .iter()
+            .any(|server| *server.node == *node.name && server.is_barred())
     }
 
     /// A server that has stayed in DNS through its failures counts as impaired until its check has forgotten them.
@@ -407,9 +425,12 @@ impl Case<'_> {
     fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
         let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
         let prefer = if world.promoted.is_some() { world.promoted.as_slice() } else { prefer };
+        // `data` judges who is the primary if picored copies the data.
+        let writer = self.copies_data().then(|| known_writer(world, self.index)).flatten();
+        let prefer: Vec<_> = writer.iter().chain(prefer).collect();
         let place = |addr| {
             let owner = world.nodes.iter().find(|node| node.had(addr))?;
-            Some(prefer.iter().position(|name| **name == *owner.name).unwrap_or(usize::MAX))
+            Some(prefer.iter().position(|name| ***name == *owner.name).unwrap_or(usize::MAX))
         };
         // A `where: all` handler follows the shared one.
         let shared = world.nodes[self.index]

@@ -225,7 +225,15 @@ impl Case<'_> {
 
     fn is_healthy(&self, node: &Node) -> bool {
         let app = &self.world.settings.apps[self.app];
-        node.serves(self.app) && !self.side().any(|viewer| self.world.seems_withdrawn(viewer, node, app))
+        node.serves(self.app)
+            && !self.is_unfit_standby(node)
+            && !self.side().any(|viewer| self.world.seems_withdrawn(viewer, node, app))
+    }
+
+    /// It would store writes, or it has never got the data that picored copies.
+    fn is_unfit_standby(&self, node: &Node) -> bool {
+        let is_copied = self.world.settings.backup.as_ref().is_some_and(|backup| !backup.copy.is_empty());
+        is_copied && (node.has_broken_line || (node.copy_fails && node.data.writes.is_empty()))
     }
 
     fn side(&self) -> impl Iterator<Item = &Node> {

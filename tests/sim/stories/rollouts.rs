@@ -26,14 +26,14 @@ fn without_blog(settings: &mut Settings) {
     settings.dropped = vec!["blog".into()];
 }
 
-fn edit(world: &mut World, node: &str, change: fn(&mut Settings)) -> Settings {
+fn edit(world: &mut World, node: &str, change: impl FnOnce(&mut Settings)) -> Settings {
     let mut settings = world.settings.clone();
     change(&mut settings);
     world.node_mut(node).edited_at = world.now;
     world.node_mut(node).settings.insert(settings).clone()
 }
 
-pub fn reload(world: &mut World, node: &str, change: fn(&mut Settings)) {
+pub fn reload(world: &mut World, node: &str, change: impl FnOnce(&mut Settings)) {
     let (index, now) = (world.index(node), world.now);
     let settings = edit(world, node, change);
     let config = settings.config(index, &world.names(), world.node(node).advertised(), &settings.timing);
@@ -59,7 +59,7 @@ pub fn reload(world: &mut World, node: &str, change: fn(&mut Settings)) {
     world.drain(index);
 }
 
-fn restart(world: &mut World, node: &str, change: fn(&mut Settings)) {
+fn restart(world: &mut World, node: &str, change: impl FnOnce(&mut Settings)) {
     edit(world, node, change);
     world.crash(node, Down::Process);
     world.start(node);

@@ -1,0 +1,166 @@
+//! The children of `tools/copy/`, step by step against the real daemons. The data is a set of numbered writes.
+
+use std::collections::BTreeSet;
+
+use picored::agent::StandbyJob;
+use serde_json::{Value, json};
+
+use crate::engine::node::Input;
+use crate::engine::world::World;
+use crate::{millis, secs};
+
+#[derive(Clone, Default)]
+pub struct Data {
+    pub writes: BTreeSet<u32>,
+    /// What copies have replaced after a change of direction.
+    pub saved: BTreeSet<u32>,
+    /// That of the last copy.
+    pub term: u64,
+}
+
+/// A step that could not be taken.
+pub type Step<T> = Result<T, String>;
+
+impl World {
+    /// A copy takes many steps, so the story makes it with [`World::run_due_copies`].
+    pub fn start_standby_job(&mut self, index: usize, job: StandbyJob) {
+        match job {
+            StandbyJob::Copy => self.nodes[index].is_copy_due = true,
+            StandbyJob::LookUp => {
+                let servers = if self.hides_dns { Vec::new() } else { self.records("web") };
+                self.later(
+                    index,
+                    20,
+                    200,
+                    Input::Standby(job, format!("web\t{}", servers.join("\t")).trim().into()),
+                );
+            }
+        }
+    }
+
+    pub fn run_due_copies(&mut self) {
+        for index in 0..self.nodes.len() {
+            if std::mem::take(&mut self.nodes[index].is_copy_due) && self.nodes[index].is_awake() {
+                let _ = self.follow_primary(index);
+                self.later(index, 1, 2, Input::Standby(StandbyJob::Copy, String::new()));
+            }
+        }
+    }
+
+    pub fn role(&mut self, index: usize) -> Step<Value> {
+        self.step_on(index, "ask", "", 0, 0)
+    }
+
+    fn follow_primary(&mut self, index: usize) -> Step<()> {
+        let role = self.role(index)?;
+        match role["primary"].as_str().map(|name| self.index(name)) {
+            Some(primary) if primary == index => Ok(()),
+            _ if role["is_called"] == true => self.promote(index, false),
+            Some(primary) => {
+                self.fetch(index, primary).inspect_err(|why| drop(self.step_on(index, "fail", why, 0, 0)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn fetch(&mut self, index: usize, primary: usize) -> Step<()> {
+        let role = self.role(index)?;
+        let (name, own) =
+            (self.nodes[index].name.clone(), |field: &str| role[field].as_u64().expect("a number"));
+        self.reach_by_ssh(index, primary)?;
+
+        let dump = self.nodes[primary].data.writes.clone();
+        let reply = self.step_on(primary, "export", &name, own("term"), own("serial"))?;
+        let (term, serial) =
+            reply["message"].as_str().and_then(|text| text.split_once(' ')).expect("two numbers");
+        let (term, serial) = (term.parse().expect("a term"), serial.parse().map_err(|_| "not saved")?);
+
+        if dump != self.nodes[index].data.writes || term != own("term") {
+            self.step_on(index, "begin", "", term, serial)?;
+            let replaced = &self.nodes[index].data.writes - &dump;
+            let is_change_of_direction = self.nodes[index].data.term != term;
+            assert!(
+                is_change_of_direction || replaced.is_empty(),
+                "{}",
+                self.blame(&format!("older data replaces the writes {replaced:?} on {name}"))
+            );
+
+            let data = &mut self.nodes[index].data;
+            data.saved.extend(replaced);
+            (data.writes, data.term) = (dump, term);
+        }
+        self.step_on(index, "done", "", 0, 0).map(drop)
+    }
+
+    /// `picored promote`.
+    pub fn promote(&mut self, index: usize, is_forced: bool) -> Step<()> {
+        let role = self.role(index)?;
+        let primary = role["primary"].as_str().map(|name| self.index(name));
+        if role["has_settled"] != true || (primary == Some(index) && role["stage"] == "ok") {
+            return Err("there is nothing to do".into());
+        }
+
+        let is_planned =
+            primary.is_some_and(|primary| primary != index && self.take_over(index, primary).is_ok());
+        let has_data = primary != Some(index) && role["stage"] != "no-data";
+        if !is_planned && !is_forced && (!has_data || role["has_writes"] == true || role["is_stale"] == true)
+        {
+            return Err("it needs --force".into());
+        }
+
+        self.has_promoted_blindly |= !is_planned;
+        self.step_on(index, "promote", "", 0, 0).map(drop)
+    }
+
+    fn take_over(&mut self, index: usize, primary: usize) -> Step<()> {
+        self.fetch(index, primary)?;
+        self.step_on(index, "freeze", "", 0, 0)?;
+        let result = self.copy_last(index, primary);
+        self.step_on(index, "thaw", "", 0, 0).and(result)
+    }
+
+    fn copy_last(&mut self, index: usize, primary: usize) -> Step<()> {
+        for _ in 0..10 {
+            self.visit_for(secs(1));
+            let role = self.role(primary)?;
+            if role["stage"] != "frozen" || !self.nodes[primary].marks.is_read_only {
+                continue;
+            }
+
+            self.fetch(index, primary)?;
+            // A slow load outlasts the lease if the link fails meanwhile.
+            let load = secs([1, 1, 1, 30][self.rng.below(4)]);
+            self.visit_for(load);
+            self.step_on(primary, "resign", "", 0, role["freezes"].as_u64().expect("a number"))?;
+
+            self.visit_for(secs(1));
+            let lost = &self.nodes[primary].data.writes - &self.nodes[index].data.writes;
+            assert!(
+                lost.is_empty(),
+                "{}",
+                self.blame(&format!("a planned promotion loses the writes {lost:?}"))
+            );
+            return Ok(());
+        }
+        Err("the primary has not stopped its writes".into())
+    }
+
+    fn reach_by_ssh(&self, from: usize, to: usize) -> Step<()> {
+        let is_cut = self.net.is_cut(from, to) || self.net.is_cut(to, from);
+        if is_cut || self.nodes[from].copy_fails { Err("no SSH login".into()) } else { Ok(()) }
+    }
+
+    fn step_on(&mut self, index: usize, step: &str, text: &str, term: u64, number: u64) -> Step<Value> {
+        if !self.nodes[index].is_awake() {
+            return Err("no daemon answers".into());
+        }
+        self.nodes[index].minute.reasons += 1;
+        let request =
+            json!({"cmd": "copy", "app": "web", "step": step, "text": text, "term": term, "number": number});
+        let client = self.say(index, &request.to_string());
+        self.run_for(millis(5));
+
+        let reply = self.answer(index, client).ok_or("no reply")?;
+        reply["error"].as_str().map_or(Ok(reply.clone()), |error| Err(error.into()))
+    }
+}

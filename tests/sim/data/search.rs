@@ -1,0 +1,125 @@
+//! Draws crashes, snapshots, reinstalls, cuts, failing copies and promotions. The operator follows the alerts.
+//!
+//! `children.rs` judges each copy and each planned promotion, and [`judge`] the end.
+
+use std::collections::BTreeSet;
+
+use super::{Snapshot, cluster};
+use crate::engine::node::Health;
+use crate::engine::world::{Down, World};
+use crate::{mins, search, secs};
+
+#[derive(Default)]
+struct Story {
+    snapshots: Vec<(String, Snapshot)>,
+    /// A server has lost data.
+    has_loss: bool,
+    /// The writes that were on a disk which was then restored or reinstalled, and on no other.
+    destroyed: BTreeSet<u32>,
+}
+
+#[test]
+fn data() {
+    search(16, |seed| {
+        let mut world = cluster(seed, 2 + seed as usize % 2);
+        world.hides_dns = seed % 5 == 0;
+        let (mut story, loses_disks) = (Story::default(), seed % 3 > 0);
+
+        for _ in 0..12 {
+            story.disturb(&mut world, loses_disks);
+            let pause = secs(5) + world.rng.duration_below(mins(4));
+            world.live_for(pause);
+        }
+        repair(&mut world);
+        judge(&mut world, &story);
+    });
+}
+
+impl Story {
+    fn disturb(&mut self, world: &mut World, loses_disks: bool) {
+        let (index, other) = (world.rng.below(world.nodes.len()), world.rng.below(world.nodes.len()));
+        let (name, other) = (world.nodes[index].name.clone(), world.nodes[other].name.clone());
+        if !world.nodes[index].is_running() {
+            return self.start(world, &name, loses_disks);
+        }
+
+        match world.rng.below(10) {
+            0..=2 => world.crash(&name, Down::Machine),
+            3 => self.snapshots.push((name.clone(), world.snapshot(&name))),
+            4 if name != other => world.cut(&name, &other),
+            4 | 5 => world.heal(),
+            6 => world.nodes[index].copy_fails ^= true,
+            7 => {
+                let health = [Health::Up, Health::Wrong][world.rng.below(2)];
+                world.set_health(&name, "web", health);
+            }
+            8 => world.prefer(&name, &other),
+            _ => drop(world.promote(index, false)),
+        }
+    }
+
+    fn start(&mut self, world: &mut World, name: &str, loses_disks: bool) {
+        let before = everywhere(world);
+        let snapshot = self.snapshots.iter().rfind(|(of, _)| of == name);
+        match (world.rng.below(3), snapshot) {
+            (0, Some((_, snapshot))) if loses_disks => world.restore(name, snapshot),
+            (1, _) if loses_disks => world.reinstall(name),
+            _ => return world.start(name),
+        }
+        self.has_loss = true;
+        self.destroyed.extend(&before - &everywhere(world));
+    }
+}
+
+fn everywhere(world: &World) -> BTreeSet<u32> {
+    world.nodes.iter().flat_map(|node| node.data.writes.union(&node.data.saved)).copied().collect()
+}
+
+fn repair(world: &mut World) {
+    world.heal();
+    for name in world.names() {
+        world.node_mut(&name).copy_fails = false;
+        world.set_health(&name, "web", Health::Up);
+    }
+    world.start_all();
+    world.live_for(mins(15));
+}
+
+fn judge(world: &mut World, story: &Story) {
+    if world.writer_for_visitors().is_none() {
+        assert!(story.has_loss, "{}", world.blame("no server takes writes, although none has lost data"));
+        let status = world.status_of("n1");
+        let (_, advice) = status
+            .split_once("`picored promote web` on ")
+            .unwrap_or_else(|| panic!("{}", world.blame(&status)));
+        assert!(world.mails_with("`picored promote web` on ") > 0, "{}", world.blame("nobody is told"));
+
+        let newest = world.index(&advice[..2]);
+        world.promote(newest, false).or_else(|_| world.promote(newest, true)).expect("the advice works");
+        world.live_for(mins(5));
+    }
+
+    let primary =
+        world.writer_for_visitors().unwrap_or_else(|| panic!("{}", world.blame("no server takes writes")));
+    let on_the_site = world.nodes[primary].data.writes.clone();
+    world.live_for(mins(2));
+    for node in &world.nodes {
+        assert!(
+            on_the_site.is_subset(&node.data.writes),
+            "{}",
+            world.blame(&format!("{} is not current", node.name))
+        );
+    }
+
+    let written = BTreeSet::from_iter(1..=world.last_write);
+    let gone = &(&written - &everywhere(world)) - &story.destroyed;
+    assert!(gone.is_empty(), "{}", world.blame(&format!("the writes {gone:?} are on no server")));
+
+    let missing = &written - &world.nodes[primary].data.writes;
+    let may_miss = story.has_loss || world.has_promoted_blindly;
+    assert!(
+        may_miss || missing.is_empty(),
+        "{}",
+        world.blame(&format!("the site has lost the writes {missing:?}"))
+    );
+}
