@@ -1,6 +1,6 @@
 """Turns the output of the measuring shell scripts into blocks of tests/FIGURES.md.
 
-Usage: record_output.py acceptance|soak|interop|hot|sim|deploy|release complete|incomplete <OUTPUT
+Usage: record_output.py acceptance|soak|interop|hot|sim|deploy|release|copy complete|incomplete <OUTPUT
 """
 
 import os
@@ -73,7 +73,13 @@ def release(output: str) -> str:
     return f"{record.caption('scripts/dev/release-times')}{table}"
 
 
+def copy(output: str) -> str:
+    rows = [line.split("\t")[1:] for line in output.splitlines() if line.startswith("row\t")]
+    heads = ["Data", "Traffic a month", "CPU time: primary", "CPU time: standby", "Largest process", "Disk: standby"]
+    return record.caption("scripts/dev/copy-costs") + record.table(heads, rows)
+
+
 if __name__ == "__main__":
     block, complete = sys.argv[1], sys.argv[2] == "complete"
-    render = {one.__name__: one for one in (acceptance, soak, interop, hot, sim, deploy, release)}[block]
+    render = {one.__name__: one for one in (acceptance, soak, interop, hot, sim, deploy, release, copy)}[block]
     record.put(record.page(), block, render(sys.stdin.read()) if complete else "", complete)

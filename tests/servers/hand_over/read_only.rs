@@ -82,7 +82,8 @@ fn assert_read_only(sites: &Sites) {
     for site in SITES {
         assert!(sites.ask(site, "/", "").starts_with("fra1 GET"));
         for path in ["/cart/1", "/index.php"] {
-            for options in ["-d a=1", "-X DELETE", "-X PUT -d a=1 --http1.1", "-d a=1 -A picored"] {
+            let socket = "--http1.1 -H 'Connection: Upgrade' -H 'Upgrade: WebSocket'";
+            for options in ["-d a=1", "-X DELETE", "-X PUT -d a=1 --http1.1", "-d a=1 -A picored", socket] {
                 assert_refused(&sites.ask(site, path, &format!("-i {options}")));
             }
         }

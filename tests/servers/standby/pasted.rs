@@ -1,12 +1,12 @@
-//! Follows `etc/docs/standby.md` on a pair: the copy, a promotion, the old primary's return, and the way back.
+//! The scripts from the manual of version 0.8 keep working: the copy, a promotion, the old primary's return, and the way back.
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
 use crate::recipes::code_blocks;
-use crate::site::{DEPLOY, NODES, THREE, deploy, dns, edit, init, with_bind};
+use crate::site::{DEPLOY, deploy, dns, edit, init, with_bind};
 
 const FRA1: &str = "203.0.113.10";
 const PAR1: &str = "198.51.100.7";
@@ -98,35 +98,6 @@ fn mariadb_is_copied_whole_or_not_at_all() {
     assert_eq!(orders(), "3\n");
 }
 
-#[test]
-fn the_sorry_page_is_published_only_while_all_others_are_down() {
-    let Some(net) = with_bind(THREE, "") else { return };
-    let desk = net.at("desk");
-    let setting = |part| serde_json::from_str::<Value>(&format!("{{{}}}", from_manual(part))).expect("JSON");
-
-    init(desk, "www.example.com --primary fra1", NODES);
-    edit(desk, |file| {
-        assert!(
-            setting("prefer")
-                .as_object()
-                .expect("keys")
-                .iter()
-                .all(|(key, value)| file["apps"]["web"][key] == *value)
-        );
-        file["nodes"]["nyc1"] = setting("nyc1")["nyc1"].take();
-        file["apps"]["web"]["all_down"] = setting("all_down")["all_down"].take();
-    });
-    deploy(desk, "");
-    wait_for_dns(desk, FRA1);
-
-    for (server, command, address) in
-        [("fra1", "pkill nginx", PAR1), ("par1", "pkill nginx", "192.0.2.5"), ("fra1", "nginx", FRA1)]
-    {
-        net.at(server).run(command);
-        wait_for_dns(desk, address);
-    }
-}
-
 /// `site_db` is a part of that script.
 fn pair(site_db: &str) -> Option<Net> {
     Net::new(&["sqlite3", "rsync", "curl"])?;
@@ -135,9 +106,9 @@ fn pair(site_db: &str) -> Option<Net> {
 
     let key = desk.run("cd ~/.ssh; tar c . | base64");
     for server in servers {
-        server.write("/usr/local/sbin/copy-site", from_manual("on_standby"));
-        server.write("/usr/local/sbin/site-db", from_manual(site_db));
-        server.write("/guest_book.py", include_str!("../bench/guest_book.py"));
+        server.write("/usr/local/sbin/copy-site", script_with("on_standby"));
+        server.write("/usr/local/sbin/site-db", script_with(site_db));
+        server.write("/guest_book.py", include_str!("../../bench/guest_book.py"));
         server.run(&format!(
             "echo '{key}' | base64 -d | tar xC ~/.ssh; chmod 755 /usr/local/sbin/*; mkdir -p /srv/data/uploads
              setsid python3 /guest_book.py /srv/data/site.db 3000 >/dev/null 2>&1 &
@@ -158,18 +129,16 @@ fn pair(site_db: &str) -> Option<Net> {
         server.run("sed -i 's|listen 443|include /etc/picored-web/nginx.conf; &|' /etc/nginx/nginx.conf");
         server.reload("nginx");
     }
-    assert!(deploy(desk, "").contains(from_manual("refuses writes")));
+    assert!(deploy(desk, "").contains("The standby par1 refuses writes."));
     Some(net)
 }
 
-fn from_manual(part: &str) -> &'static str {
-    code_blocks(include_str!("../../etc/docs/standby.md"))
-        .find(|block| block.contains(part))
-        .expect("the page has it")
+fn script_with(part: &str) -> &'static str {
+    code_blocks(include_str!("pasted.md")).find(|block| block.contains(part)).expect("the page has it")
 }
 
 fn copy_job(other: &str) -> String {
-    from_manual("flock").replace("* * * * * root ", "").replace(FRA1, other)
+    script_with("flock").replace("* * * * * root ", "").replace(FRA1, other)
 }
 
 fn copy_on_both(net: &Net) {
