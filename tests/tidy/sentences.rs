@@ -36,6 +36,11 @@ const FORMATS: &[&str] = &[
     "BEGIN ",
     "END ",
     "ENCRYPTED PRIVATE KEY",
+    // The output of pg_dump.
+    "-- Data for Name: ",
+    "; Type: BLOBS;",
+    "COPY ",
+    " FROM stdin;\\n",
     // serde_json, whose errors have no codes.
     "key must",
     "key must be a string",
