@@ -19,3 +19,4 @@ pub mod roles;
 pub mod setup;
 pub mod suspects;
 pub mod transitions;
+pub mod vacancy;

@@ -5,7 +5,7 @@ use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
 use crate::agent::inputs::own_copy::OwnDataCopy;
 use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
-use crate::agent::inputs::roles::Vacancy;
+use crate::agent::inputs::vacancy::Vacancy;
 use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;

@@ -2,10 +2,8 @@
 
 use core::time::Duration;
 
-use super::own_hand_over::Fault;
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, OwnApp};
-use crate::delivery::{AppDecision, EventKind};
 use crate::encoding::names::names;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::backup::Copying;
@@ -15,8 +13,6 @@ use crate::time::{Instant, earliest};
 /// From the start of one copy to that of the next. A long copy is followed by a pause of its own length.
 const COPY_EVERY: Duration = Duration::from_secs(60);
 const LOOK_UP_PAUSE: Duration = Duration::from_secs(5);
-/// In a promotion, no server is the primary for a moment.
-const VACANCY_MAX: Duration = Duration::from_secs(20);
 
 names! {
     pub enum StandbyJob {
@@ -36,13 +32,6 @@ struct Timer {
     is_wanted: bool,
     due_at: Instant,
     started: Option<Instant>,
-}
-
-/// The alarm that no server has the newest data and takes writes.
-#[derive(Default)]
-pub struct Vacancy {
-    alarm_at: Option<Instant>,
-    fault: Fault,
 }
 
 impl StandbyJobs {
@@ -103,8 +92,7 @@ impl Agent {
             }
 
             own.vacancy.update(now, &self.identity.node, app);
-            let recovery = (EventKind::PrimaryRecovered, "a server is the primary again");
-            if let Some(found) = own.vacancy.fault.poll_event((EventKind::PrimaryFailing, ""), recovery) {
+            if let Some(found) = own.vacancy.poll_event() {
                 let text = app.vacancy().map_or(found.text.into(), |vacancy| vacancy.to_string());
                 findings.push((app.name.clone(), text, found));
             }
@@ -162,23 +150,9 @@ impl Agent {
 
     pub(crate) fn roles_deadline(&self) -> Option<Instant> {
         let of_app = |own: &OwnApp| {
-            let vacancy = own.vacancy.alarm_at.filter(|_| !own.vacancy.fault.is_alarm());
-            earliest([own.role.next_deadline(), own.data_copy.next_deadline(), vacancy])
+            earliest([own.role.next_deadline(), own.data_copy.next_deadline(), own.vacancy.next_deadline()])
         };
         earliest(self.standby_jobs.0.iter().map(Timer::deadline).chain(self.apps.iter().map(of_app)))
-    }
-}
-
-impl Vacancy {
-    /// One server raises it, so that there is one message.
-    fn update(&mut self, now: Instant, me: &str, app: &AppDecision) {
-        let is_mine = app.vacancy().is_some_and(|vacancy| vacancy.reporter == me);
-        self.alarm_at = is_mine.then(|| self.alarm_at.unwrap_or(now + VACANCY_MAX));
-        match self.alarm_at {
-            None => self.fault.set(false),
-            Some(at) if at <= now => self.fault.set(true),
-            Some(_) => {}
-        }
     }
 }
 

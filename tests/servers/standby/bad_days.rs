@@ -50,13 +50,15 @@ fn lose_the_primary(app: App) {
     // The file on the desk still names fra1.
     stage.power_off("fra1");
     stage.reinstall("fra1");
+    // Without its tables, the application fails its check. With empty ones, it passes.
     let (code, said) = stage.install("fra1");
+    assert!(code == 1 && said.contains("If the data is on a standby now"));
     if app == App::WordPress {
-        // Without its tables, it fails its check.
-        assert!(code == 1 && said.contains("If the data is on a standby now"));
-        stage.prefer("par1");
-        stage.install("fra1");
+        stage.prefer("par1")
+    } else {
+        stage.fill(fra1)
     }
+    stage.install("fra1");
     entries.extend(stage.write(PAR1, 1));
     stage.copy_as_standby("fra1");
     assert_eq!(site::dns(desk), [PAR1]);

@@ -1,4 +1,7 @@
-"""book.py sqlite|postgresql: a guest book that keeps its connection. A POST to /entry-N stores that name as a row and a file."""
+"""book.py sqlite|postgresql: a guest book that keeps its connection.
+
+A POST to /entry-N stores that name as a row and a file.
+"""
 
 import http.server
 import pathlib

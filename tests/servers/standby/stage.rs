@@ -134,7 +134,7 @@ impl Stage {
         self.start_application(server);
     }
 
-    fn fill(&self, server: &Machine) {
+    pub fn fill(&self, server: &Machine) {
         if self.app == App::WordPress {
             server.write("/srv/www/migrate.php", &wordpress::MIGRATE.replace("SQL", "SELECT 1"));
             server.run(
