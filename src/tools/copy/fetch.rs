@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::kinds::{self, DUMP, State, folder};
 use super::link::{Link, Manifest, Step};
-use super::record::{self, BEFORE_REBOOT, Loaded, Record};
+use super::record::{self, AFTER_LOSS, BEFORE_REBOOT, Loaded, Record};
 use super::site::{Say, Site};
 use super::{disk, program};
 use crate::config::data::Data;
@@ -116,11 +116,10 @@ impl<'a> Fetch<'a> {
         }
 
         let is_new = record.parts.len() < parts.len();
-        if is_new
-            || (follows_reboot && has_less)
-            || matches!(occasion, Occasion::Forced | Occasion::FromStandby)
-        {
-            record.begin_save();
+        if is_new || matches!(occasion, Occasion::Forced | Occasion::FromStandby) {
+            record.begin_save("");
+        } else if follows_reboot && has_less {
+            record.begin_save(AFTER_LOSS);
         } else if follows_reboot && record.saving.is_none() {
             let _ = fs::remove_dir_all(record::save_folder(self.site, BEFORE_REBOOT));
             record.saving = Some(BEFORE_REBOOT.into());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -17,7 +17,9 @@ use crate::text::rfc3339;
 /// A reboot is no change of direction, but the primary may have come back with an old volume. Each replaces the last, so a
 /// reboot after which the primary has less data gets a save with a date.
 pub const BEFORE_REBOOT: &str = "before-reboot";
-/// How many of the other saves are kept.
+/// The end of that save's name.
+pub const AFTER_LOSS: &str = "-reboot";
+/// How many saves are kept with that ending, and how many without. So reboots never push out the save of a promotion.
 const SAVES_MAX: usize = 3;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -59,9 +61,9 @@ impl Record {
     }
 
     /// An unfinished save goes on, so a copy that keeps failing makes only one.
-    pub fn begin_save(&mut self) {
+    pub fn begin_save(&mut self, ending: &str) {
         if self.saving.as_deref().is_none_or(|name| name == BEFORE_REBOOT) {
-            self.saving = Some(rfc3339(unix_now())[..19].replace(':', "-"));
+            self.saving = Some(rfc3339(unix_now())[..19].replace(':', "-") + ending);
         }
     }
 }
@@ -70,7 +72,7 @@ pub fn save_folder(site: &Site<'_>, name: &str) -> PathBuf {
     site.folder().join("saved").join(name)
 }
 
-/// The saves after a change of direction, the oldest first.
+/// The saves with a date, the oldest first.
 pub fn saves(site: &Site<'_>) -> Vec<PathBuf> {
     let entries = fs::read_dir(site.folder().join("saved")).into_iter().flatten().flatten();
     let mut saves =
@@ -87,12 +89,24 @@ pub fn finish_save(site: &Site<'_>, name: &str) -> Option<PathBuf> {
     }
     let _ = fs::remove_dir(&folder);
 
-    for old in
-        saves(site).iter().rev().filter(|old| **old != folder).skip(SAVES_MAX - usize::from(folder.exists()))
-    {
-        let _ = fs::remove_dir_all(old);
+    if !folder.exists() {
+        return None;
     }
-    folder.exists().then_some(folder)
+
+    if name != BEFORE_REBOOT {
+        for old in pushed_out(saves(site), &folder) {
+            let _ = fs::remove_dir_all(old);
+        }
+    }
+    Some(folder)
+}
+
+/// The `new` save stays, whatever the clock has said.
+fn pushed_out(mut saves: Vec<PathBuf>, new: &Path) -> Vec<PathBuf> {
+    let follows_loss = |save: &Path| save.to_string_lossy().ends_with(AFTER_LOSS);
+    saves.retain(|save| save != new && follows_loss(save) == follows_loss(new));
+    saves.truncate(saves.len().saturating_sub(SAVES_MAX - 1));
+    saves
 }
 
 /// One copy or promotion runs at a time. The lock ends with the file.
@@ -112,5 +126,17 @@ fn lock_with(site: &Site<'_>, operation: FlockOperation) -> Result<Option<File>,
         Ok(()) => Ok(Some(file)),
         Err(Errno::WOULDBLOCK) => Ok(None),
         Err(errno) => Err(disk::error(&folder)(errno.into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_save_pushes_out_only_the_oldest_of_its_own_kind() {
+        let saves = ["1", "2-reboot", "3-reboot", "4-reboot", "5-reboot", "6"].map(PathBuf::from);
+        assert_eq!(pushed_out(saves.to_vec(), "5-reboot".as_ref()), [Path::new("2-reboot")]);
+        assert!(pushed_out(saves.to_vec(), "6".as_ref()).is_empty());
     }
 }
