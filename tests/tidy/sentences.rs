@@ -32,6 +32,8 @@ const FORMATS: &[&str] = &[
     " (os error",
     "failed to lookup address information: ",
     "cloudflare origin",
+    // The title of a process of nginx.
+    "worker process",
     // PEM.
     "BEGIN ",
     "END ",
