@@ -23,7 +23,7 @@ const FILES: &str = files! {
     "etc/completions/": "_picored" "picored.bash";
     "etc/cron.d/": "picored";
     "etc/docs/": "addresses.md" "alerts.md" "certificates.md" "checks.md" "concepts.md" "deploy.md" "dns.md"
-        "drill.md" "first-cluster.md" "hand-over.md" "handlers.md" "install.md" "lexicon.md" "recipes.md"
+        "docker.md" "drill.md" "first-cluster.md" "hand-over.md" "handlers.md" "install.md" "lexicon.md" "recipes.md"
         "refuse.md" "releases.md" "running.md" "safety.md" "serf.md" "server-down.md" "servers.md"
         "sites.md" "standby.md" "status-page.md"
         "troubleshooting.md" "upgrading.md" "uptime.md" "web-servers.md";

@@ -19,7 +19,7 @@ use crate::tools::dispatch;
 use crate::tools::release::visit;
 use crate::tools::setup::install::Sources;
 use crate::tools::setup::{check_config, doctor, last_run, phases, records};
-use crate::tools::web::{hand_over, includes, renewals};
+use crate::tools::web::{hand_over, includes, renewals, servers};
 use crate::tools::workers::{audit, exec, resolve, store, version};
 
 /// See `src/shipped.rs`.
@@ -52,6 +52,7 @@ pub enum Internal {
     LastRun,
     Renewals,
     WebFiles,
+    WebServer,
     TryHandler,
     Setup,
 }
@@ -107,6 +108,7 @@ impl Internal {
             records::RECORDS => Self::Records,
             last_run::LAST_RUN => Self::LastRun,
             renewals::RENEWALS => Self::Renewals,
+            servers::command::WEB_SERVER => Self::WebServer,
             includes::WEB_FILES => Self::WebFiles,
             doctor::TRY_HANDLER => Self::TryHandler,
             phases::SETUP => Self::Setup,
@@ -126,6 +128,7 @@ impl Internal {
             Self::List => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),
             Self::Records => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
             Self::LastRun => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
+            Self::WebServer => print_or_fail(servers::command::run(args), exit::REFUSED),
             Self::WebFiles => print_or_fail(includes::serve(), exit::REFUSED),
             Self::Setup => {
                 print_or_fail(phases::run(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)

@@ -7,7 +7,7 @@ use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime
 use super::copy;
 use super::release::maint_run;
 use super::setup::{check_config, doctor, init, install};
-use super::web::hand_over::marks;
+use super::web::marks;
 use crate::control::Request;
 use crate::driver::os::console::{complain, fail, print, print_or_fail};
 use crate::driver::os::exit;

@@ -10,6 +10,7 @@ mod history_files;
 pub mod lookup;
 pub mod page;
 pub mod release;
+mod sandbox;
 pub mod setup;
 mod users;
 pub mod web;

@@ -17,7 +17,7 @@ from website import Fault, Setup, WebServer, Website
 # Many short rounds in turn, so that a change in the machine's speed hits both alike.
 ROUNDS = 30
 SHARE_MIN, RELEASE_SECONDS_MAX = 0.95, 90
-# For nginx, beside a plain proxy.
+# Beside a plain proxy.
 RATIOS_MAX = far_apart.Cost(cpu=3, time=1.5)
 WEB_SERVERS: dict[WebServer, str] = {"nginx": "nginx", "caddy": "Caddy", "apache": "Apache"}
 PAGES = {
@@ -46,8 +46,10 @@ def measure(internet: Internet, homes: list[Home]) -> Result:
         costs = zip(("CPU time", "time"), *far_apart.measure(internet, web), RATIOS_MAX, strict=True)
         for title, plain, handed, limit in costs:
             figure = f"{handed / plain:.1f} times ({handed:.1f} ms against {plain:.1f})"
-            rows.append([f"A marked GET through {name}, {title}", figure, f"≤ {limit} times" if web == "nginx" else ""])
-            is_met.append(web != "nginx" or handed <= limit * plain)
+            # Caddy first asks the peer whether it is ready. That takes a round trip, and avoids a dead peer.
+            has_target = (web, title) != ("caddy", "time")
+            rows.append([f"A marked GET through {name}, {title}", figure, f"≤ {limit} times" if has_target else ""])
+            is_met.append(not has_target or handed <= limit * plain)
 
     problems = [f"{row[0]}: {row[1]}" for row, is_good in zip(rows, is_met, strict=True) if not is_good]
     return Result(record.table(["Figure", "Measured", "Target"], rows), problems)

@@ -235,13 +235,12 @@ class Website:
             "peers": others,
             "sites": [site | roles | {"peers": list(range(len(others)))}],
             "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}, "resets": []},
-            "apache_header": None,
+            "caddy": {"version": [int(number) for number in re.findall(r"\d+", peers.debian("caddy"))], "headers": []},
         }
         survey = {
             "plan": plan,
             "answer": "picored-" + f"n{i}".encode().hex(),
             "servers": self.addresses,
-            "caddy_version": [int(number) for number in re.findall(r"\d+", peers.debian("caddy"))],
             "local": "127.0.0.1",
             "trust": {"private": pathlib.Path(self.internet.ca).read_text(), "bundle": ""},
             "sources": [],

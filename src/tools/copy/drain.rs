@@ -10,7 +10,7 @@ use std::time::Instant;
 use super::program;
 use super::site::Site;
 use crate::safety::ranking::position::Stage;
-use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::hand_over::standby;
 
 const POLL: Duration = Duration::from_millis(200);

@@ -9,7 +9,7 @@ use super::fetch::{self, Occasion};
 use super::key::{self, Key};
 use super::link::Link;
 use super::site::{FOLDER, Say, Site};
-use super::{disk, program, promotion, record};
+use super::{program, promotion, record};
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::control::{CopyStep, Role};
@@ -21,7 +21,7 @@ use crate::text::duration;
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
 /// For `settle`, and for the news of the primary.
 const PATIENCE: Duration = Duration::from_secs(30);
-const DROP_IN: &str = "/etc/systemd/system/picored.service.d/copy.conf";
+const DROP_IN: &str = "copy.conf";
 const DROP_IN_TEXT: &str =
     "# picored has written this, because the copy of the data must keep its owners and modes.
 [Service]
@@ -37,7 +37,7 @@ pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&
     let keys = if is_needed { Key::all(config)? } else { Vec::new() };
 
     if is_needed {
-        widen_sandbox()?;
+        crate::tools::sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
     } else {
         remove_work();
     }
@@ -124,16 +124,6 @@ fn read_age(program: &str) -> Result<Duration, String> {
 }
 
 /// The shipped unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
-fn widen_sandbox() -> Result<(), String> {
-    let systemctl = |words: &[&str]| program::run(program::command("systemctl").args(words));
-    if Path::new(DROP_IN).exists() || systemctl(&["is-active", "picored"]).is_err() {
-        return Ok(());
-    }
-    disk::replace(DROP_IN.as_ref(), DROP_IN_TEXT)?;
-    systemctl(&["daemon-reload"])?;
-    systemctl(&["restart", "picored"]).map(drop)
-}
-
 /// For the uninstaller.
 pub(super) fn remove() -> Result<String, String> {
     key::authorize(&[], "", "")?;

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Prints "CLIENT NAME SOURCE" for each name whose certificate this server renews over HTTP. It changes nothing.
+# Prints "CLIENT NAME SOURCE" for each name whose certificate a client on the host renews over HTTP. It changes nothing.
 # SOURCE says where the tokens are: in a folder, "port-80" if the client answers there ahead of the relay, or "other".
 challenges=/.well-known/acme-challenge
 
@@ -32,18 +32,6 @@ list_certbot() {
         certbot_names "$file" | sort -u | while read -r name; do
             source=$(certbot_source "$file" "$name")
             [ -z "$source" ] || echo "certbot $name $source"
-        done
-    done
-}
-
-# Caddy does not store which challenge it has used, but it saves the configuration that it runs.
-list_caddy() {
-    grep -qsx caddy /proc/[0-9]*/comm || return 0
-    for home in /var/lib/caddy ~root; do
-        ! grep -qs '"dns":{' "$home/.config/caddy/autosave.json" || continue
-        for folder in "$home"/.local/share/caddy/certificates/*/*; do
-            case $folder in */certificates/local/*) continue ;; esac
-            [ ! -d "$folder" ] || echo "Caddy ${folder##*/} port-80"
         done
     done
 }
@@ -85,7 +73,6 @@ list_lego() {
 }
 
 list_certbot
-list_caddy
 list_acme_sh
 list_dehydrated
 list_lego

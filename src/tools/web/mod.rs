@@ -1,5 +1,12 @@
-//! The web servers: the files that they include, and the hand-over and the relay for certificates that those files make.
+//! The web servers: the files that they include, and the hand-over and the relay for certificates. See `README.md`.
 
+pub mod facts;
 pub mod hand_over;
 pub mod includes;
+pub mod marks;
+mod names;
+mod place;
+pub mod render;
 pub mod renewals;
+mod request;
+pub mod servers;

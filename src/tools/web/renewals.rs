@@ -17,10 +17,13 @@ use crate::config::{Config, Server};
 use crate::driver::blocking;
 use crate::driver::disk::files;
 use crate::encoding::json;
-use crate::tools::web::hand_over::plan::answer_of;
-use crate::tools::web::hand_over::{Line, caddy_has_line, lines, names_of_app};
-use crate::tools::web::includes::Renewal;
-use crate::tools::web::includes::relay::{self, FOLDER, PEERS_MAX, TOKEN_CONTENT};
+use crate::tools::page::Page;
+use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::facts::plan::answer_of;
+use crate::tools::web::names::names_of_app;
+use crate::tools::web::render::relay::{FOLDER, PEERS_MAX, TOKEN_CONTENT};
+use crate::tools::web::request::is_from;
+use crate::tools::web::servers::{Line, WebServers};
 
 pub const RENEWALS: &str = "__renewals";
 
@@ -63,7 +66,16 @@ struct SharedName<'a> {
 pub fn find() -> Vec<Renewal> {
     let done = Command::new("/bin/sh").args(["-c", include_str!("acme-clients.sh")]).output();
     let printed = done.map(|done| done.stdout).unwrap_or_default();
-    String::from_utf8_lossy(&printed).lines().filter_map(Renewal::parse).collect()
+
+    let parse = |line: &str| {
+        let (client, rest) = line.split_once(' ')?;
+        rest.split_once(' ').map(|(name, source)| Renewal::new(client, name, source))
+    };
+    String::from_utf8_lossy(&printed)
+        .lines()
+        .filter_map(parse)
+        .chain(WebServers::find(None).renewals())
+        .collect()
 }
 
 /// The servers that are known to make a renewal fail, for the daemon. One that does not answer proves nothing.
@@ -111,8 +123,8 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>
     } else {
         faults(config, own, &shared, renewals)
     };
-    let advice = |line: &Line| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
-    let includes = lines().into_iter().map(advice).collect();
+    let advice = |line: Line| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
+    let includes = WebServers::find(None).lines().into_iter().map(advice).collect();
     Some(Survey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
 }
 
@@ -159,10 +171,12 @@ fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[
 
     let is_shared = |renewal: &&Renewal| shared.iter().any(|shared| shared.name == renewal.name);
     if let Some(Renewal { client, name, .. }) =
-        renewals.iter().filter(is_shared).find(|it| it.source == "other")
+        renewals.iter().filter(is_shared).find(|it| it.source == Renewal::OTHER)
     {
         return local(
-            format!("{client} renews {name} in a way that cannot be relayed; use a webroot or DNS-01"),
+            format!(
+                "{client} renews {name} in a way that cannot be relayed; use HTTP-01 with a webroot, or DNS-01"
+            ),
             false,
         );
     }
@@ -210,8 +224,8 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
             request.body = Body::Equals(TOKEN_CONTENT.into());
             request.status = vec![200];
             request.is_published = asked.name == own.name;
-            let outcome = fetch(request);
-            if !outcome.passed() {
+            let outcome = fetch(request.clone());
+            if !outcome.passed() && !has_answer_in_header(&request, &outcome, own) {
                 let text =
                     format!("port 80 of {addr} does not relay challenges for {name}: {}", outcome.text());
                 return fault(text, outcome.is_wrong_answer());
@@ -221,14 +235,19 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
     None
 }
 
-/// Caddy's line works behind its redirect to HTTPS. Like the CA, this accepts any certificate there.
+fn has_answer_in_header(request: &HttpTarget, outcome: &Outcome, own: &Server) -> bool {
+    matches!(outcome, Outcome::Mismatch(..) | Outcome::Wrong(_))
+        && Page::fetch(request, REQUEST_TIMEOUT).is_ok_and(|page| is_from(&page, &own.name))
+}
+
+/// A relay may work only behind the redirect to HTTPS. Like the CA, this accepts any certificate there.
 fn fetch(mut request: HttpTarget) -> Outcome {
     let send = |request: HttpTarget| blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT);
     let redirect = HttpTarget { status: vec![301, 302, 307, 308], body: Body::Any, ..request.clone() };
 
     let outcome = send(request.clone());
     if !matches!(outcome, Outcome::Wrong(_) | Outcome::Mismatch(..))
-        || !caddy_has_line()
+        || !WebServers::find(None).relays_behind_redirect()
         || !send(redirect).passed()
     {
         return outcome;
@@ -236,14 +255,4 @@ fn fetch(mut request: HttpTarget) -> Outcome {
     request.addr.set_port(443);
     request.tls = Some(Tls { any_certificate: true, ..Tls::default() }.into());
     Some(send(request)).filter(Outcome::passed).unwrap_or(outcome)
-}
-
-impl Renewal {
-    fn parse(line: &str) -> Option<Self> {
-        let (client, rest) = line.split_once(' ')?;
-        let (name, source) = rest.split_once(' ')?;
-
-        let source = if relay::is_plain(source) { source.trim_end_matches('/') } else { "other" };
-        Some(Self { client: client.into(), name: name.to_ascii_lowercase(), source: source.into() })
-    }
 }

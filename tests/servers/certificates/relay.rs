@@ -79,7 +79,7 @@ fn a_web_server_that_fails_its_test_keeps_the_old_relay() {
     let Some(net) = relay_with_peers(Web::Nginx) else { return };
     let server = net.at("web");
     let (code, said) = server.code(
-        r#"set -eu; . /srv/picored/scripts/lib/relay-here
+        r#"set -eu; . /srv/picored/scripts/lib/relay-here; newest() { echo /srv/program; }
            echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users $relay)" '' $relay/nginx.conf"#,
     );
     assert!(code == 1 && said.contains("nginx was not reloaded") && said.contains("nonsense"), "{said}");

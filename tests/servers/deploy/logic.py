@@ -153,7 +153,7 @@ class Relays(unittest.TestCase):
                 "hand_over": {
                     "plan": {"node": name, "marks": "/marks", "peers": [], "sites": [], "nginx": nginx},
                     "trust": {"private": "pem", "bundle": ""},
-                    **dict.fromkeys(["servers", "sources", "caddy_version", "lines"], []),
+                    **dict.fromkeys(["servers", "sources", "lines"], []),
                     **dict.fromkeys(["answer", "local"], "127.0.0.1"),
                 },
             }

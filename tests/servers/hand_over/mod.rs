@@ -45,7 +45,7 @@ fn nginx_hands_over() {
 fn caddy_hands_over() {
     let Some(sites) = moved_in(Web::Caddy) else { return };
     a_marked_server_hands_over(&sites);
-    a_doubled_header_is_found(&sites);
+    a_doubled_header_is_found_and_deploy_ends_that(&sites);
     without_picored(&sites);
 }
 
@@ -53,7 +53,7 @@ fn caddy_hands_over() {
 fn apache_follows_the_mark_while_picored_runs() {
     let Some(sites) = moved_in(Web::Apache) else { return };
     a_marked_server_hands_over(&sites);
-    a_doubled_header_is_found(&sites);
+    a_doubled_header_is_found_and_deploy_ends_that(&sites);
 
     kill_picored(&sites);
     mark(&sites, "fra1");
@@ -108,16 +108,14 @@ fn a_marked_server_hands_over(sites: &Sites) {
     nobody_gains_rights(sites);
     sites.assert_answers_as_without_the_line("https");
     assert_eq!(sites.ask("www", "/.picored-web/test/0", ""), "picored-70617231 200", "par1 answers");
-    if sites.web != Web::Apache {
-        only_a_get_uses_a_kept_connection(sites);
-    }
+    only_a_get_uses_a_kept_connection(sites);
+    assert_eq!(sites.ask("www", "/", "-i").matches("SAMEORIGIN").count(), 1);
 
     desk.run("ip address add 198.18.0.2 dev eth0");
     assert!(sites.ask("www", "/", "--interface 198.18.0.2").starts_with("nyc1 "), "the load is shared");
     if sites.web == Web::Nginx {
         let through_cdn = "--interface 198.18.0.2 -H 'CF-Connecting-IP: 2001:db8::77'";
         assert!(sites.ask("www", "/", through_cdn).starts_with("par1 GET / 2001:db8::77 "));
-        assert_eq!(sites.ask("www", "/", "-i").matches("SAMEORIGIN").count(), 1);
     }
 
     fra1.run("umount -l /var/lib/picored-web; picored maint off");
@@ -161,13 +159,17 @@ fn nobody_gains_rights(sites: &Sites) {
     }
 }
 
-fn a_doubled_header_is_found(sites: &Sites) {
+fn a_doubled_header_is_found_and_deploy_ends_that(sites: &Sites) {
     let rename = |from, to| SERVERS.map(|server| sites.edit(server, &format!("s/{from}/{to}/")));
 
     rename("X-Frame-Options", "Access-Control-Allow-Origin");
     let said = sites.at("fra1").code("picored doctor").1;
     assert!(said.contains("the home page has another or a second access-control-allow-origin"), "{said}");
+
+    assert!(sites.deploy("").contains("The hand-over works"));
     rename("Access-Control-Allow-Origin", "X-Frame-Options");
+    sites.deploy("");
+    sites.wait_until_well();
 }
 
 fn a_failed_subrequest_is_not_handed_over(sites: &Sites) {

@@ -41,6 +41,8 @@ def test_all(servers: list[Server], surveys: dict[str, Any]) -> dict[str, list[P
 
 def make_marks(server: Server, plan: Any) -> None:
     server.call("make_marks", *(plan[key] for key in ("marks", "marks_in_memory") if key in plan))
+    if "container" in plan:
+        server.call("widen_sandbox")
 
 
 def report(results: dict[str, list[Proof]], surveys: dict[str, Any]) -> None:
@@ -63,6 +65,10 @@ def report(results: dict[str, list[Proof]], surveys: dict[str, Any]) -> None:
 
     for notice in unique([site.about_writes for sites in results.values() for site in sites if site.about_writes]):
         say(notice)
+
+    for name in results:
+        if preparations := surveys[name].get("preparations"):
+            say("\n  ".join([f"\nOn {name}:", *preparations]))
 
     lacking = [name for name, sites in results.items() if any(site.lacks_line for site in sites)]
     if lines := unique([line for name in lacking for line in surveys[name]["lines"]]):

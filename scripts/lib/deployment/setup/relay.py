@@ -22,10 +22,12 @@ from .preflight import Line, has_failed
 FOLDER = "/etc/picored-acme"
 # No web server reads this one.
 LEARNED = "/etc/picored-web/learned.json"
+# Docker makes the folder for a mount, so only a file shows that deploy has been there.
+PLAN = "/etc/picored-web/plan.json"
 RENDER = "__web-files"
 UNKNOWN_COMMAND = 64
 STAGED = f"{CONFIG}.new"
-# nginx and Apache finish a reload after the command has returned.
+# Some web servers finish a reload after the command has returned.
 RELOAD_SECS = 3
 # The survey of a server that shares no name.
 ALONE: Any = {"renewals": [], "names": [], "peers": [], "token": ""}
@@ -40,7 +42,7 @@ class Update:
     token: str
     # The web servers that include one of the files.
     reloads: list[str]
-    # A new file for the `http` block of nginx.
+    # A new file that makes the web server keep its connections.
     pools_file: str = ""
 
     def line(self) -> str:
@@ -56,7 +58,11 @@ class Update:
         code, said = self.server.attempt("apply_relay", " ".join(self.reloads), self.pools_file, *self.files)
         if FOLDER in folders_of(self.files):
             self.server.call("keep_only_token", self.token)
-        return [f"{self.server.name}: {said.decode(errors='replace').strip()}"] if code else []
+        lines = [f"{self.server.name}: {said.decode(errors='replace').strip()}"] if said.strip() or code else []
+        if not code:
+            for note in lines:
+                say(note)
+        return lines if code else []
 
 
 class Relay:
@@ -98,12 +104,11 @@ class Relay:
         wanted = self.render(server, renewals, sites)
         present = server.read(list(wanted))
         changed = {path: content for path, content in wanted.items() if present.get(path) != content}
-        users = server.call("relay_users", *folders_of(changed)).split() if set(changed) - {LEARNED} else []
-
-        pools_file = (sites or {}).get("pools_file")
-        if pools_file and not server.attempt("may_add_pools", pools_file)[0]:
-            return Update(server, changed, renewals["token"], unique([*users, "nginx"]), pools_file)
-        return Update(server, changed, renewals["token"], users)
+        pools_file = (sites or {}).get("pools_file") or ""
+        folders = folders_of(changed) if set(changed) - {LEARNED} else []
+        folders = unique([*folders, WEB_FOLDER]) if pools_file else folders
+        users = server.call("relay_users", *folders).split() if folders else []
+        return Update(server, changed, renewals["token"], users, pools_file)
 
     def render(self, server: Server, renewals: Any, sites: Any) -> Files:
         if not sites and not self.surveys:
@@ -139,7 +144,7 @@ class Relay:
 
     def write_first_files(self, reports: dict[str, list[Line]], options: Options) -> None:
         """A new server fails its check until its web server has the site, and that includes these files."""
-        first = [update for update in self.updates if update.server.attempt("test", "-e", WEB_FOLDER)[0]]
+        first = [update for update in self.updates if update.server.attempt("test", "-e", PLAN)[0]]
         if options.is_dry_run or not any(has_failed(reports.get(one.server.name, []), "check") for one in first):
             return
 
@@ -193,7 +198,7 @@ class Relay:
         return True
 
     def warn_of_unknown_client(self, records: list[Any]) -> None:
-        """A client in a container is not found, and its renewals break as soon as the name has a second server."""
+        """A client may not be found, and its renewals break as soon as the name has a second server."""
         renewed = {renewal["name"] for survey in self.sharing.values() for renewal in survey["renewals"]}
         answers = {record["name"]: record["answer"]["addresses"] for record in records if record.get("answer")}
         growing = [
@@ -209,6 +214,9 @@ class Relay:
             say("      If you have one, as in a container, its renewals will fail: see certificates.md.")
 
     def confirm_faults(self, options: Options) -> None:
+        for name, survey in self.sites.items():
+            if warnings := survey.get("warnings"):
+                say("\n  ".join([f"\nWARNING for {name}:", *warnings, *survey["preparations"]]))
         if self.surveys:
             self.warn()
         if self.faults() and not options.is_confirmed and not options.is_dry_run:

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::control::{App, Status};
 use crate::safety::hand_over::Protection;
 use crate::text::duration;
-use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::hand_over::proof::Tester;
 
 /// From the beginning of a turn until its mark is written.

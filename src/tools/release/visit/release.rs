@@ -15,7 +15,7 @@ use crate::check::attempt::Target;
 use crate::config::Config;
 use crate::text::visible;
 use crate::tools::page::Page;
-use crate::tools::web::hand_over::WebServers;
+use crate::tools::web::servers::WebServers;
 
 pub const STALE_ADVICE: &str =
     "Let the release restart the application, or keep PHP's opcache from holding old files; see releases.md";
@@ -93,7 +93,7 @@ impl Folder {
         let apps = config.agent.apps.iter().filter(|app| self.has(&app.check));
         let sites = apps.filter(|_| !list.is_empty()).filter_map(|app| Site::of(config, app));
         let mut searches = Vec::from_iter(sites.map(Search::new));
-        let mut prefixes = WebServers::read().aliases();
+        let mut prefixes = WebServers::find(None).aliases();
         prefixes.extend(PREFIXES.map(String::from));
         let until = Instant::now() + PRIVATE_TIME;
 

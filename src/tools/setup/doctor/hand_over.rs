@@ -7,10 +7,11 @@ use super::report::{Report, Test};
 use crate::config::Config;
 use crate::safety::hand_over::Protection;
 use crate::text::alike;
-use crate::tools::web::hand_over::lines;
-use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::hand_over::proof::Tester;
 use crate::tools::web::hand_over::standby::Writes;
+use crate::tools::web::hand_over::survey::survey;
+use crate::tools::web::servers::WebServers;
 
 pub fn test(report: &mut Report, path: &Path, config: &Config) {
     report.begin(Test::HandOver, "");
@@ -48,19 +49,21 @@ pub fn test(report: &mut Report, path: &Path, config: &Config) {
     }
 
     report.begin(Test::HandOver, "");
+    if let Some(fault) = WebServers::find(plan.addr()).fault(&plan) {
+        report.note(&fault);
+    }
     if lacks_pools {
         report.note(
             "nginx makes a new connection for each request that it hands over; to keep them, add \
              `include /etc/picored-web/nginx-http.conf;` to its http block",
         );
     }
+
+    let Some(survey) = survey(config, &|_| None) else { return };
+    survey.warnings.iter().chain(&survey.preparations).for_each(|line| report.note(line));
     if !lacking.is_empty() {
-        for line in lines() {
-            report.note(&format!(
-                "off for {}; add this line and reload {}",
-                alike::few(&lacking),
-                line.advice
-            ));
+        for line in &survey.lines {
+            report.note(&format!("off for {}; add this line and reload {line}", alike::few(&lacking)));
         }
     }
 }
@@ -82,4 +85,5 @@ fn unprepared_standbys(report: &mut Report, config: &Config, plan: Option<&Plan>
     }
 }
 
-const STANDBY_ADVICE: &str = "run `picored install` or scripts/deploy, put picored's line first in the site's block, and reload the web server";
+const STANDBY_ADVICE: &str =
+    "run `picored install` or scripts/deploy, and make the change to the web server that it prints";

@@ -10,10 +10,10 @@ use crate::tools::page::Page;
 use crate::tools::release::visit::cache;
 use crate::tools::release::visit::release::{Folder, Running, STALE_ADVICE};
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
-use crate::tools::web::hand_over::WebServers;
+use crate::tools::web::servers::WebServers;
 
 pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
-    let web_servers = WebServers::read();
+    let web_servers = WebServers::find(None);
     for app in passed {
         report.begin(Test::Page, &app.name);
 

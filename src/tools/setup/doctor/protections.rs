@@ -7,7 +7,7 @@ use crate::agent::AppConfig;
 use crate::config::Config;
 use crate::delivery::{self, EventKind, Mode};
 use crate::text::alike;
-use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::facts::plan::Plan;
 
 pub fn missing(report: &mut Report, path: &Path, config: &Config) {
     let handlers = &config.agent.handlers;

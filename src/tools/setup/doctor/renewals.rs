@@ -2,7 +2,7 @@
 
 use super::report::{Report, Test};
 use crate::config::Config;
-use crate::tools::web::includes::Renewal;
+use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::renewals::survey;
 
 /// A fault is only a note, because failover works, and the operator may share tokens in a way of his own.

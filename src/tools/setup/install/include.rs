@@ -1,4 +1,4 @@
-//! Offers to add picored's line to the site's own files of nginx, and takes it out again if the site answers differently.
+//! Offers to add picored's line to the web server's own files, and takes it out again if the site answers differently.
 
 use std::fs;
 
@@ -11,8 +11,8 @@ use crate::tools::page::Page;
 use crate::tools::release::visit::home_page::{Grade, HomePage};
 use crate::tools::release::visit::site::{Site, TIMEOUT};
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::web::hand_over::plan::Plan;
-use crate::tools::web::hand_over::site_edit::SiteEdit;
+use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::servers::{SiteEdit, WebServers};
 
 /// What visitors get from this server.
 struct Answers<'a> {
@@ -21,28 +21,25 @@ struct Answers<'a> {
     plain: Vec<(HttpTarget, Option<u16>)>,
 }
 
-/// Returns the edits that the operator has agreed to. There are none unless an nginx of this machine runs.
-pub fn offer(shell: &mut Shell, plan: &Plan) -> Vec<SiteEdit> {
-    let edits = SiteEdit::all(plan);
-    if edits.is_empty() || shell.call(&["can_test_nginx"]).is_err() {
-        return Vec::new();
-    }
-    if edits.iter().any(|edit| edit.hides_pages) {
-        say(
-            "Note: picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.",
-        );
+/// Returns the edits that the operator has agreed to.
+pub fn offer(plan: &Plan) -> Vec<SiteEdit> {
+    let edits = WebServers::find(plan.addr()).edits(plan);
+    let Some(SiteEdit { web_server, obstacle, .. }) = edits.first() else { return Vec::new() };
+    if let Some(obstacle) = obstacle {
+        say(&format!("Note: {obstacle}"));
         return Vec::new();
     }
 
-    say(
-        "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, nginx needs one line:\n",
-    );
+    say(&format!(
+        "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, {web_server} needs one line:\n",
+    ));
     edits.iter().for_each(|edit| say(&edit.diff));
     if terminal::confirm("Add it?").is_ok() { edits } else { Vec::new() }
 }
 
-/// Returns the web server's files as they are with the line. After an error, the operator's files are as before.
+/// Returns the web server's files as they are with the line. There is at least one edit. After an error, the operator's files are as before.
 pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+    let name = &edits[0].web_server;
     let before = Answers::of(config, plan);
     let result = write(shell, config, edits).and_then(|update| {
         std::thread::sleep(RELOAD_TIME);
@@ -52,25 +49,25 @@ pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) 
     match result {
         Ok(update) => shell.call(&["keep_edits"]).map(|_| update),
         Err(why) => match shell.call(&["undo_edits"]) {
-            Ok(_) => Err(format!("the line was taken out of nginx again: {why}")),
-            Err(also) => Err(format!("{why}\nThe line could not be taken out of nginx again: {also}")),
+            Ok(_) => Err(format!("the line was taken out of {name} again: {why}")),
+            Err(also) => Err(format!("{why}\nThe line could not be taken out of {name} again: {also}")),
         },
     }
 }
 
 fn write(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
-    for SiteEdit { path, before, after, .. } in edits {
+    for SiteEdit { web_server, path, before, after, .. } in edits {
         if fs::read_to_string(path).ok().as_ref() != Some(before) {
             return Err(format!("{} has changed meanwhile", path.display()));
         }
         let staged = shell.call(&["edit_path"])?;
         shell.stage("stage", &staged, after)?;
-        shell.call(&["edit_site", &path.to_string_lossy()])?;
+        shell.call(&["edit_site", &path.to_string_lossy(), web_server])?;
     }
 
-    // What nginx gets from picored depends on the blocks that have the line.
-    let mut update = WebUpdate::plan(shell, config, CONFIG)?;
-    update.reload("nginx");
+    // What the web server gets from picored depends on the blocks that have the line.
+    let mut update = WebUpdate::plan(config, CONFIG, false)?;
+    update.reload(&edits[0].web_server);
     let apply = update.stage(shell)?;
     shell.run(&apply).map(|_| update)
 }

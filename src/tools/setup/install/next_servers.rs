@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
-use crate::tools::web::includes::relay::in_url;
+use crate::tools::web::render::relay::in_url;
 
 pub const SSH_PORT: u16 = 22;
 /// sudo and a shell or two stand between sshd and this program.

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::config::address::{is_private, plain_name};
 use crate::driver::net::advertise;
 use crate::tools::lookup::{Client, Kinds};
-use crate::tools::web::hand_over::WebServers;
+use crate::tools::web::servers::WebServers;
 
 const DNS_TIME_MAX: Duration = Duration::from_secs(8);
 /// How the host names of a provider's name servers end.
@@ -82,7 +82,7 @@ pub fn own_address() -> Option<IpAddr> {
 
 /// The web server's first name. If it has that both with and without www, both are the site's.
 pub fn site() -> String {
-    let names = WebServers::read().site_names();
+    let names = WebServers::find(None).site_names();
     let Some(first) = names.first() else { return String::new() };
 
     let bare = first.strip_prefix("www.").unwrap_or(first);

@@ -22,9 +22,10 @@ use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::setup::records::TTL_GOOD;
 use crate::tools::web::includes::Files;
+use crate::tools::web::servers::WebServers;
 
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
-    in DNS, and add the line that it prints to its web server. Get the certificate on the new server, and then install there.";
+    in DNS, and make the change to its web server that it prints. Get the certificate on the new server, and then install there.";
 
 /// The outer error ends the questions. The inner one says what is wrong with an answer.
 type Tested = Result<Result<(), String>, String>;
@@ -49,6 +50,7 @@ pub fn run(server: &mut Server) -> Result<String, String> {
         Interview::site,
         Interview::text,
         Interview::servers,
+        Interview::refuse,
         Interview::primary,
         Interview::data,
         Interview::dns,
@@ -153,6 +155,19 @@ impl Interview<'_> {
             test_copy(&config, other);
         }
         Ok(())
+    }
+
+    fn refuse(&mut self) -> Tested {
+        if WebServers::find(self.options.nodes[0].addrs.first().copied()).lacks_hand_over() {
+            say(
+                "\nThis web server cannot hand the visitors of a failed application over. picored can close its port instead,",
+            );
+            say(
+                "so that browsers try the next server at once. That needs nftables, and affects all sites on this server.",
+            );
+            self.options.refuse = confirm("Refuse visitors while the application is down?").is_ok();
+        }
+        Ok(Ok(()))
     }
 
     fn primary(&mut self) -> Tested {

@@ -22,7 +22,7 @@ use crate::tools::setup::plan::work::{self, Work};
 use crate::tools::setup::plan::{self, Plan, Request, Surveyed};
 use crate::tools::setup::verify::Expected;
 use crate::tools::setup::{apply, records, survey, visits};
-use crate::tools::web::hand_over::site_edit::SiteEdit;
+use crate::tools::web::servers::SiteEdit;
 
 #[derive(Debug, PartialEq)]
 pub struct Options {
@@ -104,7 +104,11 @@ impl<'a> Install<'a> {
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
-        let web = WebUpdate::plan(&mut server.shell, &wanted.config, &format!("{CONFIG}.new"))?;
+        let web = WebUpdate::plan(
+            &wanted.config,
+            &format!("{CONFIG}.new"),
+            !options.is_confirmed && terminal::exists(),
+        )?;
         Ok(Self { options, server, wanted, web, plan, work, is_change })
     }
 
@@ -125,7 +129,7 @@ impl<'a> Install<'a> {
         }
 
         if findings.failures().any(|failure| matches!(failure.test.known(), Some(Test::Check | Test::Name))) {
-            if self.web.is_awaited(&mut self.server.shell) {
+            if self.web.is_awaited() {
                 self.write_web_files_ahead()?;
                 let next = "only the web server's files are written. Start or reload it, and install again";
                 return Err(Stop::Unfinished(next.into()));
@@ -176,7 +180,7 @@ impl<'a> Install<'a> {
     }
 
     fn write_web_files_ahead(&mut self) -> Result<(), String> {
-        say("\nThe web server includes picored's files, and cannot start without them.");
+        say("\nThe web server may need picored's files, to start or to get its certificate.");
         self.confirm("Write them?")?;
 
         self.server.shell.begin_changes();
@@ -184,6 +188,7 @@ impl<'a> Install<'a> {
         if let Err(why) = self.server.shell.run(&apply) {
             say(&why);
         }
+        self.web.show_preparations();
         Ok(())
     }
 
@@ -209,6 +214,7 @@ impl<'a> Install<'a> {
         for advice in records::look_up(&self.wanted.config).iter().flat_map(|record| &record.advice) {
             say(&format!("Note: {advice}"));
         }
+        self.web.show_warnings();
     }
 
     fn steps(&self) -> Vec<String> {
@@ -257,7 +263,10 @@ impl<'a> Install<'a> {
         // One step, so that no interruption comes between the two.
         let go_live = command_line(&[&["go_live", &work.supervisor], &paths[..]].concat());
         match shell.run(&format!("{go_live}; {apply_web_files}")) {
-            Ok(_) => Ok(()),
+            Ok(said) => {
+                said.lines().filter(|line| line.starts_with("Note:")).for_each(say);
+                shell.call(&["widen_sandbox"]).map(drop).map_err(Stop::Unfinished)
+            }
             Err(why) if shell.call(&["is_live"]).is_ok() => Err(Stop::Unfinished(format!(
                 "it is installed, but {why}\nRepair that web server, and install again."
             ))),
@@ -268,9 +277,7 @@ impl<'a> Install<'a> {
     /// `--yes` agrees to no edit of the operator's own files.
     fn offer_line(&mut self) -> Vec<SiteEdit> {
         match self.web.sites() {
-            Some(plan) if !self.options.is_confirmed && terminal::exists() => {
-                include::offer(&mut self.server.shell, plan)
-            }
+            Some(plan) if !self.options.is_confirmed && terminal::exists() => include::offer(plan),
             _ => Vec::new(),
         }
     }
@@ -280,7 +287,7 @@ impl<'a> Install<'a> {
         self.web = include::add(&mut self.server.shell, &self.wanted.config, plan, edits)?;
         // The daemon tests the hand-over and the relay again.
         let _ = self.server.shell.call(&["ask", "reload"]);
-        say("nginx has the line, and the site answers as before.");
+        say(&format!("{} has the line, and the site answers as before.", edits[0].web_server));
         Ok(())
     }
 

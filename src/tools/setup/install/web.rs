@@ -8,19 +8,23 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::shell::{Shell, command_line};
-use super::terminal::say;
+use super::terminal::{self, say};
 use crate::config::Config;
 use crate::encoding::json;
 use crate::safety::hand_over::Protection;
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::web::hand_over::plan::Plan;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::learned::Renewals;
+use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::hand_over::proof::Tester;
-use crate::tools::web::hand_over::site_edit::SiteEdit;
-use crate::tools::web::hand_over::{self, Survey};
-use crate::tools::web::includes::{self, Files, Renewals, relay};
+use crate::tools::web::hand_over::survey::survey;
+use crate::tools::web::includes::{self, Files};
+use crate::tools::web::render::relay;
 use crate::tools::web::renewals;
+use crate::tools::web::servers::WebServers;
 
-/// nginx and Apache finish a reload after the command has returned.
+/// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 const FAULTS_SHOWN_MAX: usize = 6;
 
@@ -30,7 +34,7 @@ pub struct WebUpdate {
     changed: Files,
     /// The running web servers that include one of those.
     reloads: Vec<String>,
-    /// A new file for the `http` block of nginx, or empty.
+    /// See [`Survey::pools_file`]. It may be empty.
     pools_file: String,
 }
 
@@ -42,25 +46,24 @@ struct RelayTest {
 
 impl WebUpdate {
     /// `file` has the `config`. It changes nothing.
-    pub fn plan(shell: &mut Shell, config: &Config, file: &str) -> Result<Self, String> {
-        let sites = hand_over::survey(config);
+    pub fn plan(config: &Config, file: &str, may_ask: bool) -> Result<Self, String> {
+        let sites = survey(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
         let renewals = json::read(&renewals::list(file.as_ref())?).unwrap_or_default();
         let mut changed = includes::alone(&renewals, sites.as_ref());
         changed.retain(|path, text| fs::read_to_string(path).ok().as_ref() != Some(text));
 
         let pools_file = sites.as_ref().and_then(|sites| sites.pools_file.as_ref()?.to_str());
-        let pools_file = pools_file.filter(|file| shell.call(&["may_add_pools", file]).is_ok());
         let pools_file = pools_file.unwrap_or_default().to_owned();
         let mut update = Self { sites, renewals, changed, reloads: Vec::new(), pools_file };
 
-        if !update.folders().is_empty() {
-            let users = shell.call(&[vec!["relay_users"], update.folders()].concat())?;
-            update.reloads = users.lines().map(String::from).collect();
-        }
-        if !update.pools_file.is_empty() {
-            update.reload("nginx");
-        }
+        let mut folders = update.folders();
+        folders.extend((!update.pools_file.is_empty()).then_some(FOLDER));
+        update.reloads = update.web_servers().users(&folders);
         Ok(update)
+    }
+
+    fn web_servers(&self) -> WebServers {
+        WebServers::find(self.sites().and_then(Plan::addr))
     }
 
     pub fn reload(&mut self, web_server: &str) {
@@ -75,7 +78,7 @@ impl WebUpdate {
 
     fn folders(&self) -> Vec<&'static str> {
         let has_change = |folder: &&str| self.changed.keys().any(|path| path.starts_with(folder));
-        [hand_over::FOLDER, relay::FOLDER].into_iter().filter(has_change).collect()
+        [FOLDER, relay::FOLDER].into_iter().filter(has_change).collect()
     }
 
     /// The lines for the plan.
@@ -87,10 +90,27 @@ impl WebUpdate {
         write.into_iter().chain(self.reloads.iter().map(|name| format!("test and reload {name}"))).collect()
     }
 
-    /// A web server whose configuration was copied from another server cannot start without the files.
-    pub fn is_awaited(&self, shell: &mut Shell) -> bool {
-        let mut missing = self.folders().into_iter().filter(|folder| !Path::new(folder).exists());
-        missing.any(|folder| shell.call(&["is_included", folder]).is_ok())
+    /// Says what would break once DNS has several servers.
+    pub fn show_warnings(&self) {
+        let Some(survey) = self.sites.as_ref().filter(|survey| !survey.warnings.is_empty()) else { return };
+        survey.warnings.iter().for_each(|warning| say(&format!("\nWARNING: {warning}")));
+        self.show_preparations();
+    }
+
+    pub fn show_preparations(&self) {
+        for line in self.sites.iter().flat_map(|survey| &survey.preparations) {
+            say(line);
+        }
+    }
+
+    /// A web server whose configuration was copied from another server cannot start without the files. One in a container
+    /// may also need them to get its first certificate.
+    pub fn is_awaited(&self) -> bool {
+        let (folders, web_servers) = (self.folders(), self.web_servers());
+        let has_container = self.sites().is_some_and(|plan| plan.container.is_some());
+
+        (has_container && !folders.is_empty() && !Path::new(CONFIG).exists())
+            || folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
     }
 
     /// Stages the files, and returns the commands that put them into effect.
@@ -123,7 +143,7 @@ impl WebUpdate {
     /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while
     /// another server `is_awaited`, so they are not reported then.
     pub fn report(&self, shell: &mut Shell, is_awaited: bool) {
-        let Some(Survey { plan, lines, .. }) = &self.sites else { return };
+        let Some(Survey { plan, lines, preparations, .. }) = &self.sites else { return };
         if !self.reloads.is_empty() {
             std::thread::sleep(RELOAD_TIME);
         }
@@ -152,12 +172,17 @@ impl WebUpdate {
             say(notice);
         }
 
-        if proofs.iter().any(|proof| proof.lacks_line) && !lines.is_empty() {
+        let lacks_line = proofs.iter().any(|proof| proof.lacks_line) && !lines.is_empty();
+        if !preparations.is_empty() {
+            say("");
+            self.show_preparations();
+        }
+        if lacks_line {
             say(
                 "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add one line:",
             );
             say(&format!("  {}", lines.join("\n  ")));
-            for edit in SiteEdit::all(plan) {
+            for edit in self.web_servers().edits(plan) {
                 say(&format!("\n{}", edit.diff.trim_end()));
             }
             say("Reload the web server. Once all servers have the line, run `picored install` on each.");
@@ -167,6 +192,11 @@ impl WebUpdate {
     }
 }
 
+fn choose_hand_over(caveat: &str) -> bool {
+    say(&format!("\n{caveat}"));
+    terminal::confirm("Hand visitors over?").is_ok()
+}
+
 fn report_relay() {
     let Ok(Ok(RelayTest { faults })) = renewals::list(CONFIG.as_ref()).map(|text| json::read(&text)) else {
         return;
@@ -174,7 +204,7 @@ fn report_relay() {
     let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
 
     warn(
-        "certificates may fail to renew. Each server needs the line for port 80 too. See certificates.md.",
+        "certificates may fail to renew. See certificates.md for what each server needs at port 80.",
         &faults,
     );
     if faults.is_empty() {

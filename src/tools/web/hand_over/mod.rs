@@ -1,36 +1,23 @@
-//! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `README.md`.
+//! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `../README.md`.
 
-mod addresses;
-mod challenges;
 mod comparison;
-mod directives;
-mod flaw;
-pub mod marks;
-pub mod plan;
 pub mod proof;
-mod request;
 mod selinux;
-pub mod site_edit;
 pub mod standby;
-mod survey;
-mod trust;
-mod web_servers;
+pub mod survey;
 
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::facts::plan::Plan;
+use super::servers::command::follow_marks;
+use super::{marks, renewals};
 use crate::agent::{HandOverJob, READ_ONLY, RENEWAL_FAULT};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
-use crate::tools::web::renewals;
-pub use challenges::CHALLENGES;
-use plan::Plan;
 use proof::Tester;
-pub use survey::{Survey, names_of_app, survey};
-pub use trust::HASHED_FOLDER;
-pub use web_servers::{FOLDER, Line, WebServers, caddy_has_line, lines};
 
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let step = args.next().unwrap_or_default();
@@ -46,12 +33,16 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
 
     // The web server has another user.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    let result = match HandOverJob::parse(step) {
-        Some(HandOverJob::Prove) => prove(&plan, config),
-        Some(HandOverJob::Mark) => mark(&plan),
+    let about_marks = |error| format!("cannot write to {}: {error}", plan.marks.display());
+    match HandOverJob::parse(step) {
+        Some(HandOverJob::Prove) => prove(&plan, config).map_err(about_marks),
+        Some(HandOverJob::Mark) => {
+            let written = io::read_to_string(io::stdin()).and_then(|input| marks::write(&plan, &input));
+            let followed = follow_marks(&plan, &Plan::folder_of(config));
+            written.map_err(about_marks).and(followed).map(|()| String::new())
+        }
         None => Ok(test(&plan)),
-    };
-    result.map_err(|error| format!("cannot write to {}: {error}", plan.marks.display()))
+    }
 }
 
 fn test(plan: &Plan) -> String {
@@ -81,9 +72,4 @@ fn prove(plan: &Plan, config: &Path) -> io::Result<String> {
         );
     }
     Ok(output)
-}
-
-fn mark(plan: &Plan) -> io::Result<String> {
-    marks::write(plan, &io::read_to_string(io::stdin())?)?;
-    Ok(String::new())
 }

@@ -7,15 +7,16 @@ use std::time::Instant;
 use serde::Serialize;
 
 use super::comparison::difference;
-use super::flaw::Flaw;
-use super::plan::{Peer, Plan, Site, answer_of};
-use super::request::{TIMEOUT, request, test_path};
+use super::selinux;
 use super::standby::{self, Writes};
-use super::web_servers::WebServers;
-use super::{marks, selinux};
 use crate::check::attempt::HttpTarget;
 use crate::safety::hand_over::Protection;
 use crate::tools::page::Page;
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::facts::plan::{Peer, Plan, Site};
+use crate::tools::web::marks;
+use crate::tools::web::request::{TIMEOUT, is_from, request, test_path};
+use crate::tools::web::servers::WebServers;
 
 /// With these headers, a request from this server counts as a visitor's who comes through a tunnel.
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
@@ -30,7 +31,7 @@ pub struct Proof {
     pub lacks_line: bool,
     /// The web server hands over only once picored has noticed a fault.
     pub needs_mark: bool,
-    /// nginx makes a new connection for each request.
+    /// It makes a new connection for each request.
     pub lacks_pools: bool,
     #[serde(skip)]
     pub writes: Option<Writes>,
@@ -43,7 +44,9 @@ pub struct Proof {
 
 pub struct Tester<'a> {
     plan: &'a Plan,
+    /// Those that serve this address.
     web_servers: WebServers,
+    addr: Option<IpAddr>,
     /// The peers that have cost their timeout.
     silent: Vec<IpAddr>,
     /// The servers whose home page has done that.
@@ -74,12 +77,17 @@ enum Way {
 
 impl<'a> Tester<'a> {
     pub fn new(plan: &'a Plan) -> Self {
-        Self { plan, web_servers: WebServers::read(), silent: Vec::new(), hanging: Vec::new() }
+        let addr = plan.addr();
+        Self { plan, web_servers: WebServers::find(addr), addr, silent: Vec::new(), hanging: Vec::new() }
     }
 
     pub fn test(&mut self, site: &Site) -> Proof {
+        if self.addr != Some(site.addr) {
+            self.addr = Some(site.addr);
+            self.web_servers = WebServers::find(self.addr);
+        }
         let mut proof =
-            Proof { app: site.app.clone(), needs_mark: self.web_servers.is_apache(), ..Proof::default() };
+            Proof { app: site.app.clone(), needs_mark: self.web_servers.needs_mark(), ..Proof::default() };
         let (mut has_line, mut all_work) = (false, true);
 
         for name in &site.names {
@@ -94,7 +102,7 @@ impl<'a> Tester<'a> {
                 }
                 Finding::Redirects => {}
                 Finding::NoLine => {
-                    let flaws = self.web_servers.flaws(self.plan, name);
+                    let flaws = self.web_servers.flaws(self.plan, name, false);
                     has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
                     // The web server refuses the test itself then.
                     if !flaws.contains(&Flaw::ClientCertificates) {
@@ -128,9 +136,20 @@ impl<'a> Tester<'a> {
         if proof.protection == Protection::Broken {
             proof.faults.extend(selinux::advice(selinux::FILE_SYSTEM.as_ref()).map(String::from));
         }
-        proof.writes = standby::test(self.plan, site);
+        proof.writes = self.test_writes(site);
         proof.about_writes = proof.writes.as_ref().map(|writes| writes.notice(&self.plan.node));
         proof
+    }
+
+    /// The server may have become a standby only a moment ago.
+    fn test_writes(&self, site: &Site) -> Option<Writes> {
+        let deadline = Instant::now() + (2 * self.mark_delay(site)).min(TIMEOUT);
+        loop {
+            match standby::test(self.plan, site) {
+                Some(Writes::Unproven(_)) if Instant::now() < deadline => std::thread::sleep(TIMEOUT / 10),
+                writes => return writes,
+            }
+        }
     }
 
     /// Whether a visitor of each name is now answered by a peer.
@@ -142,7 +161,7 @@ impl<'a> Tester<'a> {
 
     /// How long it can take until all of the web server's processes follow a new mark.
     pub fn mark_delay(&self, site: &Site) -> Duration {
-        site.names.iter().map(|name| self.web_servers.mark_delay(name)).max().unwrap_or_default()
+        site.names.iter().map(|name| self.web_servers.mark_delay(self.plan, name)).max().unwrap_or_default()
     }
 
     fn hands_name_over(&mut self, site: &Site, name: &str) -> bool {
@@ -166,7 +185,7 @@ impl<'a> Tester<'a> {
             Err(why) => return Finding::NoAnswer(why),
         };
 
-        let flaws = self.web_servers.flaws(self.plan, name);
+        let flaws = self.web_servers.flaws(self.plan, name, true);
         let mut faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
         let (mut open, mut ways) = (None, Vec::new());
         let was_forbidden =
@@ -259,14 +278,10 @@ impl Proof {
     }
 }
 
-fn is_from(page: &Page, node: &str) -> bool {
-    page.status == 200 && page.body.trim_ascii() == answer_of(node).as_bytes()
-}
-
 const SILENT: &str =
     "its port 443 is not reached, or its certificate is refused; see the web server's error log";
 const NO_MARKS: &str = "one of the two web servers cannot read /var/lib/picored-web; run `picored install` or scripts/deploy, \
-                        and move any `disable_symlinks on` into the locations";
+                        and do what that says. Move any `disable_symlinks on` into the locations";
 const NOT_TRUSTED: &str =
-    "it does not let this server name the visitor's address; run `picored install` or scripts/deploy";
+    "it does not let this server name the visitor's address; run `picored install` or scripts/deploy there";
 const NO_LINE: &str = "it lacks picored's line, or one of the two web servers has not been reloaded";

@@ -1,10 +1,9 @@
 //! Tests that a read-only standby refuses writes, with an empty POST to a path that no application has.
 
-use super::marks;
-use super::plan::{Plan, Site};
-use super::request::{TIMEOUT, request, test_path};
-use crate::check::attempt::HttpTarget;
 use crate::tools::page::Page;
+use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::marks;
+use crate::tools::web::request::{fetch_at_any_port, request, test_path};
 
 /// What a standby does with writes.
 #[derive(PartialEq)]
@@ -63,10 +62,8 @@ fn is_refusal(page: &Page) -> bool {
     page.status == 503 && page.header("picored-read-only").is_some()
 }
 
-/// A site without TLS has the line at port 80.
 fn post(site: &Site, name: &str) -> Result<Page, String> {
     let mut secure = request(site, name, &test_path(0), "Content-Length: 0\r\n");
     secure.extras.is_post = true;
-    let plain = HttpTarget { addr: (site.addr, 80).into(), tls: None, ..secure.clone() };
-    Page::fetch(&secure, TIMEOUT).or_else(|why| Page::fetch(&plain, TIMEOUT).map_err(|_| why))
+    fetch_at_any_port(&secure)
 }

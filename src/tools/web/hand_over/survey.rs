@@ -2,17 +2,10 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::BTreeSet;
+use std::fs;
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use serde::{Deserialize, Serialize};
-
-use super::challenges::Challenges;
-use super::marks::{MARKS, MARKS_IN_MEMORY};
-use super::plan::{Peer, Plan, Site, answer_of};
-use super::trust::Trust;
-use super::web_servers::{self, FOLDER, WebServers};
-use crate::check::attempt::{HttpTarget, Target};
 use crate::check::redirect;
 use crate::config::{Config, Server};
 use crate::driver::disk::files;
@@ -20,77 +13,90 @@ use crate::driver::net::advertise;
 use crate::encoding::json;
 use crate::safety::AppPolicy;
 use crate::tools::lookup;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::challenges::Challenges;
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::facts::plan::{Container, Copied, Peer, Plan, Site, answer_of};
+use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
+use crate::tools::web::facts::trust::Trust;
+use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
+use crate::tools::web::names::{https_checks, names_of_app};
+use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
 
 /// For one site. Each takes one of nginx's ten internal redirects.
 const PEERS_MAX: usize = 4;
 
-#[derive(Serialize, Deserialize)]
-pub struct Survey {
-    pub plan: Plan,
-    pub answer: String,
-    /// All addresses in the file.
-    pub servers: Vec<IpAddr>,
-    /// The public addresses that this server's connections come from.
-    pub sources: Vec<IpAddr>,
-    /// Where the web server reaches itself over IPv4.
-    pub local: IpAddr,
-    pub trust: Trust,
-    pub lines: Vec<String>,
-    pub caddy_version: Vec<u32>,
-    #[serde(default)]
-    pub challenges: Challenges,
-    /// The file that would make nginx keep its connections to the peers.
-    pub pools_file: Option<PathBuf>,
-}
-
 /// It is empty if this server has never shared a site.
 pub fn text(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
-    Ok(survey(&config).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
+    Ok(survey(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
 }
 
-pub fn survey(config: &Config) -> Option<Survey> {
+/// `choose` is asked once, if the hand-over is the operator's choice with this web server. It gets what he must know.
+pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<Survey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
-
-    let web_servers = WebServers::read();
-    let plan = plan(config, own, &web_servers);
+    let mut plan = plan(config, own);
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
         return None;
     }
 
+    let web_servers = WebServers::find(plan.addr());
+    let caveat = web_servers.caveat().filter(|_| !plan.sites.is_empty());
+    describe_web_server(&mut plan, &web_servers);
+
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
-    Some(Survey {
+    let local = all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr));
+    let mut survey = Survey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().flat_map(all_addresses).collect(),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
-        local: all_addresses(own)
-            .find(|addr| addr.is_ipv4() && advertise::is_own(*addr))
-            .unwrap_or(Ipv4Addr::LOCALHOST.into()),
-        caddy_version: web_servers::version("caddy", "version"),
-        challenges: web_servers.challenges(),
+        local: local.filter(|_| plan.container.is_none()).unwrap_or(Ipv4Addr::LOCALHOST.into()),
+        challenges: plan
+            .container
+            .as_ref()
+            .map_or_else(|| web_servers.challenges(), |own| own.challenges.clone()),
         pools_file: web_servers.pools_file(),
-        trust: Trust::new(&ca_files),
-        lines: web_servers::lines().iter().map(|line| line.advice.into()).collect(),
+        trust: Trust::new(&ca_files, plan.container.is_some()),
+        lines: web_servers.lines().iter().map(|line| line.advice.into()).collect(),
+        wants_hand_over: stored_choice().or_else(|| choose(caveat?)),
+        preparations: Vec::new(),
+        warnings: Vec::new(),
         plan,
-    })
+    };
+    if !survey.plan.sites.is_empty() {
+        survey.preparations = web_servers.preparations(&survey);
+        survey.warnings = web_servers.warnings(&survey);
+    }
+    Some(survey)
 }
 
-/// An operator's own handler need not have `DNS_NAME`, so the names of HTTPS checks count too.
-pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for managed in lookup::managed(config) {
-        if managed.handler.has_app(app) && !managed.name.starts_with('*') {
-            names.insert(managed.name);
-        }
-    }
-    for request in https_checks(config, app) {
-        names.extend(request.host.split(':').next().map(str::to_ascii_lowercase));
-    }
-    names
+fn stored_choice() -> Option<bool> {
+    Some(fs::read_to_string(format!("{FOLDER}/{CHOICE_FILE}")).ok()?.trim().eq_ignore_ascii_case("yes"))
 }
 
-fn plan(config: &Config, own: &Server, web_servers: &WebServers) -> Plan {
+fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
+    // A container that is down shows nothing, so the last survey of it still holds.
+    let stored = Plan::read_in(FOLDER).unwrap_or_default().filter(|stored| stored.container.is_some());
+    if let Some(stored) = stored.filter(|_| web_servers.is_silent()) {
+        plan.container = stored.container;
+        plan.copied = stored.copied;
+        plan.forbidden = stored.forbidden;
+        return;
+    }
+
+    let awaited = web_servers.is_absent().then(|| Container { port: 443, challenges: Challenges::default() });
+    plan.container = web_servers.container().or(awaited);
+    plan.copied = web_servers.copied();
+
+    let is_safe = |name: &&String| {
+        web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
+    };
+    plan.forbidden =
+        plan.sites.iter().flat_map(Site::all_names).filter(|name| !is_safe(name)).cloned().collect();
+}
+
+fn plan(config: &Config, own: &Server) -> Plan {
     let mut plan = Plan {
         node: own.name.to_string(),
         marks: MARKS.into(),
@@ -99,8 +105,8 @@ fn plan(config: &Config, own: &Server, web_servers: &WebServers) -> Plan {
         forbidden: Vec::new(),
         peers: Vec::new(),
         sites: Vec::new(),
-        nginx: web_servers.nginx_settings(),
-        apache_header: web_servers::apache_header(),
+        container: None,
+        copied: Copied::default(),
     };
 
     // A name follows one app: that of its DNS records, or else the first that checks it.
@@ -137,9 +143,6 @@ fn plan(config: &Config, own: &Server, web_servers: &WebServers) -> Plan {
         site.aliases = site.names.iter().map(|name| redirect::other_name(name)).collect();
         site.aliases.retain(|alias| taken.insert(alias.clone()));
     }
-
-    taken.retain(|name| web_servers.flaws(&plan, name).iter().any(|flaw| flaw.forbids()));
-    plan.forbidden.extend(taken);
     plan
 }
 
@@ -197,13 +200,4 @@ fn source_towards(peer: IpAddr) -> Option<IpAddr> {
 
 fn ca_file<'a>(config: &'a Config, site: &Site) -> Option<&'a str> {
     https_checks(config, &site.app).into_iter().find_map(|request| request.tls.as_ref()?.ca_file.as_deref())
-}
-
-fn https_checks<'a>(config: &'a Config, app: &str) -> Vec<&'a HttpTarget> {
-    let apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
-    let requests = apps.flat_map(|app| &app.check.checks).filter_map(|check| match &check.target {
-        Target::Http(request) if request.tls.is_some() => Some(&**request),
-        _ => None,
-    });
-    requests.collect()
 }

@@ -1,0 +1,94 @@
+//! The faults in a web server's configuration that no request to a healthy site can show, and their remedies.
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Flaw {
+    /// This user may not read the configuration, but root may have.
+    Unreadable,
+    Unknown,
+    Outdated,
+    SlowConnection,
+    NotFirst,
+    PageFirst,
+    LocationPages,
+    HiddenPages,
+    FrontController,
+    FileCache,
+    UnbufferedBody,
+    ClientCertificates,
+    RuleForPeer,
+    PeersAddress,
+    PeerInHeader,
+    OwnErrorRoutes,
+}
+
+impl Flaw {
+    /// With it, a hand-over could do harm, or would never happen.
+    pub fn forbids(self) -> bool {
+        matches!(
+            self,
+            Self::Unknown
+                | Self::UnbufferedBody
+                | Self::ClientCertificates
+                | Self::RuleForPeer
+                | Self::PeersAddress
+        )
+    }
+
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Unreadable => {
+                "picored's user may not read all of the web server's configuration, so only `picored install` or deploy notices a change there"
+            }
+            Self::Unknown => {
+                "nothing is handed over, because picored cannot read all of the configuration that the web server runs with; \
+                 see web-servers.md"
+            }
+            Self::SlowConnection => {
+                "visitors wait for a container that has stopped; set proxy_connect_timeout or fastcgi_connect_timeout to 2s"
+            }
+            Self::Outdated => {
+                "a setting of nginx has changed since picored copied it; run `picored install` or scripts/deploy"
+            }
+            Self::NotFirst => "other rules come before picored's line; move it to the top of the block",
+            Self::PageFirst => {
+                "an error_page for 502 comes before picored's line, and takes its place; move the line to the top of the block"
+            }
+            Self::LocationPages => {
+                "a location has its own error_page, so a stopped application loses requests there; put \
+                 `error_page 502 = @picored;` first in that location, and in a container also 504"
+            }
+            Self::HiddenPages => {
+                "picored's line hides the error_page of the http block; repeat that in the server block"
+            }
+            Self::FrontController => {
+                "a stopped application loses the requests that reach it by `error_page … =`; use try_files, or add \
+                 `recursive_error_pages on;` to the server block"
+            }
+            Self::FileCache => {
+                "open_file_cache delays the hand-over; move it into the locations for static files"
+            }
+            Self::UnbufferedBody => {
+                "nothing is handed over with `request_buffering off`, because an upload could arrive cut short"
+            }
+            Self::ClientCertificates => {
+                "nothing is handed over, because a client's certificate cannot be passed on"
+            }
+            Self::RuleForPeer => {
+                "nothing is handed over, because $realip_remote_addr (nginx), remote_ip or {remote_host} (Caddy) or \
+                 CONN_REMOTE_ADDR (Apache) would be a server instead of the visitor; see web-servers.md"
+            }
+            Self::PeersAddress => {
+                "nothing is handed over, because the application would see a server instead of the visitor; add \
+                 `header_up X-Forwarded-For {picored_visitor}` to each reverse_proxy, forward_auth and php_fastcgi, and \
+                 `env REMOTE_ADDR {picored_visitor}` to php_fastcgi"
+            }
+            Self::PeerInHeader => {
+                "an application that trusts X-Forwarded-For would take a visitor for a server; add `header_up \
+                 X-Forwarded-For {picored_visitor}` to each php_fastcgi and reverse_proxy"
+            }
+            Self::OwnErrorRoutes => {
+                "picored's line and your handle_errors can hide each other; see hand-over.md"
+            }
+        }
+    }
+}

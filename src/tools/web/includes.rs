@@ -1,0 +1,157 @@
+//! Makes the files that web servers include from the servers' surveys. `scripts/lib/relay-here` puts them into effect.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use serde::Deserialize;
+
+use super::facts::FOLDER;
+use super::facts::learned::{self, Learned, Renewals};
+use super::facts::plan::Copied;
+use super::facts::survey::Survey;
+use super::render::hand_over::HandOver;
+use super::render::relay::{self, Relay};
+use super::servers::ADAPTERS;
+use crate::encoding::json;
+
+/// The command for `scripts/deploy`. It reads a [`Request`], and prints the [`Files`]. It runs on any machine.
+pub const WEB_FILES: &str = "__web-files";
+
+/// Contents by their paths.
+pub type Files = BTreeMap<String, String>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Request {
+    /// Of the server that gets the files.
+    renewals: Renewals,
+    sites: Option<Survey>,
+    /// Of all servers in the file.
+    all_renewals: Vec<Renewals>,
+    all_sites: Vec<Survey>,
+    /// The benchmarks run several servers on one machine.
+    folder: Option<String>,
+}
+
+pub fn serve() -> Result<String, String> {
+    let request = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+    let request = json::read(&request).map_err(|error| format!("a server's survey is damaged: {error}"))?;
+    Ok(json::text(&with_cluster(&request)) + "\n")
+}
+
+fn with_cluster(request: &Request) -> Files {
+    let folder = request.folder.as_deref().unwrap_or(FOLDER);
+    let mut learned = Learned::default();
+    for other in &request.all_renewals {
+        learned.add_renewals(other);
+    }
+    let Some(own) = &request.sites else { return render(&request.renewals, None, &learned, folder) };
+    for other in &request.all_sites {
+        learned.add_sources(other, own);
+    }
+
+    let mut files = render(&request.renewals, Some(own), &learned, folder);
+    files.insert(format!("{folder}/{}", learned::FILE), json::text(&learned) + "\n");
+    files
+}
+
+/// The files of this server, without asking the others.
+pub fn alone(renewals: &Renewals, sites: Option<&Survey>) -> Files {
+    with_learned(renewals, sites, Learned::stored())
+}
+
+fn with_learned(renewals: &Renewals, sites: Option<&Survey>, stored: Option<Learned>) -> Files {
+    // Another server may need the relay, so it is left out only if it would hide a rule of the site.
+    let needs_relay = sites.is_some_and(|own| !own.challenges.has_rules);
+    let mut learned = stored.unwrap_or(Learned { needs_relay, ..Learned::default() });
+
+    learned.add_renewals(renewals);
+    if let Some(own) = sites {
+        learned.forget_retired(own);
+        learned.add_sources(own, own);
+    }
+    render(renewals, sites, &learned, FOLDER)
+}
+
+fn render(renewals: &Renewals, sites: Option<&Survey>, learned: &Learned, folder: &str) -> Files {
+    let relay = &Relay::new(renewals, sites, learned);
+    let mut files = Files::new();
+
+    if learned.needs_relay && !renewals.token.is_empty() {
+        let copied = sites.map_or_else(Copied::default, |own| own.plan.copied.clone());
+        for (name, text) in ADAPTERS.iter().flat_map(|adapter| adapter.render_relay(relay, &copied)) {
+            files.insert(format!("{}/{name}", relay::FOLDER), text);
+        }
+        for path in relay.token_paths(&renewals.token) {
+            files.insert(path, relay::TOKEN_CONTENT.into());
+        }
+    }
+    if let Some(own) = sites {
+        let hand_over = HandOver { own, learned, relay, folder };
+        let adapted = ADAPTERS.iter().flat_map(|adapter| adapter.render(&hand_over));
+        for (name, text) in adapted.chain(hand_over.common_files()) {
+            files.insert(format!("{folder}/{name}"), text);
+        }
+    }
+    files
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const NGINX: &str = "/etc/picored-web/nginx.conf";
+
+    fn survey(addr: &str, source: &str) -> Value {
+        json!({
+            "plan": {
+                "node": "a", "marks": "/marks", "peers": [{ "node": "b", "addr": "192.0.2.2" }],
+                "sites": [{ "app": "web", "addr": addr, "names": ["a.test"], "aliases": [], "peers": [0] }],
+                "nginx": { "trusted": [], "address_headers": [], "body_max": 1, "pages": {}, "resets": [] },
+            },
+            "answer": "picored-61", "servers": ["192.0.2.1", "192.0.2.2"], "sources": [source], "local": addr,
+            "trust": { "bundle": "/bundle" }, "lines": [],
+        })
+    }
+
+    /// The other server sends from 198.51.100.9, and has a webroot.
+    fn request() -> Request {
+        let own = survey("192.0.2.1", "192.0.2.1");
+        let renewal =
+            json!({ "client": "lego", "name": "b.test", "source": "/srv/.well-known/acme-challenge" });
+        let request = json!({
+            "renewals": { "names": ["a.test"], "peers": ["192.0.2.2"], "token": "picored-61" },
+            "sites": own,
+            "all_renewals": [{ "is_needed": true, "renewals": [renewal] }],
+            "all_sites": [own, survey("192.0.2.2", "198.51.100.9")],
+        });
+        json::read(&request.to_string()).unwrap()
+    }
+
+    #[test]
+    fn install_keeps_what_deploy_has_learned_until_that_server_is_retired() {
+        let mut request = request();
+        let mut deployed = with_cluster(&request);
+        let stored = deployed.remove("/etc/picored-web/learned.json").unwrap();
+        let install =
+            |own: &Request| with_learned(&own.renewals, own.sites.as_ref(), json::read(&stored).ok());
+        assert!(deployed[NGINX].contains("198.51.100.9") && deployed[NGINX].contains("/srv/.well-known"));
+        assert_eq!(install(&request), deployed);
+
+        request.sites.as_mut().unwrap().servers.pop();
+        assert!(!install(&request)[NGINX].contains("198.51.100.9"));
+    }
+
+    #[test]
+    fn a_server_alone_gets_the_relay_unless_that_would_hide_a_rule_of_its_site() {
+        let mut request = request();
+        for has_rules in [false, true] {
+            request.sites.as_mut().unwrap().challenges.has_rules = has_rules;
+            let files = with_learned(&request.renewals, request.sites.as_ref(), None);
+            assert_eq!(files.contains_key("/etc/picored-acme/apache.conf"), !has_rules);
+            assert_eq!(files["/etc/picored-web/apache.conf"].contains("Picored-Relay"), !has_rules);
+        }
+    }
+}

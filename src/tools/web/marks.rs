@@ -1,0 +1,283 @@
+//! The files that a web server looks for. `sites/NAME/X` is a link to the empty file `apps/APP/X`. The test makes the
+//! link and the verdict makes the file, so the web server finds X only if both agree.
+//!
+//! While X is not set, `apps/APP/X` is a link to a missing file in memory. Creating that file sets the mark without the
+//! disk. The marks are on the disk too, because they must outlast a reboot, and a container may mount only that.
+
+use core::net::IpAddr;
+use std::os::unix::fs::symlink;
+use std::os::unix::process::parent_id;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+
+use super::facts::plan::{Plan, Site};
+use crate::agent::{PRIMARY, READ_ONLY};
+use crate::safety::hand_over::Mark;
+use crate::text::typed;
+
+/// This server takes no visitors from the others.
+const OUT: &str = "out";
+/// It passes the writes of its own visitors on.
+const WRITES: &str = "writes";
+/// It passes all their requests on. Any other mark is the address of a peer that may get them.
+const PASS: &str = "pass";
+/// A folder beside the apps'. It has each name whose writes are refused, without links, so that no test can lift that.
+pub const READ_ONLY_FOLDER: &str = ".read-only";
+/// In that folder: all sites refuse writes, so the names that picored does not know do too.
+pub const ANY_NAME: &str = "_any";
+/// Another such folder. It has each app whose primary this server is.
+const PRIMARY_FOLDER: &str = ".primary";
+
+pub const MARKS: &str = "/var/lib/picored-web";
+pub const MARKS_IN_MEMORY: &str = "/run/picored-web";
+
+/// One site's marks.
+struct SiteMarks<'a> {
+    app: &'a str,
+    possible: Vec<String>,
+    wanted: Vec<String>,
+}
+
+/// `input` is that of [`crate::agent::HandOverJob::Mark`].
+pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
+    let mut sites = vec![SiteMarks::read_only(plan, input), SiteMarks::primary(plan, input)];
+    sites.extend(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
+
+    // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
+    for site in &sites {
+        let _ = site.write_to_memory(plan);
+    }
+
+    let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
+    for site in &sites {
+        if let Err(error) = site.write_to_disk(plan)
+            && !site.is_in_effect(plan)
+        {
+            result = Err(error);
+        }
+    }
+    result
+}
+
+impl<'a> SiteMarks<'a> {
+    fn parse(plan: &Plan, line: &'a str) -> Option<Self> {
+        let [app, mark, places, takers @ ..] = &line.split('\t').collect::<Vec<_>>()[..] else { return None };
+        let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == *app)?);
+
+        let known = takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
+        let chosen = known.take(places.parse().ok()?).map(|(_, peer)| peer.addr);
+        Some(Self {
+            app,
+            possible: entries(peers.iter().map(|(_, peer)| peer.addr), Mark::Out),
+            wanted: entries(chosen, Mark::parse(mark)?),
+        })
+    }
+
+    fn read_only(plan: &Plan, input: &str) -> Self {
+        let refuses = |site: &Site| input.lines().any(|line| line.strip_suffix(READ_ONLY) == Some(&site.app));
+        let names = |counts: &dyn Fn(&Site) -> bool| {
+            let sites = plan.sites.iter().filter(|site| counts(site));
+            let mut names = Vec::from_iter(sites.flat_map(Site::all_names).cloned());
+            if !names.is_empty() && plan.sites.iter().all(counts) {
+                names.push(ANY_NAME.into());
+            }
+            names
+        };
+        Self {
+            app: READ_ONLY_FOLDER,
+            possible: names(&|site| site.only_writer.is_some()),
+            wanted: names(&refuses),
+        }
+    }
+
+    fn primary(plan: &Plan, input: &str) -> Self {
+        let possible = plan.sites.iter().filter(|site| site.has_primary).map(|site| site.app.clone());
+        let wanted = input.lines().filter_map(|line| line.strip_suffix(PRIMARY)).map(String::from);
+        Self { app: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
+    }
+
+    fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
+        let Some(folder) = self.in_memory(plan) else { return Ok(()) };
+
+        fs::create_dir_all(&folder)?;
+        for entry in &self.wanted {
+            set_file(&folder.join(entry))?;
+        }
+        keep_only(&folder, &self.wanted)
+    }
+
+    fn write_to_disk(&self, plan: &Plan) -> io::Result<()> {
+        let folder = self.on_disk(plan);
+        fs::create_dir_all(&folder)?;
+        for entry in &self.wanted {
+            set_file(&folder.join(entry))?;
+        }
+
+        // A link to a file that could not be removed would set the mark.
+        let mut kept = self.wanted.clone();
+        for entry in self.possible.iter().filter(|entry| !self.wanted.contains(entry)) {
+            let spare = self.in_memory(plan).map(|memory| memory.join(entry));
+            if spare.is_some_and(|spare| !spare.exists() && set_link(&folder.join(entry), &spare).is_ok()) {
+                kept.push(entry.clone());
+            }
+        }
+        keep_only(&folder, &kept)
+    }
+
+    fn is_in_effect(&self, plan: &Plan) -> bool {
+        self.possible
+            .iter()
+            .all(|entry| self.on_disk(plan).join(entry).is_file() == self.wanted.contains(entry))
+    }
+
+    fn on_disk(&self, plan: &Plan) -> PathBuf {
+        plan.marks.join("apps").join(self.app)
+    }
+
+    fn in_memory(&self, plan: &Plan) -> Option<PathBuf> {
+        Some(plan.marks_in_memory.as_ref()?.join(self.app))
+    }
+}
+
+/// Remembers that a site's hand-over works, and returns whether it ever has. deploy forgets that for a site without the line.
+pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
+    let folder = plan.marks.join("worked");
+    if works {
+        let _ = fs::create_dir_all(&folder).and_then(|()| set_file(&folder.join(&site.app)));
+    }
+    works || folder.join(&site.app).exists()
+}
+
+/// `ways` are the peers to which this name can be handed over. It is `None` without the line.
+pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io::Result<()> {
+    let folder = folder_of(plan, name);
+    let Some(ways) = ways else { return keep_only(&folder, &[]) };
+
+    let wanted = entries(ways.iter().copied(), Mark::Out);
+    fs::create_dir_all(&folder)?;
+    for entry in &wanted {
+        set_link(&folder.join(entry), &Path::new("../../apps").join(&site.app).join(entry))?;
+    }
+    keep_only(&folder, &wanted)
+}
+
+pub fn unlink_unknown_names(plan: &Plan) -> io::Result<()> {
+    let names = plan.sites.iter().flat_map(Site::all_names);
+    keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
+}
+
+pub fn is_read_only(plan: &Plan, site: &Site) -> bool {
+    site.names.iter().any(|name| plan.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
+}
+
+pub fn is_primary(plan: &Plan, site: &Site) -> bool {
+    plan.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+}
+
+/// For a user who can read neither the configuration nor the plan. The marks in memory do not outlast a reboot.
+pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
+    let running = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
+    let daemon = running.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
+    let memory = Path::new(MARKS_IN_MEMORY);
+
+    if daemon.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH))
+        || !memory.join(PRIMARY_FOLDER).is_dir()
+    {
+        return Err("no primary is known, because picored is not running or has just started".into());
+    }
+    if app.contains('/') || app.starts_with('.') || !memory.join(app).is_dir() {
+        return Err(format!("there is no app {}", typed(app)));
+    }
+    Ok(memory.join(PRIMARY_FOLDER).join(app).is_file())
+}
+
+/// What a web server finds for one name. It is for those that cannot look at files themselves.
+pub struct NameMarks {
+    pub is_read_only: bool,
+    pub is_out: bool,
+    pub passes_writes: bool,
+    pub passes_all: bool,
+    /// The number of the first peer that may get its visitors.
+    pub peer: Option<usize>,
+}
+
+pub fn of_name(plan: &Plan, site: &Site, name: &str) -> NameMarks {
+    let has = |entry: &str| folder_of(plan, name).join(entry).is_file();
+    let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
+    NameMarks {
+        is_read_only: is_read_only(plan, site),
+        is_out: has(OUT),
+        passes_writes: has(WRITES),
+        passes_all: has(PASS),
+        peer: peer.map(|(number, _)| number),
+    }
+}
+
+pub fn had_line(plan: &Plan, name: &str) -> bool {
+    folder_of(plan, name).join(OUT).is_symlink()
+}
+
+pub fn had_way(plan: &Plan, name: &str, peer: IpAddr) -> bool {
+    folder_of(plan, name).join(peer.to_string()).is_symlink()
+}
+
+/// Whether the web server is told to pass all visitors on, and may choose this peer.
+pub fn passes_to(plan: &Plan, name: &str, peer: IpAddr) -> bool {
+    [OUT, PASS, &peer.to_string()].iter().all(|entry| folder_of(plan, name).join(entry).is_file())
+}
+
+fn folder_of(plan: &Plan, name: &str) -> PathBuf {
+    plan.marks.join("sites").join(name)
+}
+
+fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
+    let mut entries = Vec::from_iter(peers.map(|addr| addr.to_string()));
+    if mark != Mark::In && !entries.is_empty() {
+        entries.push(WRITES.into());
+        if mark != Mark::Standby {
+            entries.push(PASS.into());
+        }
+    }
+    if mark == Mark::Out {
+        entries.push(OUT.into());
+    }
+    entries
+}
+
+/// It replaces a link in one step.
+fn set_file(path: &Path) -> io::Result<()> {
+    if path.is_file() && !path.is_symlink() {
+        return Ok(());
+    }
+    let new = path.with_file_name(".new");
+    fs::write(&new, "")?;
+    fs::rename(new, path)
+}
+
+fn set_link(path: &Path, target: &Path) -> io::Result<()> {
+    if fs::read_link(path).is_ok_and(|present| present == target) {
+        return Ok(());
+    }
+    if path.symlink_metadata().is_ok() {
+        fs::remove_file(path)?;
+    }
+    symlink(target, path)
+}
+
+fn keep_only(folder: &Path, wanted: &[String]) -> io::Result<()> {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        if wanted.iter().any(|name| entry.file_name() == **name) {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            keep_only(&entry.path(), &[])?;
+            fs::remove_dir(entry.path())?;
+        } else {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}

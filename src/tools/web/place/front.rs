@@ -1,0 +1,156 @@
+//! Finds the process that really gets a site's connections. It opens one, and looks for the other end in each network.
+//! So it need not know Docker's NAT, and an nginx inside an application's container does not mislead it.
+
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::net::TcpStream;
+use std::path::PathBuf;
+
+use super::Place;
+use super::process::{Process, option};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The state of such a socket in /proc/net/tcp.
+const LISTENING: &str = "0A";
+
+pub enum Front {
+    /// Nothing listens.
+    Nobody,
+    /// Something does, but this user may not see what, or it runs on another machine.
+    Hidden,
+    Found(Listener),
+}
+
+#[derive(Clone)]
+pub struct Listener {
+    pub process: Process,
+    pub place: Place,
+    /// A container may publish another port as 443.
+    pub port: u16,
+}
+
+struct Socket {
+    local: SocketAddr,
+    remote: SocketAddr,
+    is_listening: bool,
+    inode: String,
+}
+
+/// Several processes may share a socket, as with systemd. One of the `known` programs is preferred.
+pub fn find(addr: SocketAddr, known: &[&str]) -> Front {
+    match find_directly(addr, known) {
+        // It takes the connections that Docker's NAT does not.
+        Front::Found(proxy) if proxy.process.name == "docker-proxy" && !proxy.place.is_container() => {
+            container_behind(&proxy.process).map_or(Front::Hidden, |addr| find_directly(addr, known))
+        }
+        front => front,
+    }
+}
+
+fn container_behind(proxy: &Process) -> Option<SocketAddr> {
+    let words = proxy.arguments();
+    let addr = option(&words, "-container-ip")?.parse().ok()?;
+    Some(SocketAddr::new(addr, option(&words, "-container-port")?.parse().ok()?))
+}
+
+fn find_directly(addr: SocketAddr, known: &[&str]) -> Front {
+    let Ok(connection) = TcpStream::connect_timeout(&addr, TIMEOUT) else { return Front::Nobody };
+    let Ok(own_end) = connection.local_addr() else { return Front::Hidden };
+
+    // A busy server's table can change while it is read, and then lacks a line.
+    let networks = networks(known);
+    let found = networks.iter().chain(&networks).find_map(|processes| listener(processes, own_end));
+    found.map_or(Front::Hidden, Front::Found)
+}
+
+/// The processes of each network. The host's comes first, so that no container can imitate its loopback connections.
+fn networks(known: &[&str]) -> Vec<Vec<Process>> {
+    let own = fs::read_link("/proc/self/ns/net").unwrap_or_default();
+    let mut processes = Process::all();
+    processes.sort_by_key(|process| !known.contains(&&*process.name));
+
+    let mut networks: BTreeMap<(bool, PathBuf), Vec<Process>> = BTreeMap::new();
+    for process in processes {
+        if let Ok(network) = fs::read_link(process.path("ns/net")) {
+            networks.entry((network != own, network)).or_default().push(process);
+        }
+    }
+    networks.into_values().collect()
+}
+
+fn listener(processes: &[Process], own_end: SocketAddr) -> Option<Listener> {
+    let member = processes.iter().find(|process| process.path("net/tcp").exists())?;
+    let (mut listeners, accepted): (Vec<_>, Vec<_>) = sockets(member)
+        .filter(|socket| socket.is_listening || socket.remote == own_end)
+        .partition(|socket| socket.is_listening);
+
+    let other_end = accepted.first()?.local;
+    let takes_any =
+        |socket: &Socket| socket.local.ip().is_unspecified() && socket.local.port() == other_end.port();
+    listeners.retain(|socket| socket.local == other_end || takes_any(socket));
+    let socket = listeners.into_iter().min_by_key(takes_any)?;
+
+    let process = processes.iter().find(|process| holds(process, &socket))?.clone().master();
+    Some(Listener { place: process.place().ok()?, process, port: other_end.port() })
+}
+
+fn holds(process: &Process, socket: &Socket) -> bool {
+    let wanted = PathBuf::from(format!("socket:[{}]", socket.inode));
+    let mut files = fs::read_dir(process.path("fd")).into_iter().flatten().flatten();
+    files.any(|file| fs::read_link(file.path()).is_ok_and(|target| target == wanted))
+}
+
+fn sockets(process: &Process) -> impl Iterator<Item = Socket> {
+    let tables = ["net/tcp", "net/tcp6"].map(|table| File::open(process.path(table)));
+    let lines =
+        tables.into_iter().flatten().flat_map(|table| BufReader::new(table).lines().map_while(Result::ok));
+    lines.filter_map(|line| Socket::parse(&line))
+}
+
+impl Socket {
+    fn parse(line: &str) -> Option<Self> {
+        let fields = Vec::from_iter(line.split_whitespace());
+        let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        Some(Self {
+            local: address(local)?,
+            remote: address(remote)?,
+            is_listening: state == LISTENING,
+            inode: inode.into(),
+        })
+    }
+}
+
+/// The kernel prints an address as words of 32 bits, in the machine's byte order.
+fn address(text: &str) -> Option<SocketAddr> {
+    let (words, port) = text.split_once(':')?;
+    let mut bytes = Vec::new();
+    for start in (0..words.len()).step_by(8) {
+        bytes.extend(u32::from_str_radix(words.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
+    }
+
+    let ip = match <[u8; 4]>::try_from(&bytes[..]) {
+        Ok(four) => IpAddr::from(four),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn the_process_that_takes_a_connection_is_found() {
+        let listener = TcpListener::bind("0.0.0.0:0").unwrap();
+        let addr = SocketAddr::from(([127, 0, 0, 1], listener.local_addr().unwrap().port()));
+
+        let Front::Found(found) = find(addr, &[]) else { panic!("this process listens") };
+        assert_eq!(found.process.path("stat"), PathBuf::from(format!("/proc/{}/stat", std::process::id())));
+        assert!(found.port == addr.port() && !found.place.is_container());
+    }
+}

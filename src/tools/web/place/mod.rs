@@ -1,0 +1,257 @@
+//! Where a web server runs: on the host, or in a container. A container is not trusted, so picored runs none of its
+//! programs, and follows its links only within its root.
+
+pub mod front;
+pub mod mounts;
+pub mod process;
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Component, Path, PathBuf};
+use std::rc::Rc;
+
+use rustix::fs::{Mode, OFlags, open, openat, readlinkat};
+use rustix::io::Errno;
+
+const FILE_BYTES_MAX: u64 = 16 << 20;
+const ENTRIES_MAX: usize = 20_000;
+/// As in Linux.
+const LINKS_MAX: usize = 40;
+
+#[derive(Clone, Default)]
+pub enum Place {
+    #[default]
+    Host,
+    /// With its root folder.
+    Container(Rc<File>),
+}
+
+impl Place {
+    /// The place whose root is this folder.
+    pub fn at(root: &Path) -> io::Result<Self> {
+        let root = File::open(root)?;
+        Ok(if is_same(&root, "/".as_ref()) { Self::Host } else { Self::Container(root.into()) })
+    }
+
+    pub fn is_container(&self) -> bool {
+        matches!(self, Self::Container(_))
+    }
+
+    pub fn open(&self, path: &Path) -> io::Result<File> {
+        match self {
+            Self::Host => open_without_waiting(path),
+            Self::Container(root) => open_below(root, path, LINKS_MAX),
+        }
+    }
+
+    pub fn has(&self, path: impl AsRef<Path>) -> bool {
+        !self.open(path.as_ref()).is_err_and(|error| error.kind() == ErrorKind::NotFound)
+    }
+
+    /// Whether the host's folder is at the same path here.
+    pub fn shares(&self, folder: &str) -> bool {
+        self.open(folder.as_ref()).is_ok_and(|own| is_same(&own, folder.as_ref()))
+    }
+
+    /// The kernel's own files have the size 0, so none of them is read.
+    pub fn text(&self, path: &Path) -> io::Result<String> {
+        let file = self.open(path)?;
+        let size = file.metadata()?.len();
+        if size > FILE_BYTES_MAX {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+
+        let mut bytes = Vec::new();
+        file.take(size).read_to_end(&mut bytes)?;
+        Ok(String::from_utf8_lossy(&bytes).into())
+    }
+
+    /// The paths that match a shell pattern, sorted. A part without wildcards is not looked up.
+    pub fn matching(&self, pattern: &Path) -> io::Result<Vec<PathBuf>> {
+        let mut paths = vec![PathBuf::new()];
+        for part in pattern {
+            let mut longer = Vec::new();
+            for folder in paths {
+                if is_pattern(part) {
+                    longer.extend(self.entries(&folder, part)?.iter().map(|name| folder.join(name)));
+                } else {
+                    longer.push(folder.join(part));
+                }
+                if longer.len() > ENTRIES_MAX {
+                    return Err(ErrorKind::FileTooLarge.into());
+                }
+            }
+            paths = longer;
+        }
+        paths.sort();
+        Ok(paths)
+    }
+
+    fn entries(&self, folder: &Path, pattern: &OsStr) -> io::Result<Vec<OsString>> {
+        let entries = match self.open(folder).and_then(|folder| fs::read_dir(link_to(&folder))) {
+            Err(error) if is_missing(&error) => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let names = entries.flatten().map(|entry| entry.file_name());
+        let is_wanted = |name: &OsString| {
+            !name.as_bytes().starts_with(b".") && matches(pattern.as_bytes(), name.as_bytes())
+        };
+        Ok(names.filter(is_wanted).take(ENTRIES_MAX + 1).collect())
+    }
+}
+
+pub fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}
+
+pub fn is_pattern(path: &OsStr) -> bool {
+    path.as_bytes().iter().any(|byte| b"*?[".contains(byte))
+}
+
+/// Opens a folder of the host in which a container can write. It follows no link.
+pub fn open_shared_folder(path: &Path) -> io::Result<File> {
+    open_below(&File::open("/")?, path, 0)
+}
+
+/// A path that leads to this very file, whatever is renamed meanwhile.
+pub fn link_to(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+fn is_same(file: &File, path: &Path) -> bool {
+    let identity = |facts: io::Result<fs::Metadata>| facts.ok().map(|facts| (facts.dev(), facts.ino()));
+    identity(file.metadata()).is_some_and(|own| Some(own) == identity(fs::metadata(path)))
+}
+
+fn open_without_waiting(path: &Path) -> io::Result<File> {
+    Ok(open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
+}
+
+/// Walks the path itself, because the kernel would begin an absolute link at the host's root. It opens only a folder or
+/// a regular file.
+fn open_below(root: &File, path: &Path, mut links_left: usize) -> io::Result<File> {
+    let (mut opened, mut rest) = (Vec::<File>::new(), reversed_parts(path));
+
+    while let Some(name) = rest.pop() {
+        if name == ".." {
+            opened.pop();
+            continue;
+        }
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let next = File::from(openat(opened.last().unwrap_or(root), &name, flags, Mode::empty())?);
+        let kind = next.metadata()?.file_type();
+
+        if kind.is_symlink() {
+            links_left = links_left.checked_sub(1).ok_or(Errno::LOOP)?;
+            let target = readlinkat(&next, "", Vec::new())?;
+            let target = Path::new(OsStr::from_bytes(target.as_bytes()));
+            if target.is_absolute() {
+                opened.clear();
+            }
+            rest.extend(reversed_parts(target));
+        } else if kind.is_dir() || kind.is_file() {
+            opened.push(next);
+        } else {
+            return Err(ErrorKind::InvalidInput.into());
+        }
+    }
+    open_without_waiting(&link_to(opened.last().unwrap_or(root)))
+}
+
+fn reversed_parts(path: &Path) -> Vec<OsString> {
+    let parts = path.components().filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));
+    parts.rev().map(|part| part.as_os_str().into()).collect()
+}
+
+/// As fnmatch(3), with `*`, `?` and sets such as `[^.#]`.
+fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
+    let mut last_star = None;
+    loop {
+        if let [b'*', rest @ ..] = pattern {
+            last_star = Some((rest, name));
+            pattern = rest;
+            continue;
+        }
+        let [byte, rest_of_name @ ..] = name else { return pattern.is_empty() };
+
+        match (after_match(pattern, *byte), last_star) {
+            (Some(rest), _) => (pattern, name) = (rest, rest_of_name),
+            (None, Some((rest, [_, later @ ..]))) => {
+                last_star = Some((rest, later));
+                (pattern, name) = (rest, later);
+            }
+            (None, _) => return false,
+        }
+    }
+}
+
+/// The rest of the pattern, if it begins with something that matches this byte.
+fn after_match(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+    let (&first, rest) = pattern.split_first()?;
+    let Some(end) = rest.iter().position(|next| *next == b']').filter(|_| first == b'[') else {
+        return (first == b'?' || first == byte).then_some(rest);
+    };
+
+    let is_negated = matches!(rest[0], b'!' | b'^');
+    let set = &rest[usize::from(is_negated)..end];
+    let is_in_range = set.windows(3).any(|range| range[1] == b'-' && (range[0]..=range[2]).contains(&byte));
+    ((set.contains(&byte) || is_in_range) != is_negated).then_some(&rest[end + 1..])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use rustix::fs::{CWD, FileType, mknodat};
+
+    use super::*;
+
+    #[test]
+    fn no_link_leads_out_of_a_container_and_no_special_file_is_opened() {
+        let host = std::env::temp_dir().join(format!("picored-place-{}", std::process::id()));
+        let root = host.join("root");
+        fs::create_dir_all(root.join("etc")).unwrap();
+        fs::write(host.join("secret"), "host").unwrap();
+        fs::write(root.join("secret"), "container").unwrap();
+        mknodat(CWD, root.join("pipe"), FileType::Fifo, Mode::RUSR, 0).unwrap();
+        File::create(root.join("huge")).unwrap().set_len(FILE_BYTES_MAX + 1).unwrap();
+
+        let place = Place::at(&root).unwrap();
+        let through_link = |target: &Path| {
+            let _ = fs::remove_file(root.join("etc/link"));
+            symlink(target, root.join("etc/link")).unwrap();
+            place.text("/etc/link".as_ref()).ok()
+        };
+        for target in ["/secret", "../../secret", "/../etc/../../secret"] {
+            assert_eq!(through_link(target.as_ref()).as_deref(), Some("container"), "{target}");
+        }
+        for target in [&*host.join("secret"), "link".as_ref(), "/pipe".as_ref(), "/huge".as_ref()] {
+            assert_eq!(through_link(target), None, "{target:?}");
+        }
+
+        through_link(&host);
+        assert!(place.matching("/etc/link/*".as_ref()).unwrap().is_empty());
+        assert!(open_shared_folder(&root.join("etc/link")).is_err());
+        fs::remove_dir_all(host).unwrap();
+    }
+
+    #[test]
+    fn patterns_match_as_in_a_shell() {
+        for (pattern, name, expected) in [
+            ("*.conf", "a.conf.conf", true),
+            ("*.conf", "a.conf~", false),
+            ("*a*b", "xaxxb", true),
+            ("0?-*", "01-site", true),
+            ("[^.#]*", "#site#", false),
+            ("[0-9]*[!~]", "5x", true),
+            ("[", "[", true),
+            ("[]", "a", false),
+        ] {
+            assert_eq!(matches(pattern.as_bytes(), name.as_bytes()), expected, "{pattern} {name}");
+        }
+    }
+}

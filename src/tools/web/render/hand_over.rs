@@ -1,0 +1,153 @@
+//! The values that the hand-over's templates of all web servers have.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::relay::{Relay, TIMEOUT_SECS, in_url};
+use super::template::{merged, only_if};
+use crate::tools::web::facts::learned::Learned;
+use crate::tools::web::facts::plan::Site;
+use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
+use crate::tools::web::marks::{ANY_NAME, READ_ONLY_FOLDER};
+
+/// No server has this address. A tunnel on the same machine brings visitors from 127.0.0.1.
+pub const HOP: &str = "127.112.105.99";
+/// An address for documentation, which no server has.
+const TEST_VISITOR: &str = "192.0.2.255";
+/// The last digit of half of all addresses.
+pub const ODD: &str = "[13579bdf]";
+const EVEN: &str = "[^13579bdf]";
+/// Kept connections for one name and one peer.
+pub const KEPT_MAX: usize = 32;
+pub const IDLE_SECS: usize = 10;
+const RETRY_AFTER_SECS: usize = 30;
+
+/// Names in picored's folder, with their contents.
+pub type Rendered = Vec<(&'static str, String)>;
+
+pub struct HandOver<'a> {
+    pub own: &'a Survey,
+    pub learned: &'a Learned,
+    pub relay: &'a Relay,
+    pub folder: &'a str,
+}
+
+impl HandOver<'_> {
+    /// The files that belong to no single web server.
+    pub fn common_files(&self) -> Rendered {
+        let Survey { answer, plan, trust, wants_hand_over, .. } = self.own;
+        let plan = serde_json::to_string_pretty(plan).unwrap_or_default() + "\n";
+
+        let mut files = vec![("answer", answer.clone()), ("plan.json", plan)];
+        files.extend(trust.private().map(|pem| ("private.pem", pem.into())));
+        files.extend(trust.copy().map(|pem| ("bundle.pem", pem.into())));
+        files.extend(
+            wants_hand_over.map(|is_wanted| (CHOICE_FILE, if is_wanted { "yes\n" } else { "no\n" }.into())),
+        );
+        files
+    }
+
+    /// Adds the common values to a web server's own.
+    pub fn values(&self, own_values: Value) -> Value {
+        let Self { own, folder, .. } = *self;
+        let common = json!({
+            "folder": folder,
+            "marks": own.plan.marks,
+            "answer": own.answer,
+            "port": self.port(),
+            "primaries": only_if(own.plan.sites.iter().any(|site| site.has_primary)),
+            "standbys": only_if(own.plan.sites.iter().any(|site| site.only_writer.is_some())),
+            "read_only": format!("apps/{READ_ONLY_FOLDER}"),
+            "any_name": ANY_NAME,
+            "retry_after": RETRY_AFTER_SECS,
+            "read_only_text": "This site is read-only for now, so nothing was saved. Please try again later.",
+            "ca_file": self.ca_file(),
+            "senders": self.senders().join(" "),
+            "servers": self.servers().join(" "),
+            "servers_pattern": one_of(&self.servers()),
+            "peers": self.peers(),
+            "attempts": attempts(&self.peers()),
+            "test_visitor": TEST_VISITOR,
+            "timeout": TIMEOUT_SECS,
+            "idle": IDLE_SECS,
+        });
+        merged(&common, own_values)
+    }
+
+    /// At which the web server itself listens for HTTPS.
+    pub fn port(&self) -> u16 {
+        self.own.plan.container.as_ref().map_or(443, |container| container.port)
+    }
+
+    fn ca_file(&self) -> String {
+        let Self { own, folder, .. } = *self;
+        match (own.trust.private(), own.trust.copy()) {
+            (Some(_), _) => format!("{folder}/private.pem"),
+            (None, Some(_)) => format!("{folder}/bundle.pem"),
+            (None, None) => own.trust.bundle.clone(),
+        }
+    }
+
+    /// The addresses that may hand a request over. The web servers take no empty list.
+    pub fn senders(&self) -> Vec<String> {
+        let sources = self.learned.sources.iter().map(|source| &source.addr);
+        let mut senders =
+            BTreeSet::from_iter(self.own.servers.iter().chain(sources).map(ToString::to_string));
+        senders.retain(|addr| addr != "127.0.0.1" && addr != "::1");
+        if senders.is_empty() { vec![HOP.into()] } else { Vec::from_iter(senders) }
+    }
+
+    pub fn servers(&self) -> Vec<String> {
+        [vec!["127.0.0.1".into(), "::1".into()], self.senders()].concat()
+    }
+
+    pub fn hosts(&self) -> Vec<String> {
+        self.own.plan.peers.iter().map(|peer| in_url(peer.addr)).collect()
+    }
+
+    pub fn peers(&self) -> Vec<Value> {
+        let numbered = self.own.plan.peers.iter().zip(1..);
+        numbered
+            .map(
+                |(peer, number)| json!({ "number": number, "address": peer.addr, "host": in_url(peer.addr) }),
+            )
+            .collect()
+    }
+}
+
+/// A standby hands over while it is well. On a kept connection, its visitors would hang when the primary dies.
+pub fn keeps_connections(site: &Site) -> bool {
+    !site.has_primary
+}
+
+/// The order in which the peers are tried. Half of the visitors begin with the second.
+pub fn attempts(peers: &[Value]) -> Value {
+    let mut order = Vec::from_iter(peers.iter().map(|peer| (peer, ".")));
+    if let Some(second) = peers.get(1) {
+        order[1] = (second, EVEN);
+        order.insert(0, (second, ODD));
+    }
+
+    let numbered = order.into_iter().zip(1..);
+    numbered
+        .map(|((peer, visitors), number)| merged(peer, json!({ "attempt": number, "visitors": visitors })))
+        .collect()
+}
+
+/// A regular expression, which matches nothing if there is no text.
+pub fn one_of<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let patterns = Vec::from_iter(texts.into_iter().map(|text| escaped(text)));
+    if patterns.is_empty() { "(?!)".into() } else { patterns.join("|") }
+}
+
+pub fn escaped(text: &str) -> String {
+    let mut pattern = String::new();
+    for letter in text.chars() {
+        if r"()[]{}?*+-|^$\.&~#".contains(letter) || letter.is_ascii_whitespace() {
+            pattern.push('\\');
+        }
+        pattern.push(letter);
+    }
+    pattern
+}

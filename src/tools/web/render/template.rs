@@ -1,0 +1,121 @@
+//! Fills in the files in an adapter's `templates/`.
+//!
+//! | In a template | Stands for |
+//! | --- | --- |
+//! | `<<name>>` | A value. It is never read as a template itself. |
+//! | `# for NAME` up to `# end` | These lines once for each row of the list NAME, with that row's values |
+//! | `# insert FILE` | Another template |
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+const HEADING: &str = "# picored's deploy overwrites this file.\n\n";
+
+/// An adapter's templates, by their names.
+#[derive(Clone, Copy)]
+pub struct Templates(pub &'static [(&'static str, &'static str)]);
+
+/// Includes these files from the folder `templates` beside the caller's file.
+macro_rules! templates {
+    ($($name:literal)+) => {
+        Templates(&[$(($name, include_str!(concat!("templates/", $name)))),+])
+    };
+}
+pub(crate) use templates;
+
+impl Templates {
+    /// A whole file, with its heading.
+    pub fn file(self, name: &str, values: &Value) -> String {
+        [HEADING, &self.render(name, values)].concat()
+    }
+
+    pub fn render(self, name: &str, values: &Value) -> String {
+        self.fill(self.named(name), &[values])
+    }
+
+    fn named(self, name: &str) -> &'static str {
+        let found = self.0.iter().find(|(known, _)| *known == name);
+        found.unwrap_or_else(|| panic!("there is no template {name}")).1
+    }
+
+    /// The first of the `scopes` that has a name gives its value.
+    fn fill(self, text: &str, scopes: &[&Value]) -> String {
+        let mut filled = String::new();
+        let mut lines = text.split_inclusive('\n');
+
+        while let Some(line) = lines.next() {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["#", "for", list] => {
+                    let body: String = lines.by_ref().take_while(|line| !is_end(line)).collect();
+                    for row in value(list, scopes).as_array().expect("a loop is over a list") {
+                        filled += &self.fill(&body, &[&[row], scopes].concat());
+                    }
+                }
+                ["#", "insert", name] => {
+                    let indentation = &line[..line.len() - line.trim_start().len()];
+                    filled += &indented(&self.fill(self.named(name), scopes), indentation);
+                }
+                _ => filled += &fill_line(line, scopes),
+            }
+        }
+        filled
+    }
+}
+
+fn is_end(line: &str) -> bool {
+    line.split_whitespace().eq(["#", "end"])
+}
+
+fn fill_line(mut line: &str, scopes: &[&Value]) -> String {
+    let mut filled = String::new();
+    while let Some((before, rest)) = line.split_once("<<")
+        && let Some((name, after)) = rest.split_once(">>")
+    {
+        filled += before;
+        match value(name, scopes) {
+            Value::String(text) => filled += text,
+            number => filled += &number.to_string(),
+        }
+        line = after;
+    }
+    filled + line
+}
+
+fn value<'a>(name: &str, scopes: &[&'a Value]) -> &'a Value {
+    let found = scopes.iter().find_map(|scope| scope.get(name));
+    found.unwrap_or_else(|| panic!("a template lacks the value {name}"))
+}
+
+/// Empty lines stay empty.
+pub fn indented(text: &str, indentation: &str) -> String {
+    let lines = text.split_inclusive('\n');
+    lines.flat_map(|line| [if line.trim().is_empty() { "" } else { indentation }, line]).collect()
+}
+
+/// A list whose rows have one value each.
+pub fn rows(name: &str, items: impl IntoIterator<Item: Serialize>) -> Value {
+    items.into_iter().map(|item| json!({ name: item })).collect()
+}
+
+/// A list for lines that are either there or not.
+pub fn only_if(is_wanted: bool) -> Value {
+    if is_wanted { json!([{}]) } else { json!([]) }
+}
+
+/// Joins two objects. The second one wins.
+pub fn merged(first: &Value, second: Value) -> Value {
+    let members = [first, &second].into_iter().filter_map(Value::as_object).flatten();
+    members.map(|(name, value)| (name, value.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_hides_a_common_value_and_no_value_is_read_as_a_template() {
+        let values = json!({ "a": "<<b>>", "b": 1, "list": [{ "b": 2 }, {}], "none": [] });
+        let text = "<<a>>\n  # for list\n  <<b>><<b>>\n  # end\n# for none\nx\n# end\n# for a reason\n";
+        assert_eq!(Templates(&[]).fill(text, &[&values]), "<<b>>\n  22\n  11\n# for a reason\n");
+    }
+}

@@ -1,0 +1,183 @@
+//! Apache.
+
+mod render;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, is_header_name, run};
+use super::reading::Reading;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::facts::plan::Copied;
+use crate::tools::web::place::process::option;
+use crate::tools::web::render::hand_over::{HandOver, Rendered};
+use crate::tools::web::render::relay::Relay;
+
+/// As on Debian, Alpine and Red Hat's systems, and in the image `httpd`.
+const FILES: [&str; 4] = [
+    "/etc/apache2/apache2.conf",
+    "/etc/apache2/httpd.conf",
+    "/etc/httpd/conf/httpd.conf",
+    "/usr/local/apache2/conf/httpd.conf",
+];
+
+pub struct Apache;
+
+struct Server {
+    instance: Instance,
+    /// All lines of all its files, as words, without the comments.
+    lines: Vec<Vec<String>>,
+    gap: Option<Flaw>,
+}
+
+impl Adapter for Apache {
+    fn programs(&self) -> &'static [&'static str] {
+        &["apache2", "httpd"]
+    }
+
+    fn folders(&self) -> &'static [&'static str] {
+        &["/etc/apache2", "/etc/httpd"]
+    }
+
+    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+        let words = instance.arguments();
+        let usual = FILES.into_iter().find(|file| instance.place.has(file)).unwrap_or(FILES[0]);
+        let root = Path::new(usual)
+            .parent()
+            .map(|folder| folder.join(if folder.ends_with("conf") { ".." } else { "" }));
+        let root = root.unwrap_or_default();
+
+        let mut reading = Reading::new(&instance.place);
+        let lines = read_lines(&mut reading, &root.join(option(&words, "-f").unwrap_or(usual)), root);
+        Box::new(Server { instance, lines, gap: reading.gap })
+    }
+
+    fn render(&self, input: &HandOver<'_>) -> Rendered {
+        render::hand_over(input)
+    }
+
+    fn render_relay(&self, relay: &Relay, _: &Copied) -> Rendered {
+        render::relay_alone(relay)
+    }
+}
+
+/// An `Include` may name a folder, or stand in a condition that is false. So a missing file is no gap.
+fn read_lines(reading: &mut Reading, file: &Path, mut root: PathBuf) -> Vec<Vec<String>> {
+    let (mut lines, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut files = reading.files(file);
+
+    let mut next = 0;
+    while let Some((path, text)) = files.get_mut(next).map(core::mem::take) {
+        next += 1;
+        if !seen.insert(path) {
+            continue;
+        }
+        for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
+            let words = Vec::from_iter(line.split_whitespace().map(String::from));
+            let target = words.get(1).map_or("", |word| word.trim_matches('"'));
+            match &*words.first().map(|name| name.to_lowercase()).unwrap_or_default() {
+                "serverroot" => root = target.into(),
+                "include" | "includeoptional" if !target.starts_with("/etc/picored") => {
+                    files.extend(reading.optional_files(&root.join(target)));
+                    files.extend(reading.optional_files(&root.join(target).join("*")));
+                }
+                _ => {}
+            }
+            lines.push(words);
+        }
+    }
+    lines
+}
+
+impl Server {
+    /// The arguments of each such directive.
+    fn arguments<'a>(&'a self, directive: &'a str) -> impl Iterator<Item = &'a [String]> {
+        let lines = self.lines.iter().filter_map(|words| words.split_first());
+        lines.filter(|(name, _)| name.eq_ignore_ascii_case(directive)).map(|(_, arguments)| arguments)
+    }
+
+    fn first_arguments(&self, directive: &str) -> Vec<String> {
+        self.arguments(directive).filter_map(|arguments| arguments.first().cloned()).collect()
+    }
+
+    /// The response headers that `Header always` sets.
+    fn header_names(&self) -> BTreeSet<String> {
+        let names = self.arguments("Header").filter_map(|arguments| match arguments {
+            [when, action, name, ..]
+                if when.eq_ignore_ascii_case("always") && !action.starts_with(['e', 'u']) =>
+            {
+                Some(name.trim_matches(['"', ':']))
+            }
+            _ => None,
+        });
+        names.filter(|name| is_header_name(name)).map(String::from).collect()
+    }
+}
+
+impl WebServer for Server {
+    fn instance(&self) -> &Instance {
+        &self.instance
+    }
+
+    fn line(&self) -> Option<Line> {
+        Some(Line {
+            advice: "Apache, after `a2enmod rewrite headers proxy_http remoteip`, first in the site's <VirtualHost> for \
+                     ports 80 and 443: Include /etc/picored-web/apache.conf",
+            relay_alone: "Include /etc/picored-acme/apache.conf",
+        })
+    }
+
+    fn includes(&self, folder: &str) -> bool {
+        self.lines.iter().flatten().any(|word| word.contains(folder))
+    }
+
+    fn gap(&self) -> Option<Flaw> {
+        self.gap
+    }
+
+    fn copy_settings(&self, copied: &mut Copied) {
+        copied.set(render::ADDRESS_HEADER_KEY, &self.first_arguments("RemoteIPHeader").first());
+        copied.set(render::HEADERS_KEY, &self.header_names());
+    }
+
+    fn flaws(&self, _: &Served<'_>) -> Vec<(Flaw, bool)> {
+        let uses_connection = self.lines.iter().flatten().any(|word| word.contains("CONN_REMOTE_ADDR"));
+        Vec::from_iter(self.includes(FOLDER).then_some((Flaw::RuleForPeer, uses_connection)))
+    }
+
+    /// A graceful restart with a wrong file ends Apache, and only its own program can test one.
+    fn reload(&self) -> Result<Reloaded, String> {
+        if self.instance.place.is_container() {
+            return Ok(Reloaded::ByOperator);
+        }
+        let program = if self.instance.name == "httpd" { "httpd" } else { "apache2ctl" };
+        run(&[program, "-t"])?;
+        run(&[program, "-k", "graceful"]).map(|_| Reloaded::Done)
+    }
+
+    fn names(&self) -> Vec<String> {
+        [self.first_arguments("ServerName"), self.first_arguments("ServerAlias")].concat()
+    }
+
+    fn aliases(&self) -> Vec<String> {
+        self.first_arguments("Alias")
+    }
+
+    fn add_challenges(&self, challenges: &mut Challenges) {
+        for words in self.lines.iter().filter(|words| words.iter().any(|word| word.contains(CHALLENGE_WORD)))
+        {
+            match Vec::from_iter(words.iter().map(|word| trimmed(word)))[..] {
+                ["Alias", CHALLENGES, folder] => challenges.folders.push(folder.into()),
+                // These only exempt the challenges from other rules.
+                ["RewriteCond" | "<Directory", ..] | [_, _, "!" | "-", ..] => {}
+                _ => challenges.has_rules = true,
+            }
+        }
+    }
+
+    fn needs_mark(&self) -> bool {
+        self.includes(FOLDER)
+    }
+}

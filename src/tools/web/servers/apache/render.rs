@@ -1,0 +1,61 @@
+//! Apache's files.
+
+use core::net::IpAddr;
+
+use serde_json::{Value, json};
+
+use crate::tools::web::render::hand_over::{HandOver, Rendered, attempts, keeps_connections, one_of};
+use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::template::{Templates, merged, only_if, rows, templates};
+
+/// In the plan: the operator's own `RemoteIPHeader`.
+pub const ADDRESS_HEADER_KEY: &str = "apache_header";
+/// The same for the response headers that both servers would set.
+pub const HEADERS_KEY: &str = "apache_response_headers";
+const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache.conf" };
+
+pub fn relay_alone(relay: &Relay) -> Rendered {
+    vec![("apache.conf", TEMPLATES.file("apache-relay.conf", &relay.values(json!({}))))]
+}
+
+pub fn hand_over(input: &HandOver<'_>) -> Rendered {
+    let HandOver { own, relay, .. } = *input;
+    let header: Option<String> = own.plan.copied.get(ADDRESS_HEADER_KEY);
+    let response_headers: Vec<String> = own.plan.copied.get(HEADERS_KEY).unwrap_or_default();
+    let relay_text = TEMPLATES.render("apache-relay.conf", &relay.values(json!({})));
+
+    let kept_hosts = Vec::from_iter(own.plan.peers.iter().map(|peer| other_spelling(peer.addr)));
+    let with_kept_host = |(peer, host): (&Value, &String)| merged(peer, json!({ "kept_host": host }));
+    let peers = Vec::from_iter(input.peers().iter().zip(&kept_hosts).map(with_kept_host));
+    let unkept_sites = own.plan.sites.iter().filter(|site| !keeps_connections(site));
+
+    let values = input.values(json!({
+        "relays": rows("relay", relay.is_in_line.then_some(relay_text)),
+        "attempts": attempts(&peers),
+        "peers": peers,
+        "hosts_pattern": one_of(input.hosts().iter().chain(&kept_hosts)),
+        "unkept_pattern": one_of(unkept_sites.flat_map(|site| site.all_names())),
+        "own_header": only_if(header.is_none()),
+        "apache_header": header.as_deref().unwrap_or("Picored-Visitor"),
+        "response_headers": rows("header", response_headers),
+        // A container does not see the daemon's entry in /proc.
+        "running": if own.plan.container.is_some() { "ready" } else { "running" },
+    }));
+    vec![("apache.conf", TEMPLATES.file("apache.conf", &values))]
+}
+
+/// Apache has one pool of connections for each URL. So a second pool needs the same address written in another way.
+fn other_spelling(addr: IpAddr) -> String {
+    match addr {
+        // As inet_aton(3) reads it.
+        IpAddr::V4(addr) => {
+            let [a, b, c, d] = addr.octets();
+            format!("{a}.{b}.{}", u16::from_be_bytes([c, d]))
+        }
+        IpAddr::V6(addr) => {
+            let [start @ .., _, _] = addr.segments().map(|group| format!("{group:x}"));
+            let [.., a, b, c, d] = addr.octets();
+            format!("[{}:{a}.{b}.{c}.{d}]", start.join(":"))
+        }
+    }
+}

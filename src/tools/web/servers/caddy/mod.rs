@@ -1,0 +1,207 @@
+//! Caddy, with a Caddyfile.
+
+mod addresses;
+mod reload;
+mod render;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, is_header_name, run, version_in};
+use super::directives::{Directive, Syntax, blocks_with_line};
+use super::reading::Reading;
+use crate::tools::users;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::facts::plan::{Copied, Plan};
+use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::place::process::option;
+use crate::tools::web::render::hand_over::{HandOver, Rendered};
+use crate::tools::web::render::relay::Relay;
+use addresses::Naming;
+use render::Settings;
+
+const FILE: &str = "/etc/caddy/Caddyfile";
+
+pub struct Caddy;
+
+struct Server {
+    instance: Instance,
+    file: PathBuf,
+    tree: Directive,
+    gap: Option<Flaw>,
+}
+
+impl Adapter for Caddy {
+    fn programs(&self) -> &'static [&'static str] {
+        &["caddy"]
+    }
+
+    fn folders(&self) -> &'static [&'static str] {
+        &["/etc/caddy"]
+    }
+
+    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+        let words = instance.arguments();
+        let named = option(&words, "--config").or(option(&words, "-c")).unwrap_or("Caddyfile");
+        let own = instance.front().map(|process| process.absolute(named));
+        let file = own.filter(|file| instance.place.has(file)).unwrap_or(FILE.into());
+
+        let mut reading = Reading::new(&instance.place);
+        let tree = Directive::read(&mut reading, &file, Syntax::Caddy);
+        Box::new(Server { instance, file, tree, gap: reading.gap })
+    }
+
+    fn render(&self, input: &HandOver<'_>) -> Rendered {
+        render::hand_over(input)
+    }
+
+    fn render_relay(&self, relay: &Relay, _: &Copied) -> Rendered {
+        render::relay_alone(relay)
+    }
+}
+
+impl Server {
+    /// It is empty if it is unknown. The files for the oldest version also work with the others.
+    fn version(&self) -> Vec<u32> {
+        let text = match self.instance.front().filter(|_| self.instance.place.is_container()) {
+            // Go writes the versions of its modules into a program.
+            Some(process) => ["dep", "mod"].iter().find_map(|kind| {
+                process.find_in_program(b'\n', &format!("{kind}\tgithub.com/caddyserver/caddy/v2\tv"))
+            }),
+            None => run(&["caddy", "version"]).ok(),
+        };
+        version_in(&text.unwrap_or_default())
+    }
+
+    /// The response headers that a `header` sets.
+    fn header_names(&self) -> BTreeSet<String> {
+        let mut words = Vec::new();
+        for header in self.tree.find("header") {
+            words.extend(
+                [header.word(1), header.word(2)].into_iter().find(|word| !word.starts_with(['@', '/', '*'])),
+            );
+            words.extend(header.block.iter().map(|field| field.word(0)));
+        }
+        let names = words.into_iter().map(|word| word.trim_start_matches('+').trim_end_matches(':'));
+        let names = names.filter(|name| is_header_name(name)).map(as_in_go);
+        names.filter(|name| !["Defer", "Match", "Set-Cookie"].contains(&&**name)).collect()
+    }
+
+    /// Where it keeps its own files, as the XDG specification says.
+    fn folders(&self, variable: &str, below_home: &str) -> Vec<PathBuf> {
+        let own = |name| self.instance.process.as_ref()?.variable(name).map(PathBuf::from);
+        let usual =
+            ["/var/lib/caddy".into(), users::find("root").map_or("/root".into(), |root| root.home.into())];
+        let homes = own("HOME").into_iter().chain(usual).map(|home| home.join(below_home));
+        own(variable).into_iter().chain(homes).map(|folder| folder.join("caddy")).collect()
+    }
+}
+
+impl WebServer for Server {
+    fn instance(&self) -> &Instance {
+        &self.instance
+    }
+
+    fn line(&self) -> Option<Line> {
+        Some(Line {
+            advice: "Caddy, first in the site's block: import /etc/picored-web/Caddyfile",
+            relay_alone: "import /etc/picored-acme/Caddyfile after all blocks; a name without any certificate needs both",
+        })
+    }
+
+    fn includes(&self, folder: &str) -> bool {
+        self.tree.has(folder)
+    }
+
+    fn gap(&self) -> Option<Flaw> {
+        self.gap
+    }
+
+    fn copy_settings(&self, copied: &mut Copied) {
+        copied.set(render::KEY, &Settings { version: self.version(), headers: self.header_names() });
+    }
+
+    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)> {
+        let mut blocks = Vec::from_iter(self.tree.block.iter().filter(|one| !one.block.is_empty()));
+        // A Caddyfile with one site needs no braces.
+        blocks.push(&self.tree);
+        blocks_with_line(site, blocks).into_iter().flat_map(|block| flaws(block, site.plan)).collect()
+    }
+
+    fn reload(&self) -> Result<Reloaded, String> {
+        match self.instance.front().filter(|_| self.instance.place.is_container()) {
+            Some(process) => reload::in_container(process, &self.file, &self.tree),
+            None => reload::on_host(&self.file),
+        }
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.tree.block.iter().flat_map(|site| site.words.clone()).collect()
+    }
+
+    fn aliases(&self) -> Vec<String> {
+        self.tree.find("handle_path").into_iter().filter_map(|block| block.words.last().cloned()).collect()
+    }
+
+    fn add_challenges(&self, challenges: &mut Challenges) {
+        challenges.has_rules |= self.tree.has(CHALLENGE_WORD);
+    }
+
+    /// Caddy does not store which challenge it has used, but it saves the configuration that it runs.
+    fn renewals(&self) -> Vec<Renewal> {
+        let place = &self.instance.place;
+        let saved = self.folders("XDG_CONFIG_HOME", ".config").into_iter();
+        let saved = saved
+            .filter_map(|folder| place.text(&folder.join("autosave.json")).ok())
+            .next()
+            .unwrap_or_default();
+        if self.instance.process.is_none() || saved.contains(r#""dns":{"#) {
+            return Vec::new();
+        }
+
+        let source =
+            if self.tree.has("disable_http_challenge") { Renewal::OTHER } else { Renewal::AT_PORT_80 };
+        let folders = self.folders("XDG_DATA_HOME", ".local/share").into_iter();
+        let paths =
+            folders.flat_map(|folder| place.matching(&folder.join("certificates/*/*")).unwrap_or_default());
+        let is_public =
+            |path: &PathBuf| path.parent().and_then(Path::file_name).is_some_and(|issuer| issuer != "local");
+        let names = paths.filter(is_public).filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));
+        BTreeSet::from_iter(names).iter().map(|name| Renewal::new("Caddy", name, source)).collect()
+    }
+
+    fn warnings(&self, _: &Survey) -> Vec<String> {
+        let uses_only_tls = self.renewals().iter().any(|renewal| renewal.source == Renewal::OTHER);
+        let warning = "Caddy gets its certificates with TLS-ALPN, which no server can pass on. Most renewals will fail \
+                       unless you remove `disable_http_challenge`.";
+        Vec::from_iter(uses_only_tls.then(|| warning.into()))
+    }
+
+    fn relays_behind_redirect(&self) -> bool {
+        self.includes(FOLDER)
+    }
+}
+
+fn flaws(site: &Directive, plan: &Plan) -> [(Flaw, bool); 6] {
+    let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
+    let namings = addresses::namings(site);
+    let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
+
+    [
+        (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),
+        (Flaw::ClientCertificates, site.has("client_auth")),
+        (Flaw::OwnErrorRoutes, site.has("handle_errors") && site.has("picored-web/Caddyfile")),
+        (Flaw::RuleForPeer, addresses::uses_connection(site, &peers)),
+        (Flaw::PeersAddress, namings.contains(&Naming::Server)),
+        (Flaw::PeerInHeader, namings.contains(&Naming::Both)),
+    ]
+}
+
+/// Such as `X-Xss-Protection`. A placeholder needs this spelling.
+fn as_in_go(name: &str) -> String {
+    let parts = name.split_inclusive('-').map(|part| part[..1].to_uppercase() + &part[1..].to_lowercase());
+    parts.collect()
+}

@@ -1,0 +1,54 @@
+//! `picored __web-server STEP [ARGUMENT...]`: what the shell of install and deploy asks of a web server.
+
+use std::ffi::OsString;
+
+use super::adapter::Reloaded;
+use super::{ADAPTERS, WebServers};
+use crate::tools::sandbox;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::plan::Plan;
+
+pub const WEB_SERVER: &str = "__web-server";
+
+const DROP_IN: &str = "containers.conf";
+const DROP_IN_TEXT: &str = "# picored has written this. It reads the web server's configuration in a container, and may \
+                            write to a folder of that.\n[Service]\nProtectHome=no\nCapabilityBoundingSet=CAP_SYS_PTRACE\n";
+
+pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
+    let words = Vec::from_iter(args.map(|word| word.to_string_lossy().into_owned()));
+    let plan = Plan::read_in(FOLDER).unwrap_or_default();
+    let find = || WebServers::find(plan.as_ref().and_then(Plan::addr));
+
+    match Vec::from_iter(words.iter().map(String::as_str))[..] {
+        ["users", ref folders @ ..] => {
+            return Ok(find().users(folders).iter().flat_map(|name| [name, "\n"]).collect());
+        }
+        ["reload", name] => return reload(&find(), name),
+        ["add-pools", file] => find().each().try_for_each(|server| server.add_pools(file.as_ref()))?,
+        ["follow-marks"] => plan.iter().try_for_each(|plan| follow_marks(plan, FOLDER))?,
+        ["widen-sandbox"] if plan.as_ref().is_some_and(|plan| plan.container.is_some()) => {
+            sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
+        }
+        ["widen-sandbox"] => {}
+        _ => return Err(format!("{WEB_SERVER} has no such step")),
+    }
+    Ok(String::new())
+}
+
+/// `folder` has the `plan`.
+pub fn follow_marks(plan: &Plan, folder: &str) -> Result<(), String> {
+    ADAPTERS.iter().try_for_each(|adapter| adapter.follow_marks(plan, folder))
+}
+
+/// One that has stopped meanwhile reads the files when it starts.
+fn reload(web_servers: &WebServers, name: &str) -> Result<String, String> {
+    let running = web_servers.named(name).filter(|server| server.instance().process.is_some());
+    Ok(match running.map(|server| server.reload()).transpose()? {
+        Some(Reloaded::ByOperator) => {
+            format!(
+                "Note: picored cannot reload {name} safely. Restart its container, so that it reads the new files.\n"
+            )
+        }
+        Some(Reloaded::Done) | None => String::new(),
+    })
+}

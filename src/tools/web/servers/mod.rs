@@ -1,0 +1,283 @@
+//! Finds the web server that serves the sites. Only the adapters, one in each folder, know which kind it is.
+
+mod adapter;
+mod apache;
+mod caddy;
+pub mod command;
+mod directives;
+mod nginx;
+mod reading;
+#[cfg(test)]
+mod tests;
+mod traefik;
+
+use core::net::{IpAddr, Ipv4Addr};
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::facts::FOLDER;
+use super::facts::challenges::Challenges;
+use super::facts::flaw::Flaw;
+use super::facts::learned::Renewal;
+use super::facts::plan::{Container, Copied, Plan, Site};
+use super::facts::survey::Survey;
+use super::place::Place;
+use super::place::front::{self, Front, Listener};
+use super::place::process::Process;
+use super::render::relay;
+use crate::driver::net::advertise;
+use adapter::{Adapter, Instance, Served, WebServer};
+pub use adapter::{Line, SiteEdit};
+
+pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy::Caddy, &traefik::Traefik];
+
+/// The web server in a container that gets the sites' connections, or else all that are installed on the host.
+pub struct WebServers {
+    front: Front,
+    /// It was found at port 443. Without a certificate, it may listen only for plain HTTP.
+    is_secure: bool,
+    all: Vec<Box<dyn WebServer>>,
+}
+
+impl WebServers {
+    /// `addr` is that of a site on this server, if one is known.
+    pub fn find(addr: Option<IpAddr>) -> Self {
+        let (front, is_secure) = match find_front(addr, 443) {
+            Front::Nobody => (find_front(addr, 80), false),
+            front => (front, true),
+        };
+        let listener = if let Front::Found(listener) = &front { Some(listener) } else { None };
+
+        let mut instances =
+            Vec::from_iter(ADAPTERS.iter().filter_map(|one| Some((one, instance_of(*one, listener)?))));
+        if instances.iter().any(|(_, instance)| instance.place.is_container()) {
+            instances.retain(|(_, instance)| instance.place.is_container());
+        }
+        Self {
+            all: instances.into_iter().map(|(adapter, instance)| adapter.read(instance)).collect(),
+            front,
+            is_secure,
+        }
+    }
+
+    fn each(&self) -> impl Iterator<Item = &dyn WebServer> {
+        self.all.iter().map(|server| &**server)
+    }
+
+    fn named(&self, name: &str) -> Option<&dyn WebServer> {
+        self.each().find(|server| server.instance().name == name)
+    }
+
+    /// Whether the site's web server may be a container that has yet to start. Docker makes an empty folder for a mount.
+    pub fn is_absent(&self) -> bool {
+        let has_empty_folder = Path::new(FOLDER).read_dir().is_ok_and(|mut files| files.next().is_none());
+        self.is_silent() && (self.all.is_empty() || has_empty_folder)
+    }
+
+    pub fn is_silent(&self) -> bool {
+        matches!(self.front, Front::Nobody)
+    }
+
+    pub fn container(&self) -> Option<Container> {
+        let instance = self.each().map(WebServer::instance).find(|instance| instance.place.is_container());
+        let port = instance?.port.filter(|_| self.is_secure).unwrap_or(443);
+        Some(Container { port, challenges: self.challenges() })
+    }
+
+    /// The name of a program that gets the sites' connections, and that has no adapter.
+    pub fn unknown_proxy(&self) -> Option<&str> {
+        let Front::Found(listener) = &self.front else { return None };
+        let is_known = self.each().any(|server| server.instance().front().is_some());
+        (!is_known && !self.includes(FOLDER) && !self.includes(relay::FOLDER))
+            .then_some(&listener.process.name)
+    }
+
+    /// Whether the operator has no way to a hand-over.
+    pub fn lacks_hand_over(&self) -> bool {
+        let is_closed = |server: &dyn WebServer| server.line().is_none() && server.caveat().is_none();
+        self.unknown_proxy().is_some() || self.each().any(is_closed)
+    }
+
+    pub fn includes(&self, folder: &str) -> bool {
+        self.each().any(|server| server.includes(folder))
+    }
+
+    /// The names of those that are running, and use a file from one of the folders.
+    pub fn users(&self, folders: &[&str]) -> Vec<String> {
+        let users = self.each().filter(|server| folders.iter().any(|folder| server.includes(folder)));
+        let running = users.map(WebServer::instance).filter(|instance| instance.process.is_some());
+        running.map(|instance| instance.name.clone()).collect()
+    }
+
+    pub fn lines(&self) -> Vec<Line> {
+        self.each().filter_map(WebServer::line).collect()
+    }
+
+    pub fn copied(&self) -> Copied {
+        let mut copied = Copied::default();
+        self.each().for_each(|server| server.copy_settings(&mut copied));
+        copied
+    }
+
+    pub fn challenges(&self) -> Challenges {
+        let mut challenges = Challenges::default();
+        self.each().for_each(|server| server.add_challenges(&mut challenges));
+        challenges
+    }
+
+    pub fn renewals(&self) -> Vec<Renewal> {
+        self.each().flat_map(WebServer::renewals).collect()
+    }
+
+    pub fn preparations(&self, survey: &Survey) -> Vec<String> {
+        self.each().flat_map(|server| server.preparations(survey)).collect()
+    }
+
+    pub fn warnings(&self, survey: &Survey) -> Vec<String> {
+        let mut warnings =
+            Vec::from_iter(self.unknown_proxy().filter(|_| self.is_secure).map(about_unknown_proxy));
+        for server in self.each() {
+            warnings.extend(server.warnings(survey));
+
+            let Instance { name, place, .. } = server.instance();
+            let lacks_line = server.line().is_some() && !server.includes("/etc/picored-");
+            if place.is_container() && lacks_line && !server.renewals().is_empty() {
+                warnings.push(format!(
+                    "{name} answers the CA's challenges. Most renewals will fail until it has picored's line on all servers."
+                ));
+            }
+        }
+        warnings
+    }
+
+    pub fn fault(&self, plan: &Plan) -> Option<String> {
+        self.each().find_map(|server| server.fault(plan))
+    }
+
+    pub fn caveat(&self) -> Option<&'static str> {
+        self.each().find_map(WebServer::caveat)
+    }
+
+    pub fn pools_file(&self) -> Option<PathBuf> {
+        self.each().find_map(WebServer::pools_file)
+    }
+
+    pub fn edits(&self, plan: &Plan) -> Vec<SiteEdit> {
+        let names = Vec::from_iter(plan.sites.iter().flat_map(Site::all_names).map(String::as_str));
+        self.each().flat_map(|server| server.edits(&names)).collect()
+    }
+
+    /// The plain DNS names that the web servers are configured for, in their order.
+    pub fn site_names(&self) -> Vec<String> {
+        let is_name = |name: &&str| {
+            name.contains('.')
+                && name.ends_with(char::is_alphabetic)
+                && name.chars().all(|letter| letter.is_ascii_alphanumeric() || ".-".contains(letter))
+        };
+        let words = Vec::from_iter(self.each().flat_map(WebServer::names));
+        let names =
+            words.iter().map(|word| word.trim_start_matches("https://").trim_matches([',', '"', '.']));
+        names.filter(is_name).map(str::to_ascii_lowercase).collect()
+    }
+
+    /// The paths under which a web server serves a folder of another name, without their last slash.
+    pub fn aliases(&self) -> BTreeSet<String> {
+        let words = Vec::from_iter(self.each().flat_map(WebServer::aliases));
+        let paths = words.iter().map(|path| path.trim_matches('"')).filter(|path| path.starts_with('/'));
+        paths.map(|path| path.trim_end_matches(['*', '/']).into()).collect()
+    }
+
+    pub fn page_cache(&self, name: &str) -> Option<&'static str> {
+        self.each().find_map(|server| server.page_cache(name))
+    }
+
+    pub fn needs_mark(&self) -> bool {
+        self.each().any(WebServer::needs_mark)
+    }
+
+    pub fn relays_behind_redirect(&self) -> bool {
+        self.each().any(WebServer::relays_behind_redirect)
+    }
+
+    pub fn mark_delay(&self, plan: &Plan, name: &str) -> Duration {
+        let site = Served { plan, name, has_line: true };
+        self.each().map(|server| server.mark_delay(&site)).max().unwrap_or_default()
+    }
+
+    /// `has_line` says that picored's line is in effect for the name. If no configuration that picored has read has it,
+    /// the web server runs with another one.
+    pub fn flaws(&self, plan: &Plan, name: &str, has_line: bool) -> Vec<Flaw> {
+        let site = Served { plan, name, has_line };
+        let (mut found, mut is_line_read) = (Vec::new(), false);
+        for server in self.each() {
+            let possible = server.flaws(&site);
+            is_line_read |= !possible.is_empty();
+            found.extend(
+                server.gap().filter(|gap| *gap == Flaw::Unreadable || (has_line && !possible.is_empty())),
+            );
+            found.extend(possible.into_iter().filter_map(|(flaw, is_there)| is_there.then_some(flaw)));
+        }
+        if has_line && !is_line_read && !found.contains(&Flaw::Unreadable) {
+            let is_hidden = matches!(self.front, Front::Hidden);
+            found.push(if is_hidden { Flaw::Unreadable } else { Flaw::Unknown });
+        }
+
+        let mut flaws = Vec::new();
+        for flaw in found {
+            if !flaws.contains(&flaw) {
+                flaws.push(flaw);
+            }
+        }
+        flaws
+    }
+}
+
+/// Behind NAT, no interface has the site's address.
+fn find_front(addr: Option<IpAddr>, port: u16) -> Front {
+    let mut addrs = advertise::interface_addresses();
+    addrs.retain(|own| !own.is_loopback());
+    match addr {
+        Some(addr) if addrs.contains(&addr) => addrs = vec![addr],
+        Some(_) => addrs = vec![Ipv4Addr::LOCALHOST.into()],
+        None => addrs.push(Ipv4Addr::LOCALHOST.into()),
+    }
+
+    let programs = ADAPTERS.map(Adapter::programs).concat();
+    let mut fronts = addrs.into_iter().map(|addr| front::find((addr, port).into(), &programs));
+    fronts.find(|front| !matches!(front, Front::Nobody)).unwrap_or(Front::Nobody)
+}
+
+fn instance_of(adapter: &dyn Adapter, listener: Option<&Listener>) -> Option<Instance> {
+    let is_own = |process: &Process| adapter.programs().contains(&&*process.name);
+    if let Some(Listener { process, place, port }) =
+        listener.filter(|listener| is_own(&listener.process)).cloned()
+    {
+        return Some(Instance {
+            name: process.name.clone(),
+            place,
+            process: Some(process),
+            port: Some(port),
+        });
+    }
+    if !adapter.folders().iter().any(|folder| Path::new(folder).exists()) {
+        return None;
+    }
+
+    let is_on_host = |process: &Process| !process.place().is_ok_and(|place| place.is_container());
+    let process = Process::all().into_iter().find(|process| is_own(process) && is_on_host(process));
+    let name = process.as_ref().map_or(adapter.programs()[0], |process| &process.name).into();
+    Some(Instance { name, place: Place::Host, process, port: None })
+}
+
+fn about_unknown_proxy(program: &str) -> String {
+    let remedy = match program {
+        "kamal-proxy" => "Turn its automatic certificates off, and give it one that you get with DNS-01.",
+        _ => "Get the certificates with DNS-01 instead.",
+    };
+    format!(
+        "{program} serves the site, and cannot pass the CA's challenges on to the other servers. If its certificates come \
+         from HTTP-01 or TLS-ALPN, most renewals will fail. {remedy} {}",
+        adapter::REFUSE_ADVICE
+    )
+}

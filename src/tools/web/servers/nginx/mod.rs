@@ -1,0 +1,252 @@
+//! nginx.
+
+mod flaws;
+mod reload;
+mod render;
+mod settings;
+mod site_edit;
+
+use core::time::Duration;
+use std::path::{Path, PathBuf};
+
+use super::adapter::{
+    Adapter, Instance, Line, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run, version_in,
+};
+use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
+use super::reading::Reading;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::facts::plan::Copied;
+use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::place::process::option;
+use crate::tools::web::render::hand_over::{HandOver, Rendered};
+use crate::tools::web::render::relay::Relay;
+use settings::{Settings, in_effect, is_on, time};
+
+const FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
+/// Where the usual builds look without `-c`.
+const FILES: [&str; 4] = [
+    "/etc/nginx/nginx.conf",
+    "/usr/local/openresty/nginx/conf/nginx.conf",
+    "/usr/local/nginx/conf/nginx.conf",
+    "/opt/bitnami/nginx/conf/nginx.conf",
+];
+/// Nginx Proxy Manager writes its sites there, and overwrites any edit.
+const MANAGED_SITES: &str = "/data/nginx/proxy_host";
+
+pub struct Nginx;
+
+struct Server {
+    instance: Instance,
+    file: PathBuf,
+    /// That block of its configuration.
+    http: Directive,
+    gap: Option<Flaw>,
+}
+
+impl Adapter for Nginx {
+    fn programs(&self) -> &'static [&'static str] {
+        &["nginx", "openresty"]
+    }
+
+    fn folders(&self) -> &'static [&'static str] {
+        &["/etc/nginx"]
+    }
+
+    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+        let file = main_file(&instance);
+        let mut reading = Reading::new(&instance.place);
+        let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
+        let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
+        Box::new(Server { instance, file, http, gap: reading.gap })
+    }
+
+    fn render(&self, input: &HandOver<'_>) -> Rendered {
+        render::hand_over(input)
+    }
+
+    fn render_relay(&self, relay: &Relay, copied: &Copied) -> Rendered {
+        render::relay_alone(relay, copied)
+    }
+}
+
+/// The master process shows its arguments as one text.
+fn main_file(instance: &Instance) -> PathBuf {
+    let words = Vec::from_iter(instance.arguments().join(" ").split(' ').map(String::from));
+    let prefix = instance.front().zip(option(&words, "-p")).map(|(process, prefix)| process.absolute(prefix));
+    let named = option(&words, "-c").map(|file| prefix.clone().unwrap_or("/etc/nginx".into()).join(file));
+
+    let mut usual =
+        FILES.iter().map(PathBuf::from).chain(prefix.map(|prefix| prefix.join("conf/nginx.conf")));
+    named.or_else(|| usual.find(|file| instance.place.has(file))).unwrap_or(FILES[0].into())
+}
+
+impl Server {
+    fn servers(&self) -> Vec<&Directive> {
+        self.http.children("server")
+    }
+
+    fn settings(&self) -> Settings {
+        Settings::of(&self.http, self.instance.place.is_container())
+    }
+
+    fn is_managed(&self) -> bool {
+        self.http.has(MANAGED_SITES) && !self.includes(FOLDER)
+    }
+}
+
+impl WebServer for Server {
+    fn instance(&self) -> &Instance {
+        &self.instance
+    }
+
+    fn line(&self) -> Option<Line> {
+        (!self.is_managed()).then_some(Line {
+            advice: "nginx, first in the site's server blocks for ports 80 and 443: include /etc/picored-web/nginx.conf;",
+            relay_alone: "include /etc/picored-acme/nginx.conf;",
+        })
+    }
+
+    fn includes(&self, folder: &str) -> bool {
+        self.http.has(folder)
+    }
+
+    fn gap(&self) -> Option<Flaw> {
+        self.gap
+    }
+
+    fn copy_settings(&self, copied: &mut Copied) {
+        copied.set(settings::KEY, &self.settings());
+        if !self.instance.place.is_container() {
+            copied.set(render::VERSION_KEY, &version_in(&run(&["nginx", "-v"]).unwrap_or_default()));
+        }
+    }
+
+    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)> {
+        let is_outdated = self.gap.is_none() && Some(self.settings()) != site.plan.copied.get(settings::KEY);
+        let is_in_container = self.instance.place.is_container();
+
+        let mut found = Vec::new();
+        for server in blocks_with_line(site, self.servers()) {
+            found.push((Flaw::Outdated, is_outdated));
+            found.extend(flaws::of(&self.http, server));
+            found.push((Flaw::SlowConnection, is_in_container && flaws::connects_slowly(&self.http, server)));
+        }
+        found
+    }
+
+    fn reload(&self) -> Result<Reloaded, String> {
+        reload::reload(&self.instance, &self.file).map(|()| Reloaded::Done)
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.http.find("server_name").into_iter().flat_map(|list| list.words.clone()).collect()
+    }
+
+    fn aliases(&self) -> Vec<String> {
+        let locations = self.http.find("location").into_iter();
+        let aliased = locations.filter(|location| !location.children("alias").is_empty());
+        aliased.filter_map(|location| location.words.last().cloned()).collect()
+    }
+
+    /// A folder of another customer's site must not answer for ours.
+    fn add_challenges(&self, challenges: &mut Challenges) {
+        let has_line = |server: &&Directive| server.block.iter().any(|one| one.mentions("/etc/picored-"));
+        self.servers().into_iter().filter(has_line).for_each(|server| add_challenges(server, challenges));
+    }
+
+    /// The client runs in a container of its own, and only now and then. Its webroot is all that shows.
+    fn renewals(&self) -> Vec<Renewal> {
+        let mut renewals = Vec::new();
+        if !self.instance.place.is_container() || self.is_managed() {
+            return renewals;
+        }
+        for server in self.servers() {
+            let mut own = Challenges::default();
+            add_challenges(server, &mut own);
+            for name in server.children("server_name").iter().flat_map(|list| &list.words[1..]) {
+                renewals
+                    .extend(own.folders.iter().map(|folder| Renewal::new("the ACME client", name, folder)));
+            }
+        }
+        renewals
+    }
+
+    fn preparations(&self, _: &Survey) -> Vec<String> {
+        if self.is_managed() { Vec::new() } else { self.instance.missing_mounts() }
+    }
+
+    fn warnings(&self, _: &Survey) -> Vec<String> {
+        let warning = format!(
+            "Nginx Proxy Manager serves the site, and cannot pass the CA's challenges on to the other servers. Most renewals \
+             will fail unless you request each certificate again with \"Use a DNS Challenge\". {REFUSE_ADVICE}"
+        );
+        Vec::from_iter(self.is_managed().then_some(warning))
+    }
+
+    /// A worker may remember that a mark is missing, or that it is set.
+    fn mark_delay(&self, site: &Served<'_>) -> Duration {
+        let mut servers = blocks_with_line(site, self.servers());
+        servers.retain(|server| is_on(&self.http, server, "open_file_cache"));
+
+        let valid_for =
+            |server| time(in_effect(&self.http, server, "open_file_cache_valid").first()?.word(1));
+        servers
+            .into_iter()
+            .map(|server| valid_for(server).unwrap_or(FILE_CACHE_DEFAULT))
+            .max()
+            .unwrap_or_default()
+    }
+
+    fn page_cache(&self, name: &str) -> Option<&'static str> {
+        let servers = blocks_named(name, self.servers());
+        ["fastcgi_cache", "proxy_cache", "uwsgi_cache"].into_iter().find(|cache| {
+            let mut found = servers
+                .iter()
+                .flat_map(|server| [server.find(cache), in_effect(&self.http, server, cache)].concat());
+            found.any(|one| one.word(1) != "off")
+        })
+    }
+
+    fn pools_file(&self) -> Option<PathBuf> {
+        let file = settings::pools_file(&self.http, self.file.parent()?)?;
+        let is_free = file.parent()?.is_dir() && !file.exists();
+        (is_free && reload::test(&self.instance, &self.file).is_ok()).then_some(file)
+    }
+
+    fn add_pools(&self, file: &Path) -> Result<(), String> {
+        reload::add_pools(&self.instance, &self.file, file)
+    }
+
+    fn edits(&self, names: &[&str]) -> Vec<SiteEdit> {
+        let edits = site_edit::all(&self.http, names, &self.instance.name);
+        if edits.is_empty() || reload::test(&self.instance, &self.file).is_err() { Vec::new() } else { edits }
+    }
+}
+
+fn add_challenges(server: &Directive, challenges: &mut Challenges) {
+    for location in server.find("location") {
+        let path = trimmed(location.word(location.words.len() - 1));
+        if !path.contains(CHALLENGE_WORD) && !path.ends_with(".well-known") {
+            continue;
+        }
+
+        let answers = |name: &str| ["return", "alias"].contains(&name) || name.ends_with("_pass");
+        let has_own_answer = location.block.iter().any(|one| answers(one.word(0)));
+        let inherits = !has_own_answer && path.contains(CHALLENGE_WORD);
+        let roots =
+            [location.children("root"), if inherits { server.children("root") } else { Vec::new() }].concat();
+
+        if let Some(root) = roots.first() {
+            challenges.folders.push([trimmed(root.word(1)), CHALLENGES].concat());
+        } else if let Some((alias, rest)) =
+            location.children("alias").first().zip(CHALLENGES.strip_prefix(path))
+        {
+            challenges.folders.push([trimmed(alias.word(1)), rest].concat());
+        } else {
+            challenges.has_rules |= has_own_answer;
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! The operator's settings that our file hides or needs, and therefore repeats.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::servers::directives::Directive;
+
+/// In the plan.
+pub const KEY: &str = "nginx";
+/// Each has a `_pass` and a `_connect_timeout`.
+pub const PROTOCOLS: [&str; 5] = ["proxy", "fastcgi", "uwsgi", "scgi", "grpc"];
+const BODY_DEFAULT: u64 = 1 << 20;
+/// What turns each off in a location. nginx may lack the module unless the operator uses it.
+const RESETS: [(&str, &str); 8] = [
+    ("add_header_inherit", "add_header_inherit on"),
+    ("mirror", "mirror off"),
+    ("limit_req", "limit_req_dry_run on"),
+    ("limit_conn", "limit_conn_dry_run on"),
+    ("sub_filter", "sub_filter picored-unused picored-unused"),
+    ("ssi", "ssi off"),
+    ("add_before_body", "add_before_body ''"),
+    ("add_after_body", "add_after_body ''"),
+];
+
+/// Each target of an `error_page`, with the first names of its server blocks.
+pub type Pages = BTreeMap<String, BTreeSet<String>>;
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// `set_real_ip_from` in the `http` block.
+    pub trusted: BTreeSet<String>,
+    pub address_headers: BTreeSet<String>,
+    /// Directives that keep a filter or a limit from applying twice.
+    pub resets: Vec<String>,
+    /// The largest `client_max_body_size`, in bytes. 0 is no limit.
+    pub body_max: u64,
+    /// For 502.
+    pub pages: Pages,
+    /// At most this many of `$1` to `$9` come from a `server_name`.
+    pub captures: usize,
+    /// A `listen` names an IPv4 address or a host.
+    pub has_bound_listener: bool,
+    /// Only in a container. A stopped application refuses no connection there: its address vanishes.
+    pub timeouts: Option<Timeouts>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub struct Timeouts {
+    /// The protocols in use that have no connect timeout. nginx would refuse a second one.
+    pub unset: Vec<String>,
+    /// For 504.
+    pub pages: Pages,
+}
+
+impl Settings {
+    pub fn of(http: &Directive, is_in_container: bool) -> Self {
+        let values =
+            |found: Vec<&Directive>| BTreeSet::from_iter(found.iter().map(|one| one.word(1).to_lowercase()));
+
+        let mut address_headers = values(http.find("real_ip_header"));
+        address_headers.insert("x-real-ip".into());
+
+        let limits =
+            Vec::from_iter(values(http.find("client_max_body_size")).iter().filter_map(|text| bytes(text)));
+        let body_max = if limits.contains(&0) { 0 } else { limits.into_iter().fold(BODY_DEFAULT, u64::max) };
+
+        let used = RESETS.iter().filter(|(name, _)| !http.find(name).is_empty());
+        Self {
+            resets: used.map(|(_, reset)| reset.to_string()).collect(),
+            trusted: values(http.children("set_real_ip_from")),
+            address_headers,
+            body_max,
+            pages: pages(http, "502"),
+            captures: http.find("server_name").into_iter().map(captures).max().unwrap_or_default(),
+            has_bound_listener: values(http.find("listen")).iter().any(|addr| is_bound(addr)),
+            timeouts: is_in_container
+                .then(|| Timeouts { unset: unset_timeouts(http), pages: pages(http, "504") }),
+        }
+    }
+}
+
+fn pages(http: &Directive, status: &str) -> Pages {
+    let mut pages = Pages::new();
+    for server in http.children("server") {
+        let name = server.children("server_name").first().map_or("", |names| names.word(1));
+        if let Some(page) =
+            in_effect(http, server, "error_page").into_iter().find_map(|page| page_for(page, status))
+        {
+            pages.entry(page).or_default().insert(name.trim_start_matches('.').to_lowercase());
+        }
+    }
+    pages
+}
+
+pub fn unset_timeouts(http: &Directive) -> Vec<String> {
+    let is_unset = |protocol: &&str| {
+        let name = format!("{protocol}_connect_timeout");
+        let mut blocks = http.children("server").into_iter().chain([http]);
+        !http.find(&format!("{protocol}_pass")).is_empty()
+            && blocks.all(|block| block.children(&name).is_empty())
+    };
+    PROTOCOLS.into_iter().filter(is_unset).map(String::from).collect()
+}
+
+fn is_bound(listen: &str) -> bool {
+    listen.parse::<u16>().is_err()
+        && !["*", "0.0.0.0", "[", "unix:"].iter().any(|start| listen.starts_with(start))
+}
+
+/// A new file that the `http` block would include. `None` unless nginx has the line, and lacks the pools.
+pub fn pools_file(http: &Directive, folder: &Path) -> Option<PathBuf> {
+    let includes = http.children("include");
+    if !http.has(FOLDER) || includes.iter().any(|one| one.mentions(FOLDER)) {
+        return None;
+    }
+
+    let patterns = includes.iter().map(|one| one.word(1).trim_end_matches(".conf"));
+    let included =
+        patterns.filter_map(|pattern| pattern.strip_suffix("/*")).find(|name| name.ends_with(".d"))?;
+    Some(folder.join(included).join("picored.conf"))
+}
+
+pub fn is_on(http: &Directive, server: &Directive, name: &str) -> bool {
+    in_effect(http, server, name).iter().any(|one| one.word(1) != "off")
+}
+
+/// A server block inherits a directive only if it has none of that name.
+pub fn in_effect<'a>(http: &'a Directive, server: &'a Directive, name: &str) -> Vec<&'a Directive> {
+    let own = server.children(name);
+    if own.is_empty() { http.children(name) } else { own }
+}
+
+/// The words after the statuses of an `error_page`.
+pub fn page_for(page: &Directive, status: &str) -> Option<String> {
+    let is_meant =
+        page.word(0) == "error_page" && statuses(page).contains(&status.into()) && !page.mentions("@picored");
+    is_meant.then(|| page.words[1 + statuses(page).len()..].join(" "))
+}
+
+pub fn statuses(page: &Directive) -> &[String] {
+    let count = page.words[1..].iter().take_while(|word| word.parse::<u16>().is_ok()).count();
+    &page.words[1..=count]
+}
+
+/// An upper limit for the groups in a `server_name`.
+fn captures(names: &Directive) -> usize {
+    names.words.iter().map(|name| name.matches('(').count().min(9)).max().unwrap_or_default()
+}
+
+/// Such as `90` or `1m30s`.
+pub fn time(text: &str) -> Option<Duration> {
+    let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400), ("", 1)];
+    let seconds = |part: &str| {
+        units.iter().find_map(|(suffix, unit)| {
+            Some(u64::from(part.strip_suffix(suffix)?.parse::<u32>().ok()?) * unit)
+        })
+    };
+    text.split_inclusive(char::is_alphabetic).map(seconds).sum::<Option<u64>>().map(Duration::from_secs)
+}
+
+fn bytes(size: &str) -> Option<u64> {
+    let units = [("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30), ("", 1)];
+    units.iter().find_map(|(suffix, unit)| size.strip_suffix(suffix)?.parse::<u64>().ok()?.checked_mul(*unit))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::web::place::Place;
+    use crate::tools::web::servers::directives::Syntax;
+    use crate::tools::web::servers::reading::Reading;
+
+    #[test]
+    fn the_pools_go_into_a_folder_of_the_http_block_once_nginx_has_the_line() {
+        let file = std::env::temp_dir().join(format!("picored-pools-{}", std::process::id()));
+        for (http, expected) in [
+            (
+                "include sites/*; include conf.d/*.conf; server { LINE }",
+                Some("/etc/nginx/conf.d/picored.conf"),
+            ),
+            ("include conf.d/*.conf; server { }", None),
+            ("server { LINE include default.d/*.conf; }", None),
+            ("include conf.d/*.conf; include /etc/picored-web/nginx-http.conf; server { LINE }", None),
+        ] {
+            std::fs::write(&file, http.replace("LINE", "include /etc/picored-web/nginx.conf;")).unwrap();
+            let http = Directive::read(&mut Reading::new(&Place::Host), &file, Syntax::Nginx);
+            assert_eq!(pools_file(&http, "/etc/nginx".as_ref()), expected.map(PathBuf::from));
+        }
+        std::fs::remove_file(file).unwrap();
+    }
+}

@@ -1,0 +1,106 @@
+//! Adds picored's line to the operator's own `server` blocks of nginx. It only makes the new texts.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use super::flaws::inherits_error_pages;
+use crate::tools::web::servers::adapter::SiteEdit;
+use crate::tools::web::servers::directives::{Directive, Position};
+
+const LINE: &str = "include /etc/picored-web/nginx.conf;";
+/// How many lines a diff shows after the new one.
+const CONTEXT: usize = 2;
+
+const HIDES_PAGES: &str = "picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.";
+
+/// Leaves out a file that is not UTF-8, because its positions are unsure.
+pub fn all(http: &Directive, names: &[&str], web_server: &str) -> Vec<SiteEdit> {
+    let blocks = lacking_line(http, names);
+    let obstacle = blocks.iter().any(|block| inherits_error_pages(http, block)).then_some(HIDES_PAGES);
+
+    let mut starts: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
+    for Position { file, bytes_left } in blocks.iter().filter_map(|block| block.start.as_ref()) {
+        starts.entry(file.canonicalize().unwrap_or_default()).or_default().push(*bytes_left);
+    }
+    let edits = starts.into_iter().filter_map(|(path, bytes_left)| edit(path, bytes_left));
+    edits.map(|edit| SiteEdit { web_server: web_server.into(), obstacle, ..edit }).collect()
+}
+
+fn lacking_line<'a>(http: &'a Directive, names: &[&str]) -> Vec<&'a Directive> {
+    let has_name = |server: &Directive| {
+        let words = server.children("server_name").into_iter().flat_map(|list| &list.words[1..]);
+        words
+            .map(|word| word.trim_matches(['"', '\'', '.']).to_ascii_lowercase())
+            .any(|word| names.contains(&&*word))
+    };
+    let mut servers = http.children("server");
+    servers.retain(|server| has_name(server) && !server.has("/etc/picored-"));
+    servers
+}
+
+fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
+    let before = fs::read_to_string(&path).ok()?;
+    // A file may be included twice.
+    bytes_left.sort_by(|a, b| b.cmp(a));
+    bytes_left.dedup();
+
+    let (mut after, mut diff, mut copied) = (String::new(), String::new(), 0);
+    for left in bytes_left {
+        let (head, rest) = before.split_at_checked(before.len().checked_sub(left)?)?;
+        head.strip_suffix('{')?;
+        let (skipped, addition) = addition(rest);
+
+        after += &before[copied..head.len() + skipped];
+        after += &addition;
+        copied = head.len() + skipped;
+
+        diff += &format!("{}, line {}:\n", path.display(), head.lines().count());
+        diff += &format!("  {}\n+ {}\n", head.lines().next_back()?, addition.trim_end());
+        diff.extend(rest[skipped..].lines().take(CONTEXT).map(|line| format!("  {line}\n")));
+    }
+    after += &before[copied..];
+    Some(SiteEdit { web_server: String::new(), path, before, after, diff, obstacle: None })
+}
+
+/// How many bytes of a block to pass over, and the text to insert there. It takes the indentation and the line ending.
+fn addition(block: &str) -> (usize, String) {
+    let mut lines = block.split_inclusive('\n');
+    let first = lines.next().unwrap_or_default();
+    if !first.trim().is_empty() && !first.trim().starts_with('#') {
+        return (0, format!(" {LINE}"));
+    }
+
+    let next = lines.find(|line| !line.trim().is_empty()).unwrap_or_default();
+    let indentation = &next[..next.len() - next.trim_start().len()];
+    let ending = if first.ends_with("\r\n") { "\r\n" } else { "\n" };
+    (first.len(), format!("{indentation}{LINE}{ending}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::web::place::Place;
+    use crate::tools::web::servers::directives::Syntax;
+    use crate::tools::web::servers::reading::Reading;
+
+    #[test]
+    fn the_line_goes_first_into_each_block_of_the_site_and_the_rest_stays() {
+        let file = "http { # é server {\n\
+                    server { # the site\r\n\r\nLINE\tserver_name www.a.test A.test;\r\n}\r\n\
+                    server { server_name b.test; }\n\
+                    server { server_name a.test; include /etc/picored-acme/nginx.conf; }\n\
+                    server {INLINE if ($host = a.test) { return 301; } server_name a.test; }\n}";
+        let path = std::env::temp_dir().join(format!("picored-edit-{}", std::process::id()));
+        let before = file.replace("INLINE", "").replace("LINE", "");
+        fs::write(&path, &before).unwrap();
+
+        let tree = Directive::read(&mut Reading::new(&Place::Host), &path, Syntax::Nginx);
+        let edits = all(&tree.block[0], &["a.test"], "nginx");
+        fs::remove_file(path).unwrap();
+
+        let [edit] = &edits[..] else { panic!("there is one file") };
+        let expected = file.replace("{INLINE", "{ @").replace("\r\nLINE", "\t@\r\n\r\n").replace('@', LINE);
+        assert_eq!((&edit.before, &edit.after), (&before, &expected));
+    }
+}

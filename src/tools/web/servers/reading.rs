@@ -1,0 +1,77 @@
+//! Reads the files of one configuration within limits, and remembers what it could not read.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::place::{Place, is_missing, is_pattern};
+
+const FILES_MAX: usize = 20_000;
+const BYTES_MAX: usize = 32 << 20;
+
+pub struct Reading {
+    pub place: Place,
+    /// Why a part of the configuration is missing.
+    pub gap: Option<Flaw>,
+    files: usize,
+    bytes: usize,
+}
+
+impl Reading {
+    pub fn new(place: &Place) -> Self {
+        Self { place: place.clone(), gap: None, files: 0, bytes: 0 }
+    }
+
+    /// The files that match, with their texts. A path without wildcards must exist.
+    pub fn files(&mut self, pattern: &Path) -> Vec<(PathBuf, String)> {
+        self.read(pattern, is_pattern(pattern.as_os_str()))
+    }
+
+    pub fn optional_files(&mut self, pattern: &Path) -> Vec<(PathBuf, String)> {
+        self.read(pattern, true)
+    }
+
+    pub fn give_up(&mut self) {
+        self.gap = Some(Flaw::Unknown);
+    }
+
+    fn read(&mut self, pattern: &Path, is_optional: bool) -> Vec<(PathBuf, String)> {
+        // Only the web server knows the value of a variable.
+        let has_variable = pattern.to_string_lossy().contains('{');
+        if has_variable || self.is_exhausted() {
+            self.give_up();
+            return Vec::new();
+        }
+
+        let mut files = Vec::new();
+        for path in self.place.matching(pattern).inspect_err(|error| self.note(error)).unwrap_or_default() {
+            self.files += 1;
+            match self.place.text(&path) {
+                Ok(text) => {
+                    self.bytes += text.len();
+                    files.push((path, text));
+                }
+                Err(error)
+                    if is_optional && (is_missing(&error) || error.kind() == ErrorKind::IsADirectory) => {}
+                Err(error) => self.note(&error),
+            }
+            if self.is_exhausted() {
+                self.give_up();
+                break;
+            }
+        }
+        files
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.files > FILES_MAX || self.bytes > BYTES_MAX
+    }
+
+    fn note(&mut self, error: &io::Error) {
+        if error.kind() == ErrorKind::PermissionDenied {
+            self.gap = self.gap.or(Some(Flaw::Unreadable));
+        } else {
+            self.give_up();
+        }
+    }
+}

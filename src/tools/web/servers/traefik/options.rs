@@ -1,0 +1,305 @@
+//! Traefik's static configuration. It comes from a file, or else from flags, or else from the environment.
+//!
+//! The readers know only the YAML and TOML that such a file needs. What they miss is reported as missing.
+
+use std::path::PathBuf;
+
+use crate::tools::web::place::process::{Process, option};
+use crate::tools::web::servers::reading::Reading;
+
+/// With dotted keys, and commas in lists.
+type Pairs = Vec<(String, String)>;
+
+const OPTIONS_MAX: usize = 2_000;
+const KEY_BYTES_MAX: usize = 300;
+
+#[derive(Default)]
+pub struct Options {
+    pairs: Pairs,
+    source: Source,
+}
+
+#[derive(Default)]
+enum Source {
+    File(PathBuf),
+    #[default]
+    Flags,
+    Variables,
+}
+
+impl Options {
+    pub fn of(process: &Process, reading: &mut Reading) -> Self {
+        let words = process.arguments();
+        let home = process.variable("HOME").unwrap_or_default();
+        let folders = [
+            "/etc/traefik",
+            &process.variable("XDG_CONFIG_HOME").unwrap_or_default(),
+            &(home + "/.config"),
+            ".",
+        ];
+        let usual = folders
+            .iter()
+            .flat_map(|folder| ["toml", "yaml", "yml"].map(|end| format!("{folder}/traefik.{end}")));
+        let mut files = option(&words, "--configfile")
+            .map(String::from)
+            .into_iter()
+            .chain(usual)
+            .map(|file| process.absolute(&file));
+
+        let (mut pairs, source) = if let Some(file) = files.find(|file| reading.place.has(file)) {
+            let text = reading.files(&file).pop().unwrap_or_default().1;
+            let is_toml = file.extension().is_some_and(|end| end == "toml");
+            (if is_toml { from_toml(&text) } else { from_yaml(&text) }, Source::File(file))
+        } else if words.iter().any(|word| word.starts_with("--")) {
+            (from_flags(&words), Source::Flags)
+        } else {
+            (from_variables(&process.variables()), Source::Variables)
+        };
+        pairs.truncate(OPTIONS_MAX);
+        Self { pairs, source }
+    }
+
+    pub fn get(&self, key: &str) -> Option<&str> {
+        let found = self.pairs.iter().rfind(|(known, _)| known.eq_ignore_ascii_case(key));
+        found.map(|(_, value)| value.as_str())
+    }
+
+    pub fn is(&self, key: &str, value: &str) -> bool {
+        self.get(key).is_some_and(|own| own.eq_ignore_ascii_case(value))
+    }
+
+    /// A section is on once it is named.
+    pub fn is_on(&self, key: &str) -> bool {
+        (self.get(key).is_some() || !self.names_below(key).is_empty()) && !self.is(key, "false")
+    }
+
+    /// As they are written. A name with other characters than these is left out, so that none needs quotes.
+    pub fn names_below(&self, section: &str) -> Vec<String> {
+        let mut names = Vec::new();
+        for (key, _) in &self.pairs {
+            let Some((start, rest)) = key.split_at_checked(section.len()) else { continue };
+            let Some(rest) = rest.strip_prefix('.').filter(|_| start.eq_ignore_ascii_case(section)) else {
+                continue;
+            };
+
+            let name = rest.split('.').next().unwrap_or_default().to_owned();
+            if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+                && !names.contains(&name)
+            {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    /// Tells the operator to set these, in the only form that his Traefik reads.
+    pub fn advice(&self, missing: &[(String, String)]) -> Vec<String> {
+        if missing.is_empty() {
+            return Vec::new();
+        }
+        let (key, line): (_, fn(&(String, String)) -> String) = match &self.source {
+            Source::File(file) => {
+                let is_toml = file.extension().is_some_and(|end| end == "toml");
+                let options = if is_toml { as_toml(missing) } else { as_yaml(missing) };
+                return [vec![format!("Merge these options into Traefik's {}:", file.display())], options]
+                    .concat();
+            }
+            Source::Flags => ("command", |(key, value)| format!("    - --{}={value}", as_flag(key))),
+            Source::Variables => ("environment", |(key, value)| {
+                format!("    - TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
+            }),
+        };
+        let heading = ["Give Traefik's service in the compose file these lines:".into(), format!("  {key}:")];
+        heading.into_iter().chain(missing.iter().map(line)).collect()
+    }
+}
+
+fn as_yaml(options: &[(String, String)]) -> Vec<String> {
+    let (mut lines, mut last) = (Vec::new(), Vec::new());
+    for (key, value) in options {
+        let parts = Vec::from_iter(key.split('.'));
+        let shared = parts.iter().zip(&last).take_while(|(part, earlier)| part == earlier).count();
+        for (depth, part) in parts.iter().enumerate().skip(shared) {
+            let value =
+                if depth + 1 == parts.len() { format!(" {}", literal(key, value)) } else { String::new() };
+            lines.push(format!("{}{part}:{value}", "  ".repeat(depth + 1)));
+        }
+        last = parts;
+    }
+    lines
+}
+
+fn as_toml(options: &[(String, String)]) -> Vec<String> {
+    let lines = options.iter().flat_map(|(key, value)| {
+        let (table, name) = key.rsplit_once('.').unwrap_or_default();
+        [format!("  [{table}]"), format!("    {name} = {}", literal(key, value))]
+    });
+    lines.collect()
+}
+
+/// In both YAML and TOML.
+fn literal(key: &str, value: &str) -> String {
+    match value {
+        "true" => value.into(),
+        list if key.ends_with("IPs") => format!("{:?}", Vec::from_iter(list.split(','))),
+        text => format!("{text:?}"),
+    }
+}
+
+/// The name of an entry point keeps its letter case.
+fn as_flag(key: &str) -> String {
+    let parts = key
+        .split('.')
+        .zip(0..)
+        .map(|(part, position)| if position == 1 { part.into() } else { part.to_lowercase() });
+    Vec::from_iter(parts).join(".")
+}
+
+fn from_flags(words: &[String]) -> Pairs {
+    let mut pairs = Pairs::new();
+    for (position, word) in words.iter().enumerate() {
+        let Some(flag) = word.strip_prefix("--") else { continue };
+        let next = words.get(position + 1).filter(|next| !next.starts_with('-'));
+        let (key, value) = flag.split_once('=').unwrap_or((flag, next.map_or("true", String::as_str)));
+        pairs.push((key.into(), value.into()));
+    }
+    pairs
+}
+
+fn from_variables(variables: &[String]) -> Pairs {
+    let own = variables.iter().filter_map(|variable| variable.strip_prefix("TRAEFIK_")?.split_once('='));
+    own.map(|(key, value)| (key.to_lowercase().replace('_', "."), value.into())).collect()
+}
+
+fn from_yaml(text: &str) -> Pairs {
+    let (mut pairs, mut sections) = (Pairs::new(), Vec::<(usize, String)>::new());
+
+    for line in lines(text) {
+        let content = line.trim_start();
+        if let Some(item) = content.strip_prefix("- ") {
+            if let Some((_, list)) = pairs.last_mut() {
+                *list += &format!("{}{}", if list.is_empty() { "" } else { "," }, unquoted(item));
+            }
+        } else if let Some((name, value)) =
+            content.split_once(": ").or(content.strip_suffix(':').zip(Some("")))
+        {
+            let depth = line.len() - content.len();
+            sections.retain(|(outer, _)| *outer < depth);
+            let key = joined(sections.last().map_or("", |(_, key)| key), name);
+            add(&mut pairs, &key, value);
+            sections.push((depth, key));
+        }
+    }
+    pairs
+}
+
+fn from_toml(text: &str) -> Pairs {
+    let (mut pairs, mut section) = (Pairs::new(), String::new());
+    for line in lines(text) {
+        if let Some((name, value)) = line.split_once('=') {
+            add(&mut pairs, &joined(&section, name), value);
+        } else {
+            section = joined("", line.trim().trim_matches(['[', ']']));
+            add(&mut pairs, &section, "");
+        }
+    }
+    pairs
+}
+
+/// Without comments. A list or a table in brackets becomes one line.
+fn lines(text: &str) -> Vec<String> {
+    let (mut lines, mut open) = (Vec::<String>::new(), 0);
+    for line in text.trim_start_matches('\u{feff}').lines().take(OPTIONS_MAX * 10) {
+        let line = line.split(" #").next().unwrap_or_default().trim_end();
+        if line.is_empty() || line.trim_start().starts_with('#') {
+            continue;
+        }
+        match lines.last_mut() {
+            Some(last) if open > 0 => *last += line,
+            _ => lines.push(line.into()),
+        }
+        open = (open + line.matches(['[', '{']).count()).saturating_sub(line.matches([']', '}']).count());
+    }
+    lines
+}
+
+/// A value may be a list, or a table such as `{ address: ":80" }`.
+fn add(pairs: &mut Pairs, key: &str, value: &str) {
+    let value = value.trim();
+    if key.len() >= KEY_BYTES_MAX || pairs.len() >= OPTIONS_MAX {
+        return;
+    }
+    if let Some(table) = value.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+        pairs.push((key.into(), String::new()));
+        for (name, value) in items(table).into_iter().filter_map(|item| item.split_once([':', '='])) {
+            add(pairs, &joined(key, name), value);
+        }
+    } else if let Some(list) = value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        pairs.push((key.into(), Vec::from_iter(items(list).into_iter().map(unquoted)).join(",")));
+    } else {
+        pairs.push((key.into(), unquoted(value).into()));
+    }
+}
+
+/// Splits at the commas outside all brackets.
+fn items(text: &str) -> Vec<&str> {
+    let mut depth = 0;
+    let is_end = move |letter: char| {
+        depth += i32::from("[{".contains(letter)) - i32::from("]}".contains(letter));
+        letter == ',' && depth == 0
+    };
+    text.split(is_end).filter(|item| !item.trim().is_empty()).collect()
+}
+
+fn joined(section: &str, name: &str) -> String {
+    let dot = if section.is_empty() { "" } else { "." };
+    [section, dot, unquoted(name)].concat().chars().take(KEY_BYTES_MAX).collect()
+}
+
+fn unquoted(text: &str) -> &str {
+    text.trim().trim_matches(['"', '\''])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_for_a_file_can_be_read_back() {
+        let missing = [
+            ("entryPoints.a.allowACMEByPass", "true"),
+            ("entryPoints.b.forwardedHeaders.trustedIPs", "::1,::2"),
+        ];
+        let missing = missing.map(|(key, value)| (key.to_owned(), value.to_owned()));
+
+        for pairs in [from_yaml(&as_yaml(&missing).join("\n")), from_toml(&as_toml(&missing).join("\n"))] {
+            assert!(missing.iter().all(|option| pairs.contains(option)), "{pairs:?}");
+        }
+        assert_eq!(as_yaml(&missing)[..3], ["  entryPoints:", "    a:", "      allowACMEByPass: true"]);
+    }
+
+    #[test]
+    fn all_four_forms_give_the_same_options() {
+        let words = |text: &str| Vec::from_iter(text.split(' ').map(String::from));
+        let yaml = "\u{feff}# a: b\r\nentryPoints:\r\n  web: { address: ':80', allowACMEByPass: false }\r\n  \"tls\":\r\n    \
+                    address: \":443\" # c\r\n    forwardedHeaders:\r\n      trustedIPs:\r\n      - 192.0.2.0/24\r\n      - \"::1\"\r\n\
+                    certificatesResolvers:\n  ca:\n    acme:\n      tlsChallenge: {}\n";
+        let toml = "[entryPoints.web]\naddress = \":80\"\n[entryPoints.tls]\n  address = ':443'\n  forwardedHeaders.trustedIPs = [\n\
+                    \"192.0.2.0/24\", # c\n\"::1\",\n]\n[certificatesResolvers.ca.acme.tlsChallenge]\n";
+        let flags = "traefik --entrypoints.web.address :80 --certificatesresolvers.ca.acme.tlschallenge --entryPoints.tls.address=:443 \
+                     --entrypoints.tls.forwardedheaders.trustedips=192.0.2.0/24,::1";
+        let variables = "TRAEFIK_ENTRYPOINTS_WEB_ADDRESS=:80 TRAEFIK_ENTRYPOINTS_TLS_ADDRESS=:443 HOME=/ \
+                         TRAEFIK_CERTIFICATESRESOLVERS_CA_ACME_TLSCHALLENGE=true TRAEFIK_ENTRYPOINTS_TLS_FORWARDEDHEADERS_TRUSTEDIPS=192.0.2.0/24,::1";
+
+        for pairs in
+            [from_yaml(yaml), from_toml(toml), from_flags(&words(flags)), from_variables(&words(variables))]
+        {
+            let options = Options { pairs, source: Source::Flags };
+            assert_eq!(options.names_below("entrypoints"), ["web", "tls"]);
+            assert_eq!(options.get("entrypoints.web.address"), Some(":80"));
+            assert_eq!(options.get("entrypoints.tls.forwardedheaders.trustedips"), Some("192.0.2.0/24,::1"));
+            assert!(options.is_on("certificatesresolvers.ca.acme.tlschallenge"));
+            assert!(!options.is_on("entrypoints.web.allowacmebypass"));
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Makes Traefik's file in two steps. `install` and deploy write the values that they know, and the marks add the rest.
+
+use core::net::IpAddr;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::marks::NameMarks;
+use crate::tools::web::render::hand_over::{HandOver, Rendered, one_of};
+use crate::tools::web::render::relay::{in_url, is_plain_name};
+use crate::tools::web::render::template::{Templates, merged, only_if, templates};
+
+/// In the plan.
+pub const KEY: &str = "traefik";
+/// In picored's folder.
+pub const VALUES_FILE: &str = "traefik.json";
+const TEMPLATES: Templates = templates! { "traefik.yml" };
+/// The path of a request is never empty.
+const NEVER: &str = "PathRegexp(`^$`)";
+
+#[derive(Serialize, Deserialize)]
+pub struct Settings {
+    /// The host's path of the folder that it watches.
+    pub folder: PathBuf,
+    pub entry_points: Vec<String>,
+    /// The one that gets the site's connections.
+    pub secure: Option<String>,
+    /// Those that get HTTP-01 challenges.
+    pub challenges: Vec<String>,
+}
+
+pub fn hand_over(input: &HandOver<'_>) -> Rendered {
+    let plan = &input.own.plan;
+    let Some(settings) = plan.copied.get::<Settings>(KEY) else { return Rendered::new() };
+    let hands_over = input.own.wants_hand_over == Some(true) && settings.secure.is_some();
+    let clients = Vec::from_iter(input.servers().iter().map(|addr| format!("ClientIP(`{addr}`)")));
+
+    let mut values = input.values(json!({
+        "hosts": hosts(plan.sites.iter().flat_map(Site::all_names)),
+        "first_name": plan.sites.iter().flat_map(|site| &site.names).find(|name| is_plain_name(name)),
+        "entry_points": settings.entry_points,
+        "secure": Vec::from_iter(&settings.secure),
+        "hands_over": only_if(hands_over),
+        "from_server": format!("({}) && !HeaderRegexp(`X-Forwarded-For`, `.`)", clients.join(" || ")),
+        "authorities": Vec::from_iter(input.own.trust.private()),
+    }));
+    values = merged(&values, relay_values(input, &settings));
+    vec![(VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n")]
+}
+
+/// A server asks only the next one that answers, which asks its next. All must agree on the order, so it is by address.
+fn relay_values(input: &HandOver<'_>, settings: &Settings) -> Value {
+    let own = input.own.plan.addr();
+    let mut ring: Vec<IpAddr> =
+        if settings.challenges.is_empty() { Vec::new() } else { input.relay.peers.clone() };
+    ring.sort_by_key(|addr| (Some(*addr) < own, *addr));
+
+    let count = ring.len();
+    let service =
+        |number: usize| format!("picored-relay-{}{number}", if number < count { "from-" } else { "" });
+    let numbered = ring.iter().zip(1..).map(|(addr, number)| {
+        let asked = if number == 1 {
+            "!HeaderRegexp(`Picored-Relay`, `.`)".into()
+        } else {
+            format!("Header(`Picored-Relay`, `{}`)", number - 1)
+        };
+        json!({ "number": number, "host": in_url(*addr), "asked": asked, "fallback": service(number + 1) })
+    });
+    let hops = Vec::from_iter(numbered);
+
+    json!({
+        "challenges": settings.challenges,
+        "relays": only_if(!settings.challenges.is_empty()),
+        "relay_service": service(1),
+        "asks": only_if(count > 0),
+        "only_hop": if count == 1 { &hops[..] } else { &[] },
+        "watched_hops": if count > 1 { &hops[..] } else { &[] },
+        "hops_with_fallback": hops[..count.saturating_sub(1)],
+        "hops": hops,
+    })
+}
+
+/// `values` are those of [`VALUES_FILE`].
+pub fn with_marks(
+    plan: &Plan,
+    values: &Value,
+    revision: &str,
+    marks_of: &dyn Fn(&Site, &str) -> NameMarks,
+) -> String {
+    let hands_over = values["hands_over"] == only_if(true);
+    let [mut ways, mut passing, mut out, mut read_only] = [const { Vec::new() }; 4];
+
+    for site in &plan.sites {
+        for name in site.all_names().filter(|name| is_plain_name(name)) {
+            let marks = marks_of(site, name);
+            let row = json!({ "name": name, "label": name.replace('.', "_"), "host": hosts([name]) });
+            read_only.extend(marks.is_read_only.then(|| row.clone()));
+            if !hands_over {
+                continue;
+            }
+
+            for (number, peer) in plan.peers_of(site) {
+                ways.push(merged(&row, json!({ "number": number, "peer": in_url(peer.addr) })));
+            }
+            out.extend(marks.is_out.then(|| row.clone()));
+            passing.extend(marks.peer.map(|number| {
+                let passes_writes = marks.passes_writes || marks.is_read_only;
+                merged(&row, json!({ "number": number, "passes_all": marks.passes_all, "passes_writes": passes_writes }))
+            }));
+        }
+    }
+
+    let with = |flag: &str| Vec::from_iter(passing.iter().filter(|row| row[flag] == true));
+    let rows = json!({
+        "ways": ways, "passing": passing, "passing_all": with("passes_all"), "passing_writes": with("passes_writes"),
+        "out": out, "read_only": read_only, "revision": revision,
+        "visitor": format!(
+            "!HeaderRegexp(`Picored-Step`, `.`) && !HeaderRegexp(`User-Agent`, `^picored`) && !({})",
+            values["from_server"].as_str().unwrap_or(NEVER)
+        ),
+        "write": "(!(Method(`GET`) || Method(`HEAD`) || Method(`OPTIONS`)) || HeaderRegexp(`Upgrade`, `(?i)websocket`))",
+    });
+    TEMPLATES.file("traefik.yml", &merged(values, rows))
+}
+
+/// `Host()` would conflict with the site's TLS options, and Traefik would stop demanding client certificates.
+fn hosts<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    let names = Vec::from_iter(names.into_iter().filter(|name| is_plain_name(name)));
+    if names.is_empty() { NEVER.into() } else { format!("HostRegexp(`(?i)^({})[.]?$`)", one_of(names)) }
+}
