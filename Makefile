@@ -70,7 +70,7 @@ certificates: ## move a site from one server to three, and renew its certificate
 systemd: ## walk through the first cluster, the drill, a reboot and an upgrade, on servers with systemd
 	@scripts/dev/setup test
 	@scripts/dev/static
-	@cargo test --locked --test servers first_cluster::systemd:: -- --ignored --test-threads=2
+	@cargo test --locked --test servers -- first_cluster::systemd:: without_engine:: --ignored --test-threads=2
 
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test

@@ -1,6 +1,6 @@
 """Turns the output of the measuring shell scripts into blocks of tests/FIGURES.md.
 
-Usage: record_output.py acceptance|soak|interop|hot|sim|deploy|release|copy complete|incomplete <OUTPUT
+Usage: record_output.py acceptance|soak|interop|hot|sim|deploy|release|copy|docker complete|incomplete <OUTPUT
 """
 
 import os
@@ -79,7 +79,14 @@ def copy(output: str) -> str:
     return record.caption("scripts/dev/copy-costs") + record.table(heads, rows)
 
 
+def docker(output: str) -> str:
+    rows = [line.split("\t")[1:] for line in output.splitlines() if line.startswith("row\t")]
+    heads = ["Proxy", "Stop", "Stop, with picored", "Recreation", "Recreation, with picored"]
+    cost = output.split("\ncost\t")[1].splitlines()[0]
+    return f"{record.caption('scripts/dev/docker-losses')}{record.table(heads, rows)}\n\n{cost}"
+
+
 if __name__ == "__main__":
     block, complete = sys.argv[1], sys.argv[2] == "complete"
-    render = {one.__name__: one for one in (acceptance, soak, interop, hot, sim, deploy, release, copy)}[block]
+    render = {one.__name__: one for one in (acceptance, soak, interop, hot, sim, deploy, release, copy, docker)}[block]
     record.put(record.page(), block, render(sys.stdin.read()) if complete else "", complete)

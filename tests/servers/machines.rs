@@ -26,6 +26,8 @@ pub struct Machine {
     space: Space,
     /// The script `boot`, once the machine has been switched to systemd.
     boot: Mutex<Option<Child>>,
+    /// Its Docker engine.
+    engine: Mutex<Option<Child>>,
 }
 
 /// The namespaces below one `unshare`.
@@ -95,7 +97,8 @@ impl Net {
         // namespace.
         let net = format!("--net=/proc/{}/ns/net", self.space.first);
         must(Command::new("nsenter").args([&net, "sh", "-ec", &pair]));
-        let machine = Machine { name: name.into(), root, space, boot: Mutex::default() };
+        let machine =
+            Machine { name: name.into(), root, space, boot: Mutex::default(), engine: Mutex::default() };
         wait_for(&format!("{name} to be up"), || machine.try_run("test -e /run/machine-is-up").then_some(()));
         self.machines.push(machine);
     }
@@ -241,10 +244,29 @@ impl Machine {
         self.remove_cgroup();
     }
 
+    /// Starts or restarts the machine's own engine, in a control group of its own.
+    pub fn start_docker(&self) {
+        self.try_run("pkill -x dockerd");
+        self.remove_cgroup();
+
+        let enter = self.enter();
+        let script = "mount -t sysfs none /sys; mount -t cgroup2 none /sys/fs/cgroup
+                      exec dockerd --storage-driver vfs >>/var/log/docker.log 2>&1";
+        let mut command = Command::new("env");
+        command.env_clear().envs(enter.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.args(self.cgroup("enter")).arg("nsenter").args(enter.get_args());
+        command.args(["unshare", "--mount", "--cgroup", "sh", "-ec", script]).stdin(Stdio::null());
+
+        *self.engine.lock().expect("no panic holds it") = Some(command.spawn().expect("it starts"));
+        wait_for("Docker", || self.try_run("docker version").then_some(()));
+    }
+
     fn remove_cgroup(&self) {
-        if let Some(boot) = self.boot().as_mut() {
-            drop(boot.wait());
-            drop(Command::new("env").args(self.cgroup("remove")).output());
+        for user in [&self.boot, &self.engine] {
+            if let Some(process) = user.lock().expect("no panic holds it").as_mut() {
+                drop(process.wait());
+                drop(Command::new("env").args(self.cgroup("remove")).output());
+            }
         }
     }
 

@@ -11,6 +11,7 @@ mod bare;
 mod certificates;
 mod copies;
 mod deploy;
+mod docker;
 mod first_cluster;
 mod follow;
 mod hand_over;

@@ -97,6 +97,7 @@ pub fn start_pebble_for(net: &Net, servers: &[&str]) {
     let settings = json!({ "pebble": {
         "listenAddress": "198.18.0.1:14000", "managementListenAddress": "198.18.0.1:15000",
         "certificate": "site.pem", "privateKey": "site.key", "httpPort": 80, "tlsPort": 443,
+        "certificateValidityPeriod": 90 * 86_400,
     } });
     desk.write("~/pebble.json", &settings.to_string());
     desk.run(

@@ -4,8 +4,8 @@ pub mod bad_days;
 mod first_months;
 mod forgotten;
 mod long_page;
-mod stage;
-mod terminal;
+pub mod stage;
+pub mod terminal;
 
 use std::time::Duration;
 
