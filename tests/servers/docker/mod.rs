@@ -48,16 +48,12 @@ fn three_traefiks_relay_without_the_hand_over_and_past_a_dead_one() {
     let Some(stage) = Stage::new(Proxy::Traefik, THREE) else { return };
     let fra1 = stage.at("fra1");
 
-    fra1.run("sed -i 's/httpchallenge.entrypoint=web/tlschallenge=true/' /srv/site/compose.yml");
-    compose(fra1, "up -d");
-    stage.wait_for_own_page(fra1);
+    switch_to_tls_alpn(&stage, fra1);
     let said = stage.install(fra1);
     assert!(
         said.split("picored runs with").next().is_some_and(|plan| plan.contains("uses TLS-ALPN")),
         "{said}"
     );
-
-    wait_for("a warning", || fra1.code("picored status").1.contains("fail to renew").then_some(()));
 
     stage.write_project(fra1, |_| true);
     compose(fra1, "up -d");
@@ -73,6 +69,16 @@ fn three_traefiks_relay_without_the_hand_over_and_past_a_dead_one() {
     // In the order of their addresses, par1 stands between the others.
     compose(stage.at("par1"), "down");
     wait_until_relayed(stage.at("nyc1"), fra1);
+
+    switch_to_tls_alpn(&stage, fra1);
+    fra1.run("picored reload");
+    wait_for("a warning", || fra1.code("picored status").1.contains("fail to renew").then_some(()));
+}
+
+fn switch_to_tls_alpn(stage: &Stage, server: &Machine) {
+    server.run("sed -i 's/httpchallenge.entrypoint=web/tlschallenge=true/' /srv/site/compose.yml");
+    compose(server, "up -d");
+    stage.wait_for_own_page(server);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Instant;
 
 use serde::Deserialize;
 
@@ -15,17 +16,19 @@ use crate::safety::hand_over::Protection;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::learned::Renewals;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::{Plan, Site};
 use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::hand_over::proof::Tester;
 use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::includes::{self, Files};
+use crate::tools::web::marks;
 use crate::tools::web::render::relay;
 use crate::tools::web::renewals;
 use crate::tools::web::servers::WebServers;
 
 /// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
+const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
 const FAULTS_SHOWN_MAX: usize = 6;
 
 pub struct WebUpdate {
@@ -148,6 +151,7 @@ impl WebUpdate {
             std::thread::sleep(RELOAD_TIME);
         }
 
+        wait_for_standby_marks(plan);
         let mut tester = Tester::new(plan);
         let proofs = Vec::from_iter(plan.sites.iter().map(|site| tester.test(site)));
         let (off, in_use): (Vec<_>, Vec<_>) =
@@ -189,6 +193,19 @@ impl WebUpdate {
         } else if self.renews() && !is_awaited {
             report_relay();
         }
+    }
+}
+
+/// A daemon that has just started sets its marks only once it has settled.
+fn wait_for_standby_marks(plan: &Plan) {
+    let is_ready = |site: &Site| {
+        site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
+            || marks::is_read_only(plan, site)
+            || marks::is_primary(plan, site)
+    };
+    let deadline = Instant::now() + SETTLE_TIME_MAX;
+    while !plan.sites.iter().all(is_ready) && Instant::now() < deadline {
+        std::thread::sleep(RELOAD_TIME / 4);
     }
 }
 

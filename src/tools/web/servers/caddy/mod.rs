@@ -93,8 +93,9 @@ impl Server {
     /// Where it keeps its own files, as the XDG specification says.
     fn folders(&self, variable: &str, below_home: &str) -> Vec<PathBuf> {
         let own = |name| self.instance.process.as_ref()?.variable(name).map(PathBuf::from);
-        let usual =
-            ["/var/lib/caddy".into(), users::find("root").map_or("/root".into(), |root| root.home.into())];
+        let usual = [PathBuf::from("/var/lib/caddy")]
+            .into_iter()
+            .chain(users::find("root").map(|root| root.home.into()));
         let homes = own("HOME").into_iter().chain(usual).map(|home| home.join(below_home));
         own(variable).into_iter().chain(homes).map(|folder| folder.join("caddy")).collect()
     }

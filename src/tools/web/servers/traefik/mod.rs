@@ -30,7 +30,8 @@ const CAVEAT: &str = "Traefik can hand the visitors of a failed application over
     one as the client:\nits ipAllowList and rateLimit judge this server's address, and X-Forwarded-For ends with it.\n\
     Answer no if a rule or the application admits visitors by their address.";
 const GUARD_ADVICE: [&str; 3] = [
-    "A standby would store writes if Traefik failed to load picored's file. To prevent that, add this middleware to the site's router:",
+    "A standby would store writes if Traefik failed to load picored's file. To prevent that, add picored-guard@file to the \
+     middlewares of the site's router. For a router named app that has none yet:",
     "  labels:",
     "    - traefik.http.routers.app.middlewares=picored-guard@file",
 ];
