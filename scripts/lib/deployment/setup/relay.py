@@ -20,9 +20,8 @@ from ..wanted import CONFIG, Files
 from .preflight import Line, has_failed
 
 FOLDER = "/etc/picored-acme"
-# No web server reads this one.
+# No web server reads these two.
 LEARNED = "/etc/picored-web/learned.json"
-# Docker makes the folder for a mount, so only a file shows that deploy has been there.
 PLAN = "/etc/picored-web/plan.json"
 RENDER = "__web-files"
 UNKNOWN_COMMAND = 64
@@ -105,7 +104,7 @@ class Relay:
         present = server.read(list(wanted))
         changed = {path: content for path, content in wanted.items() if present.get(path) != content}
         pools_file = (sites or {}).get("pools_file") or ""
-        folders = folders_of(changed) if set(changed) - {LEARNED} else []
+        folders = folders_of(changed) if set(changed) - {LEARNED, PLAN} else []
         folders = unique([*folders, WEB_FOLDER]) if pools_file else folders
         users = server.call("relay_users", *folders).split() if folders else []
         return Update(server, changed, renewals["token"], users, pools_file)
@@ -144,6 +143,7 @@ class Relay:
 
     def write_first_files(self, reports: dict[str, list[Line]], options: Options) -> None:
         """A new server fails its check until its web server has the site, and that includes these files."""
+        # Docker makes the folder for a mount, so only a file shows that deploy has been there.
         first = [update for update in self.updates if update.server.attempt("test", "-e", PLAN)[0]]
         if options.is_dry_run or not any(has_failed(reports.get(one.server.name, []), "check") for one in first):
             return

@@ -59,7 +59,9 @@ impl WebUpdate {
         let pools_file = pools_file.unwrap_or_default().to_owned();
         let mut update = Self { sites, renewals, changed, reloads: Vec::new(), pools_file };
 
-        let mut folders = update.folders();
+        // No web server reads the plan.
+        let is_plan_alone = update.changed.keys().all(|path| path.ends_with("/plan.json"));
+        let mut folders = if is_plan_alone { Vec::new() } else { update.folders() };
         folders.extend((!update.pools_file.is_empty()).then_some(FOLDER));
         update.reloads = update.web_servers().users(&folders);
         Ok(update)

@@ -40,6 +40,7 @@ pub fn hand_over(input: &HandOver<'_>) -> Rendered {
     let mut values = input.values(json!({
         "hosts": hosts(plan.sites.iter().flat_map(Site::all_names)),
         "first_name": plan.sites.iter().flat_map(|site| &site.names).find(|name| is_plain_name(name)),
+        "watched_folder": settings.folder,
         "entry_points": settings.entry_points,
         "secure": Vec::from_iter(&settings.secure),
         "hands_over": only_if(hands_over),
