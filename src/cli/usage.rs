@@ -12,6 +12,9 @@ pub struct Help {
 /// Begins a command in `help.txt`. Its name, arguments and summary follow, with tabs between them, and then its text.
 pub const SEPARATOR: &str = "\n\n### ";
 
+/// Before the first command, each line with a tab has the title of a group and the names of its commands.
+const HELP: &str = include_str!("help.txt");
+
 const GLOBAL: &str = "Options of every command:
   -c, --config FILE  the configuration (default: /etc/picored.json)
       --socket PATH  the control socket (default: from the configuration)
@@ -25,15 +28,23 @@ pub fn help(command: Option<Help>) -> String {
         let line = format!("picored [-c FILE] {name} {arguments}");
         return format!("usage: {}\n\n{name}: {summary}.\n\n{text}\n\n{GLOBAL}", line.trim_end());
     }
-    let list: String = commands().map(|help| format!("  {:<13} {}\n", help.name, help.summary)).collect();
+    let mut list = String::new();
+    for (title, names) in
+        HELP.split(SEPARATOR).take(1).flat_map(str::lines).filter_map(|line| line.split_once('\t'))
+    {
+        let own = names.split(' ').filter_map(|name| commands().find(|help| help.name == name));
+        list += &format!("{title}:\n");
+        list.extend(own.map(|help| format!("  {:<13} {}\n", help.name, help.summary)));
+        list.push('\n');
+    }
     format!(
         "picored keeps DNS records pointing at the servers that are up.\n\n\
-         usage: picored [-c FILE] COMMAND\n\n{list}\nRun `picored COMMAND --help` for details.\n\n{GLOBAL}"
+         usage: picored [-c FILE] COMMAND\n\n{list}Run `picored COMMAND --help` for details.\n\n{GLOBAL}"
     )
 }
 
 pub fn commands() -> impl Iterator<Item = Help> {
-    include_str!("help.txt").trim_end().split(SEPARATOR).skip(1).filter_map(|entry| {
+    HELP.trim_end().split(SEPARATOR).skip(1).filter_map(|entry| {
         let mut parts = entry.splitn(4, ['\t', '\n']);
         let mut next = || parts.next();
         Some(Help { name: next()?, arguments: next()?, summary: next()?, text: next()? })
@@ -52,6 +63,7 @@ mod tests {
             let option = text.lines().find(|line| line.starts_with('-'));
             assert_eq!(option, None, "options are indented");
         }
+        assert!(commands().all(|command| help(None).contains(&format!("\n  {} ", command.name))));
         assert!(commands().all(|command| command.text.contains("Exit codes: ")));
     }
 }

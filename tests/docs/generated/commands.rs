@@ -74,7 +74,11 @@ fn the_syntax_is_up_to_date() {
         format!("/// The commands that take words.\n{}", array("USAGES", "(&str, &str)", usages)),
     ];
     is_up_to_date("src/cli/syntax.rs", &parts.join("\n"));
-    is_up_to_date("src/cli/help.txt", &format!("Do not edit: `{UPDATE}` writes this.{}\n", helps.concat()));
+    let groups =
+        TABLE.all("section").map(|section| format!("\n{}\t{}", section.qualifiers.join(" "), section.value));
+    let help =
+        format!("Do not edit: `{UPDATE}` writes this.{}{}\n", String::from_iter(groups), helps.concat());
+    is_up_to_date("src/cli/help.txt", &help);
 }
 
 fn help_entry(command: &Row) -> String {

@@ -26,15 +26,15 @@ fn an_unknown_proxy_gets_a_warning_before_dns_changes_and_the_offer_to_refuse() 
     let key = net.at("desk").run("cat ~/dns.env");
     let dialogue = [
         ("Site [", ""),
-        ("Text, or none", ""),
+        ("Text that", ""),
         ("This server", ""),
         ("The other servers", "par1=198.51.100.7"),
         ("Refuse visitors while the application is down?", "y"),
-        ("Primary, or none", ""),
+        ("Primary server", ""),
         ("DNS provider", "bind"),
         ("name server", ""),
         ("(not shown)", key.trim()),
-        ("Alerts, or none", "none"),
+        ("for alerts", "none"),
         ("Add it?", "n"),
         ("Go live?", "y"),
     ];

@@ -21,13 +21,13 @@ use terminal::converse;
 const README: &str = include_str!("../../../README.md");
 const SITE_AND_SERVERS: [(&str, &str); 5] = [
     ("Site [", ""),
-    ("Text, or none", ""),
+    ("Text that", ""),
     ("This server", ""),
     ("The other servers", "par1=198.51.100.7"),
-    ("Primary, or none", ""),
+    ("Primary server", ""),
 ];
 const CLOUDFLARE_AND_CHAT: [(&str, &str); 3] =
-    [("DNS provider", ""), ("(not shown)", TOKEN), ("Alerts, or none", "https://ntfy.sh/my-secret-topic")];
+    [("DNS provider", ""), ("(not shown)", TOKEN), ("for alerts", "https://ntfy.sh/my-secret-topic")];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Login {
@@ -44,15 +44,15 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
     let dialogue = [
         ("Site [", "shop.example.com"),
         ("Site [", ""),
-        ("Text, or none", "not on the page"),
-        ("Text, or none", ""),
+        ("Text that", "not on the page"),
+        ("Text that", ""),
         ("This server", "198.51.100.7"),
         ("The other servers", FRA1),
         ("This server", ""),
         ("The other servers", "par1=198.51.100"),
         ("The other servers", "par1=198.51.100.7"),
-        ("Primary, or none", "nyc1"),
-        ("Primary, or none", ""),
+        ("Primary server", "nyc1"),
+        ("Primary server", ""),
         ("DNS provider", "nobody"),
         ("DNS provider", "BIND"),
         ("name server [192.0.2.53]", ""),
@@ -60,8 +60,8 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
         ("DNS provider [bind]", ""),
         ("name server", ""),
         ("(not shown)", secret),
-        ("Alerts, or none", "http://127.0.0.1:9/"),
-        ("Alerts, or none", "ops@example.com"),
+        ("for alerts", "http://127.0.0.1:9/"),
+        ("for alerts", "ops@example.com"),
     ];
 
     let screen = install_on_both(&net, Login::Root, &dialogue);

@@ -40,7 +40,7 @@ struct Interview<'a> {
 
 /// Writes the setup folder, and returns this server's name in its file.
 pub fn run(server: &mut Server) -> Result<String, String> {
-    say("Enter takes the answer in brackets. Nothing is installed before the last question.");
+    say("Press Enter to accept the answer in brackets. Nothing is installed until the last question.");
     let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
     let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
     let options = init::Options { nodes, dns: Some("cloudflare".into()), ..init::Options::default() };
@@ -115,8 +115,10 @@ impl Interview<'_> {
             return Ok(Ok(()));
         };
 
-        say("\nA broken page can have status 200, so the check can look for a text at the page's end.");
-        let answer = ask("Text, or none", proposal.unwrap_or(NONE))?;
+        say(
+            "\nA broken page can still have status 200, so the health check can also look for a text from the end of the page.",
+        );
+        let answer = ask(r#"Text that a working page always contains, or "none""#, proposal.unwrap_or(NONE))?;
         if answer.eq_ignore_ascii_case(NONE) {
             return Ok(Ok(()));
         }
@@ -175,7 +177,7 @@ impl Interview<'_> {
         say(&format!(
             "\nIf one server has the database or the uploads, name it, such as {own}. The others then only stand by, and refuse writes."
         ));
-        let answer = ask("Primary, or none", NONE)?;
+        let answer = ask(r#"Primary server, or "none""#, NONE)?;
         self.options.primary = (!answer.eq_ignore_ascii_case(NONE)).then_some(answer);
         Ok(self.config().map(drop))
     }
@@ -188,7 +190,7 @@ impl Interview<'_> {
             "\nThe standbys copy the primary's data every minute. List its folders and databases, with spaces between them:",
         );
         say("  /var/www/site/wp-content  sqlite:/srv/site.db  mariadb:NAME  postgresql:NAME");
-        let answer = ask("Data to copy, or none", "")?;
+        let answer = ask(r#"Data to copy, or "none""#, "")?;
         let is_none = answer.is_empty() || answer.eq_ignore_ascii_case(NONE);
         self.options.copy = if is_none { Vec::new() } else { list(&answer).map(String::from).collect() };
         if is_none {
@@ -206,7 +208,7 @@ impl Interview<'_> {
 
     fn dns(&mut self) -> Tested {
         say(
-            "\nWho has the site's DNS? cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
+            "\nWhere is the site's DNS hosted? Choose cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
         );
         let earlier = self.options.dns.as_deref().filter(|_| !self.dns_secrets.is_empty());
         let name = ask("DNS provider", earlier.unwrap_or(self.zone.provider))?.to_ascii_lowercase();
@@ -256,7 +258,7 @@ impl Interview<'_> {
         say(
             "\nAlerts go to a mail address, which needs sendmail, or to the URL of a chat such as ntfy, Slack or Discord.",
         );
-        let answer = ask("Alerts, or none", "")?;
+        let answer = ask(r#"Mail address or chat URL for alerts, or "none""#, "")?;
         self.options.mail.clear();
         self.options.chat = None;
 
