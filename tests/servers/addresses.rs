@@ -10,7 +10,7 @@ use crate::site::{self, NODES, THREE};
 const OLD: &str = "198.51.100.7";
 const NEW: &str = "198.51.100.99";
 
-fn recipe() -> [&'static str; 3] {
+fn recipe() -> [&'static str; 2] {
     let blocks = include_str!("../../etc/docs/addresses.md").split("```").skip(1).step_by(2);
     let blocks: Vec<_> = blocks.map(|block| block.split_once('\n').expect("a block has lines").1).collect();
     blocks.try_into().expect("the test uses every block")
@@ -64,23 +64,24 @@ fn assert_is_repaired(net: &Net, servers: &[&str]) {
 fn the_recipe_follows_a_router_whose_old_address_goes_to_a_stranger() {
     let Some(mut net) = site::with_bind(THREE, &format!("home A {OLD}")) else { return };
     let servers = ["fra1", "par1", "nyc1"];
-    let [entry, script, cron_line] = recipe();
+    let [script, cron_file] = recipe();
 
     // par1 has a private address. The router does not lead its own connections back to it.
     net.add("router", OLD);
-    let (desk, router, par1) = (net.at("desk"), net.at("router"), net.at("par1"));
+    let (router, par1) = (net.at("router"), net.at("par1"));
     par1.run("ip -4 address flush eth0; ip address add 10.0.0.2/24 dev eth0; ip route replace default via 10.0.0.1");
     router.run("ip address add 10.0.0.1/24 dev eth0; cd /proc/sys/net/ipv4; echo 1 >ip_forward");
     router.run("echo 0 | tee /proc/sys/net/ipv4/conf/*/send_redirects");
     router.run(&nat(OLD));
-    desk.run("echo nameserver 192.0.2.53 >/etc/resolv.conf");
 
-    let entry: Value = serde_json::from_str(&format!("{{{entry}}}")).expect("JSON");
-    deploy(&net, NODES, entry["par1"].clone());
-    desk.write("/usr/local/bin/follow-address", script);
-    desk.run("chmod 755 /usr/local/bin/follow-address");
-    let follow = cron_line.strip_prefix("* * * * * ").expect("it runs every minute");
-    assert_eq!(desk.run(follow), "");
+    deploy(&net, NODES, json!({ "publish": [OLD] }));
+    for server in servers.map(|name| net.at(name)) {
+        server.write("/usr/local/sbin/follow-address", script);
+        server.run("chmod 755 /usr/local/sbin/follow-address; echo nameserver 192.0.2.53 >/etc/resolv.conf");
+    }
+    let command = cron_file.split_once("* * * * * root ").expect("it runs every minute").1;
+    let follow = |name| net.at(name).code(command).1;
+    assert_eq!(servers.map(follow), ["", "", ""]);
     assert!(!par1.run("picored doctor --json").contains(r#""test":"address""#));
 
     router.run(&format!("ip address add {NEW}/32 dev eth0; ip address del {OLD}/32 dev eth0; {}", nat(NEW)));
@@ -95,10 +96,25 @@ fn the_recipe_follows_a_router_whose_old_address_goes_to_a_stranger() {
 
     let update = format!("server 192.0.2.53\ndel home.example.com A\nadd home.example.com 60 A {NEW}\nsend");
     net.at("dns").run(&format!("echo '{update}' | nsupdate -k /etc/bind.key"));
-    println!("{}", desk.run(follow));
+
+    net.at("nyc1").run("ip link set eth0 down");
+    within_90_s("nyc1 to be removed", || !is_published(&net, "192.0.2.5"));
+    println!("{}{}", follow("fra1"), follow("par1"));
+    within_90_s("the new address", || is_published(&net, NEW));
+
+    net.at("nyc1").run("ip link set eth0 up; ip route replace default dev eth0");
+    println!("{}", follow("nyc1"));
     assert_is_repaired(&net, &servers);
     assert!(!is_published(&net, OLD));
-    assert_eq!(desk.run(follow), "");
+    assert_eq!(servers.map(follow), ["", "", ""]);
+
+    // An outdated answer leads to the stranger.
+    let update = update.replace(NEW, OLD);
+    net.at("dns").run(&format!("echo '{update}' | nsupdate -k /etc/bind.key"));
+    for name in servers {
+        follow(name);
+        assert!(net.at(name).run("cat /etc/picored.json").contains(NEW));
+    }
 }
 
 #[test]
