@@ -22,7 +22,8 @@ const FILES: &str = files! {
     "etc/checks/": "https";
     "etc/completions/": "_picored" "picored.bash";
     "etc/cron.d/": "picored";
-    "etc/docs/": "addresses.md" "alerts.md" "certificates.md" "checks.md" "concepts.md" "deploy.md" "dns.md"
+    "etc/docs/": "README.md" "addresses.md" "alerts.md" "certificates.md" "checks.md" "cloudflare.md" "concepts.md"
+        "deploy-tutorial.md" "deploy.md" "dns.md"
         "docker.md" "drill.md" "first-cluster.md" "hand-over.md" "handlers.md" "install.md" "lexicon.md" "recipes.md"
         "refuse.md" "releases.md" "running.md" "safety.md" "serf.md" "server-down.md" "servers.md"
         "sites.md" "standby.md" "status-page.md"

@@ -73,7 +73,8 @@ pub fn assert_documentation(server: &Machine, prefix: &str) {
     for page in
         files.filter(|file| file.extension().is_some_and(|it| it == "md")).chain([source.join("README.md")])
     {
-        let name = page.file_name().expect("a file").display();
+        let is_index = page.ends_with("etc/docs/README.md");
+        let name = if is_index { "index.md".as_ref() } else { page.file_name().expect("a file") }.display();
         let installed = server.run(&format!("cat {directory}/{name}"));
         let original = fs::read_to_string(&page).expect("text");
         assert_eq!(installed.lines().count(), original.lines().count(), "{name} is another file");

@@ -85,7 +85,7 @@ pub fn start_wordpress(server: &Machine) {
 }
 
 /// The machine `dns` also plays the witnesses, the resolver and the providers.
-fn finished(net: Net) -> Net {
+pub fn finished(net: Net) -> Net {
     let (desk, dns) = (net.at("desk"), net.at("dns"));
     dns.run("ip address add 1.1.1.1 dev eth0; ip address add 9.9.9.9 dev eth0");
     dns.run(
