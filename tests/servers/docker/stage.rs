@@ -79,7 +79,8 @@ impl Stage {
                  ln -sf /srv/tools/docker/usr/*bin/* /srv/tools/conda/bin/traefik /usr/local/bin
                  mkdir -p ~/.docker/cli-plugins /var/lib/docker; ln -s /srv/tools/conda/bin/docker-compose ~/.docker/cli-plugins
                  mount -t tmpfs -o size=4g docker /var/lib/docker
-                 mkdir -p /srv/site/dynamic; mount -t tmpfs -o size=1m small /srv/site/dynamic",
+                 mkdir -p /srv/site/dynamic /srv/site/data; : >/srv/site/data/writes
+                 mount -t tmpfs -o size=1m small /srv/site/dynamic",
             );
             server.start_docker();
             server.run(&format!("/srv/tests/images {}", proxy.service()));
@@ -145,7 +146,7 @@ impl Stage {
             services["certbot"] = json!({ "volumes": ["/usr:/usr:ro"], "extra_hosts": hosts });
         }
         server.write("/srv/site/compose.override.yml", &json!({ "services": services }).to_string());
-        server.run("cd /srv/site; mkdir -p data; touch data/writes; chmod -R a+rX nginx data || true");
+        server.run("cd /srv/site; chmod -R a+rX nginx data || true");
     }
 
     pub fn start_without_certificate(&self, server: &Machine) {
