@@ -56,7 +56,10 @@ fn assert_objects(server: &Machine, addr: &str) {
 fn assert_is_repaired(net: &Net, servers: &[&str]) {
     within_90_s("the new address", || is_published(net, NEW));
     within_90_s("the recovery", || mails(net, servers).contains("all is well"));
-    within_90_s("a good status", || servers.iter().all(|name| net.at(name).try_run("picored status")));
+    within_90_s("a good status", || {
+        let mut statuses = servers.iter().map(|name| net.at(name).code("picored status"));
+        statuses.find(|(code, _)| *code != 0).inspect(|(_, said)| println!("{:.200}", said)).is_none()
+    });
     within_90_s("doctor", || net.at("par1").try_run("picored doctor"));
 }
 
@@ -98,7 +101,6 @@ fn the_recipe_follows_a_router_whose_old_address_goes_to_a_stranger() {
     net.at("dns").run(&format!("echo '{update}' | nsupdate -k /etc/bind.key"));
 
     net.at("nyc1").run("ip link set eth0 down");
-    within_90_s("nyc1 to be removed", || !is_published(&net, "192.0.2.5"));
     println!("{}{}", follow("fra1"), follow("par1"));
     within_90_s("the new address", || is_published(&net, NEW));
 

@@ -8,6 +8,7 @@ use crate::recipes::code_blocks;
 /// Each line of `printed` is in `said`, in that order. "…" stands for lines that are left out.
 #[track_caller]
 pub fn shows(printed: &str, said: &str) {
+    let said = said.replace("\x1b[32m", "").replace("\x1b[0m", "");
     let mut real = said.lines().map(lasting_words);
     for line in printed.lines().filter(|line| !["", "…"].contains(&line.trim())) {
         assert!(
