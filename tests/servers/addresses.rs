@@ -142,14 +142,14 @@ fn a_second_address_that_changes_while_picored_is_off_goes_until_a_deploy_has_th
     assert_is_repaired(&net, &servers);
 }
 
-/// 1:1 NAT between `public` and par1.
+/// 1:1 NAT between `public` and par1. It keeps no state, because a real router forgets that together with its address.
 fn nat(public: &str) -> String {
     format!(
         "nft 'flush ruleset; add table ip t
-        add chain t in {{ type nat hook prerouting priority -100; }}
-        add chain t out {{ type nat hook postrouting priority 100; }}
-        add rule t in ip saddr != 10.0.0.2 ip daddr {public} dnat to 10.0.0.2
-        add rule t out ip saddr 10.0.0.2 snat to {public}'"
+        add chain t in {{ type filter hook prerouting priority -100; }}
+        add chain t out {{ type filter hook postrouting priority 100; }}
+        add rule t in ip saddr != 10.0.0.2 ip daddr {public} ip daddr set 10.0.0.2
+        add rule t out ip saddr 10.0.0.2 ip saddr set {public}'"
     )
 }
 
