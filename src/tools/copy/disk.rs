@@ -7,12 +7,17 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::driver::disk::files;
+use crate::tools::users;
 
 /// A copy leaves this much free, so that the site and picored can still write.
 const RESERVE: u64 = 32 << 20;
 /// A folder that has one of these would bring another server's identity along.
-const SYSTEM_PATHS: [&str; 6] =
-    ["/etc/picored", "/etc/ssh", "/root/.ssh", "/usr/bin", "/var/lib/picored", "/var/lib/picored-copy"];
+const SYSTEM_PATHS: [&str; 5] =
+    ["/etc/picored", "/etc/ssh", "/usr/bin", "/var/lib/picored", "/var/lib/picored-copy"];
+
+pub fn roots_ssh_folder() -> PathBuf {
+    Path::new(&users::find("root").map_or("/".into(), |root| root.home)).join(".ssh")
+}
 
 pub fn error(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {}", path.display(), files::reason(&error))
@@ -67,8 +72,10 @@ pub fn resolve(path: &str) -> Result<PathBuf, String> {
         real = target;
     }
 
-    match SYSTEM_PATHS.iter().find(|system| Path::new(system).starts_with(&real)) {
+    let mut protected = SYSTEM_PATHS.iter().map(PathBuf::from).chain([roots_ssh_folder()]);
+    match protected.find(|system| system.starts_with(&real)) {
         Some(system) => {
+            let system = system.display();
             Err(format!("{path} includes {system}, which must not be copied; list only the site's data"))
         }
         None => Ok(real),

@@ -9,7 +9,6 @@ use super::site::FOLDER;
 use super::{crypto, disk};
 use crate::config::Config;
 use crate::driver::children::COPY;
-use crate::tools::users;
 use crate::wire::base64;
 
 /// The step of `__copy` that sshd runs.
@@ -111,8 +110,7 @@ pub fn is_authorized(key: &Key) -> bool {
 
 /// The file may be a link, as on Proxmox.
 fn authorized_keys() -> PathBuf {
-    let home = users::find("root").map_or("/root".into(), |root| root.home);
-    let path = Path::new(&home).join(".ssh/authorized_keys");
+    let path = disk::roots_ssh_folder().join("authorized_keys");
     path.canonicalize().unwrap_or(path)
 }
 
