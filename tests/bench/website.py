@@ -278,7 +278,9 @@ class Website:
         path.write_text(f"""{" ".join([self.name, *self.aliases])} {{
             import {self.folder}/n{i}/picored-web/Caddyfile
             tls {self.internet.folder}/site.pem {self.internet.folder}/site.key
-            reverse_proxy 127.0.0.1:{application.PORT}
+            reverse_proxy 127.0.0.1:{application.PORT} {{
+                header_up X-Forwarded-For {{picored_visitor}}
+            }}
         }}
         {self.name}:{PLAIN_PROXY_PORT} {{
             tls {self.internet.folder}/site.pem {self.internet.folder}/site.key
