@@ -4,9 +4,8 @@ use core::iter::Peekable;
 use core::str::Chars;
 use std::path::{Path, PathBuf};
 
-use super::adapter::Served;
+use super::adapter::{LINE, Served, is_picoreds};
 use super::reading::Reading;
-use crate::tools::web::facts::FOLDER;
 
 /// Of blocks and of included files.
 const DEPTH_MAX: usize = 24;
@@ -154,7 +153,7 @@ impl Reader<'_> {
             Syntax::Nginx => ("include", &*self.folder),
             Syntax::Caddy => ("import", path.parent().unwrap_or(path)),
         };
-        if name != keyword || target.starts_with("/etc/picored") {
+        if name != keyword || is_picoreds(target) {
             return vec![directive];
         }
 
@@ -208,10 +207,10 @@ impl Reader<'_> {
 /// the name's own blocks has it, any block with the line may serve the name.
 pub fn blocks_with_line<'a>(site: &Served<'_>, all: Vec<&'a Directive>) -> Vec<&'a Directive> {
     let mut blocks = blocks_named(site.name, all.clone());
-    blocks.retain(|block| block.block.iter().any(|one| one.mentions(FOLDER)));
+    blocks.retain(|block| block.block.iter().any(|one| one.mentions(LINE)));
 
     if blocks.is_empty() && site.has_line {
-        return all.into_iter().filter(|block| block.has(FOLDER)).collect();
+        return all.into_iter().filter(|block| block.has(LINE)).collect();
     }
     blocks
 }

@@ -162,6 +162,11 @@ fn a_connect_timeout_is_added_only_where_the_site_has_none() {
 }
 
 #[test]
+fn the_line_also_counts_with_a_folder_outside_etc() {
+    assert_eq!(flaws(&nginx("http { server { include /srv/picored-web/nginx.conf; } }")), []);
+}
+
+#[test]
 fn nginx_proxy_manager_gets_no_line() {
     let found = nginx("http { include /data/nginx/proxy_host/*.conf; }");
     assert!(found.lines().is_empty() && found.lacks_hand_over());

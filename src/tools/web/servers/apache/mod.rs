@@ -5,9 +5,10 @@ mod render;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, is_header_name, run};
+use super::adapter::{
+    Adapter, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, is_picoreds, run,
+};
 use super::reading::Reading;
-use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
@@ -47,7 +48,7 @@ impl Adapter for Apache {
         let root = Path::new(usual)
             .parent()
             .map(|folder| folder.join(if folder.ends_with("conf") { ".." } else { "" }));
-        let root = root.unwrap_or_default();
+        let root = option(&words, "-d").map(PathBuf::from).or(root).unwrap_or_default();
 
         let mut reading = Reading::new(&instance.place);
         let lines = read_lines(&mut reading, &root.join(option(&words, "-f").unwrap_or(usual)), root);
@@ -79,7 +80,7 @@ fn read_lines(reading: &mut Reading, file: &Path, mut root: PathBuf) -> Vec<Vec<
             let target = words.get(1).map_or("", |word| word.trim_matches('"'));
             match &*words.first().map(|name| name.to_lowercase()).unwrap_or_default() {
                 "serverroot" => root = target.into(),
-                "include" | "includeoptional" if !target.starts_with("/etc/picored") => {
+                "include" | "includeoptional" if !is_picoreds(target) => {
                     files.extend(reading.optional_files(&root.join(target)));
                     files.extend(reading.optional_files(&root.join(target).join("*")));
                 }
@@ -144,7 +145,7 @@ impl WebServer for Server {
 
     fn flaws(&self, _: &Served<'_>) -> Vec<(Flaw, bool)> {
         let uses_connection = self.lines.iter().flatten().any(|word| word.contains("CONN_REMOTE_ADDR"));
-        Vec::from_iter(self.includes(FOLDER).then_some((Flaw::RuleForPeer, uses_connection)))
+        Vec::from_iter(self.includes(LINE).then_some((Flaw::RuleForPeer, uses_connection)))
     }
 
     /// A graceful restart with a wrong file ends Apache, and only its own program can test one.
@@ -178,6 +179,6 @@ impl WebServer for Server {
     }
 
     fn needs_mark(&self) -> bool {
-        self.includes(FOLDER)
+        self.includes(LINE)
     }
 }

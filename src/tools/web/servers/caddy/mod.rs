@@ -7,11 +7,12 @@ mod render;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, is_header_name, run, version_in};
+use super::adapter::{
+    Adapter, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
+};
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::Reading;
 use crate::tools::users;
-use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
@@ -182,14 +183,14 @@ impl WebServer for Server {
     }
 
     fn relays_behind_redirect(&self) -> bool {
-        self.includes(FOLDER)
+        self.includes(LINE)
     }
 }
 
 fn flaws(site: &Directive, plan: &Plan) -> [(Flaw, bool); 6] {
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
     let namings = addresses::namings(site);
-    let mut above_line = site.block.iter().take_while(|one| !one.mentions(FOLDER));
+    let mut above_line = site.block.iter().take_while(|one| !one.mentions(LINE));
 
     [
         (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),

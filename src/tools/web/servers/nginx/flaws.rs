@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use super::settings::{PROTOCOLS, in_effect, is_on, page_for, statuses, time, unset_timeouts};
-use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::servers::adapter::LINE;
 use crate::tools::web::servers::directives::Directive;
 
 /// Visitors give up after about twice as long.
@@ -13,7 +13,7 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 pub fn of(http: &Directive, server: &Directive) -> [(Flaw, bool); 9] {
     let is_on = |name| is_on(http, server, name);
     let is_unbuffered = |one: &Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
-    let above_line = || server.block.iter().take_while(|one| !one.mentions(FOLDER));
+    let above_line = || server.block.iter().take_while(|one| !one.mentions(LINE));
 
     [
         (Flaw::NotFirst, above_line().any(|one| one.word(0) == "rewrite")),
