@@ -10,6 +10,8 @@ use crate::tools::web::servers::reading::Reading;
 /// With dotted keys, and commas in lists.
 type Pairs = Vec<(String, String)>;
 
+type AsLine = fn(&(String, String)) -> String;
+
 const OPTIONS_MAX: usize = 2_000;
 const KEY_BYTES_MAX: usize = 300;
 
@@ -97,7 +99,7 @@ impl Options {
         if missing.is_empty() {
             return Vec::new();
         }
-        let (key, line): (_, fn(&(String, String)) -> String) = match &self.source {
+        let (key, line): (_, AsLine) = match &self.source {
             Source::File(file) => {
                 let is_toml = file.extension().is_some_and(|end| end == "toml");
                 let options = if is_toml { as_toml(missing) } else { as_yaml(missing) };
