@@ -57,11 +57,13 @@ class Update:
         code, said = self.server.attempt("apply_relay", " ".join(self.reloads), self.pools_file, *self.files)
         if FOLDER in folders_of(self.files):
             self.server.call("keep_only_token", self.token)
-        lines = [f"{self.server.name}: {said.decode(errors='replace').strip()}"] if said.strip() or code else []
-        if not code:
-            for note in lines:
-                say(note)
-        return lines if code else []
+
+        line = f"{self.server.name}: {said.decode(errors='replace').strip()}"
+        if code:
+            return [line]
+        if said.strip():
+            say(line)
+        return []
 
 
 class Relay:
