@@ -21,9 +21,9 @@ REFUSE = Setup("`refuse`", refuse=True)
 GDNSD = Setup("gdnsd", failover="gdnsd")
 
 FULL_SECONDS, QUICK_SECONDS = 900, 240
-# The number of trials. picored needs many, because each removal rests on a few failed checks. Without failover,
-# the same visitors give the same result.
-RUSH_TRIALS = {NO_FAILOVER: 1, PICORED: 6, REFUSE: 6, GDNSD: 1}
+# The number of trials. picored needs several, because each removal rests on a few failed checks. Without failover,
+# the same visitors give the same result. One thread plays all visitors of a rush, and falls behind with more trials.
+RUSH_TRIALS = {NO_FAILOVER: 1, PICORED: 3, REFUSE: 3, GDNSD: 1}
 FLAKY_TRIALS = {NO_FAILOVER: 1, PICORED_HTTP: 15, GDNSD: 3}
 FLAKY_LOAD = 0.1
 # A shorter removal does not reach all caches.
