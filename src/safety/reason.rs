@@ -182,7 +182,10 @@ impl fmt::Display for Reason {
                 )
             }
             Self::Unhealthy { score } => {
-                write!(f, "self-check failed: the health score is {score}, and the limit is 4")?;
+                write!(
+                    f,
+                    "self-check failed: the other servers often do not answer this one (score {score} of 7)"
+                )?;
                 advise(f, "check this server's load and network")
             }
             Self::NoWitness { alive, voters, missing } => {
@@ -224,7 +227,7 @@ impl fmt::Display for Reason {
                 write!(f, "no quorum: {alive} of {voters} alive ({missing} missing)")?;
                 advise(f, GONE)
             }
-            Self::NewCluster { missing } => write!(f, "no quorum yet: it waits for {missing} to join"),
+            Self::NewCluster { missing } => write!(f, "no quorum yet: waiting for {missing} to join"),
             Self::NoFirstResult { node } => {
                 write!(f, "{node} has no check result yet, and nothing has been published so far")
             }
@@ -246,11 +249,20 @@ impl fmt::Display for Reason {
                 )
             }
             Self::Dropped { node } => {
-                write!(f, "the file on {node} no longer has this app, so {node} stays while it answers")?;
-                advise(f, "give all servers the new file, or remove it with `picored sync --force`")
+                write!(
+                    f,
+                    "this app is no longer in the configuration on {node}, which stays published as long as it answers"
+                )?;
+                advise(
+                    f,
+                    "install the new configuration on all servers, or remove the address with `picored sync --force`",
+                )
             }
             Self::TagsMissing { node } => {
-                write!(f, "the results of the checks on {node} do not arrive, so it stays while it answers")
+                write!(
+                    f,
+                    "the check results of {node} are not arriving, so it stays published as long as it answers"
+                )
             }
             Self::Untried { node } => {
                 write!(f, "{node} stays published while it answers, for 10 min at most")
@@ -279,11 +291,11 @@ impl fmt::Display for Reason {
                 write!(f, "{node} is published, but this node has never seen it alive and makes no changes")?;
                 advise(f, "if it is gone, run `picored sync`")
             }
-            Self::BestRank => f.write_str("no server is up, so all of the best rank are published"),
+            Self::BestRank => f.write_str("no server is up, so the least broken ones are published"),
             Self::OthersWaver { node } => {
                 write!(f, "the other servers are busy or fail some checks too: {node} is not removed yet")
             }
-            Self::QuickTurn { node } => write!(f, "{node} has a quick turn: DNS is left alone"),
+            Self::QuickTurn { node } => write!(f, "{node} is in a quick release, which does not change DNS"),
             Self::PassesAgain { node } => write!(f, "{node} passes its checks again: stays published"),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")

@@ -123,9 +123,16 @@ fn status_names_a_file_that_differs_and_no_hash_of_a_secret_is_announced() {
     assert_eq!(code(&nodes[1].run(&["reload"])), 0);
     wait_for("both to say so", SOON, || {
         nodes.iter().map(|node| node.status()["problems"].to_string()).all(|problems| {
-            ["n1", "n2", "in the handler dns (DNS_NAME", "in the app web (min_up"]
-                .iter()
-                .all(|it| problems.contains(it))
+            [
+                "n1",
+                "n2",
+                "the handler dns is configured differently",
+                "(DNS_NAME",
+                "the app web is",
+                "(min_up",
+            ]
+            .iter()
+            .all(|it| problems.contains(it))
         })
     });
 }

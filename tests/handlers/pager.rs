@@ -10,7 +10,7 @@ use crate::webhook::{outage_post, with_hook};
 fn a_grouped_message_keeps_one_incident_for_each_subject() {
     with_hook(|hook, shell| {
         let subjects = "alarm\tapp-down\tweb\tpar1\tweb: par1 is down\nclosed\tnode-failed\t\tfra1\tfra1 is back\n\
-            planned\tnode-failed\t\tnyc1\t\nover\tno-quorum\t\tosa1\tosa1 was unable to act";
+            planned\tnode-failed\t\tnyc1\t\nover\tno-quorum\t\tosa1\tosa1 was unable to make changes";
         let mut handler = hook.handler(shell, "ok/topic", "pagerduty");
         handler.env("PICORED_SUBJECTS", subjects).env("PICORED_SUMMARY", "all of it");
         assert_eq!(run(&mut handler).0, 0);
@@ -29,8 +29,8 @@ fn a_grouped_message_keeps_one_incident_for_each_subject() {
                 "trigger, critical, picored tny app web par1, picored: web: par1 is down",
                 "resolve, info, picored tny node fra1, picored: fra1 is back",
                 "resolve, info, picored tny node nyc1, picored: all of it",
-                "trigger, info, picored tny quorum osa1, picored: osa1 was unable to act",
-                "resolve, info, picored tny quorum osa1, picored: osa1 was unable to act",
+                "trigger, info, picored tny quorum osa1, picored: osa1 was unable to make changes",
+                "resolve, info, picored tny quorum osa1, picored: osa1 was unable to make changes",
             ]
         );
     });

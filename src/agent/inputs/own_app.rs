@@ -279,7 +279,7 @@ impl Agent {
             let (kind, text) = match &verdict {
                 _ if verdict == own.logged_names => continue,
                 names::Verdict::Unknown => continue,
-                names::Verdict::Fine => (EventKind::NameRecovered, "no name fails any more"),
+                names::Verdict::Fine => (EventKind::NameRecovered, "no domain fails any more"),
                 names::Verdict::Failing(why) => (EventKind::NameFailing, &**why),
             };
             let before = core::mem::replace(&mut own.logged_names, verdict.clone());

@@ -313,8 +313,7 @@ pub fn restored(now: Instant, from: &str, members: usize) -> Event {
 }
 
 pub fn state_of_another_cluster(now: Instant) -> Event {
-    let text =
-        "starting without the saved state, because it is of a cluster with other servers and another key";
+    let text = "starting without the saved state, because it belongs to a cluster with other servers and another key";
     Event::new(now, Level::Warn, LogEvent::StateForeign, text)
 }
 

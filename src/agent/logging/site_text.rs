@@ -13,8 +13,8 @@ pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
             "answering, but no server has the expected text; fix the page, or the text in the check"
         }
         SiteState::Unknown => "in an unknown state",
-        SiteState::Well => "well",
-        SiteState::Degraded => "degraded: a server fails, and others serve",
+        SiteState::Well => "healthy",
+        SiteState::Degraded => "degraded: a server is failing, but others are up",
         SiteState::Overloaded => {
             "overloaded: servers that fail some checks stay published; add capacity, or look for a fault that they \
              share, such as the database"

@@ -95,13 +95,13 @@ impl fmt::Display for Vacancy<'_> {
         match self.older {
             Some(older) => write!(
                 f,
-                "{older} has older data than {newest}, so no server takes writes. To keep the newer data, run \
+                "{older} has older data than {newest}, so no server accepts writes. To keep the newer data, run \
                  `picored promote {app}` on {newest}. To go on with the older data, run `picored promote {app} --force` \
                  on {older}"
             ),
             None => write!(
                 f,
-                "no server is the primary, so none takes writes. Run `picored promote {app}` on {newest}"
+                "no server is the primary, so none accepts writes. Run `picored promote {app}` on {newest}"
             ),
         }
     }

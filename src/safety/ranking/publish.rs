@@ -86,7 +86,7 @@ impl Ranking<'_> {
     fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(servers, self.assumed_published(servers, job));
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
-        // Case `barred`: no rule publishes a server with old data, or a standby that may take writes.
+        // Case `barred`: no rule publishes a server with old data, or a standby that may accept writes.
         let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
         let eligible: Vec<Instance>;
         let instances = if servers.iter().all(|server| is_eligible(&server)) {

@@ -71,7 +71,7 @@ pub fn run(link: &Link<'_>, occasion: Occasion, say: Say<'_>) -> Result<(), Stri
 
     let entries = Vec::from_iter(changes.iter().map(|change| change.entry));
     match entries[..] {
-        [] => say(&format!("nothing has changed on {}", link.server)),
+        [] => say(&format!("the data here is up to date with {}", link.server)),
         _ => say(&format!("copied {} from {}", entries.join(", "), link.server)),
     }
     if let Some(saved) = saved.filter(|saved| !saved.ends_with(BEFORE_REBOOT)) {

@@ -31,6 +31,7 @@ use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
 use site::Site;
+pub use site::saves_folder;
 
 /// The site's visitors come first.
 const NICE: i32 = 10;

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use super::disk;
-use super::site::Site;
+use super::site::{Site, saves_folder};
 use crate::driver::os::clock::unix_now;
 use crate::encoding::json;
 use crate::text::rfc3339;
@@ -69,12 +69,12 @@ impl Record {
 }
 
 pub fn save_folder(site: &Site<'_>, name: &str) -> PathBuf {
-    site.folder().join("saved").join(name)
+    saves_folder(site.app).join(name)
 }
 
 /// The saves with a date, the oldest first.
 pub fn saves(site: &Site<'_>) -> Vec<PathBuf> {
-    let entries = fs::read_dir(site.folder().join("saved")).into_iter().flatten().flatten();
+    let entries = fs::read_dir(saves_folder(site.app)).into_iter().flatten().flatten();
     let mut saves =
         Vec::from_iter(entries.filter(|entry| entry.file_name() != BEFORE_REBOOT).map(|entry| entry.path()));
     saves.sort();

@@ -43,7 +43,7 @@ pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&
     }
     let has_changed = key::authorize(&keys, program, &path.to_string_lossy())?;
     Ok(has_changed.then_some(match is_needed {
-        true => "added a key to root's authorized_keys, which can only read the data in \"copy\"",
+        true => "added a key to root's authorized_keys, which opens no shell, and serves only to copy the data and to promote a standby",
         false => "removed the key of the copy from root's authorized_keys",
     }))
 }

@@ -46,10 +46,19 @@ impl<'a> Site<'a> {
     }
 
     pub fn folder(&self) -> PathBuf {
-        Path::new(FOLDER).join("apps").join(self.app)
+        folder_of(self.app)
     }
 
     pub fn daemon(&self) -> Daemon<'a> {
         Daemon { socket: Path::new(&*self.config.control), app: self.app }
     }
+}
+
+fn folder_of(app: &str) -> PathBuf {
+    Path::new(FOLDER).join("apps").join(app)
+}
+
+/// Where a standby keeps the data that a copy has replaced.
+pub fn saves_folder(app: &str) -> PathBuf {
+    folder_of(app).join("saved")
 }

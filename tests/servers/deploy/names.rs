@@ -81,7 +81,7 @@ fn a_site_with_a_redirect_and_a_cname_moves_in_and_each_certificate_is_watched()
 
     edit(desk, |file| file["apps"]["web"]["untested_names"] = [BARE].into());
     deploy(desk, "");
-    wait_for_mail(par1, "no name fails");
+    wait_for_mail(par1, "no domain fails");
 }
 
 #[test]

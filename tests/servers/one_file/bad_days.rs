@@ -139,7 +139,7 @@ fn a_mistyped_address_and_a_blocked_gossip_port_are_refused() {
 
     // The first server has the typo already. A corrected folder must not be ignored.
     fra1.run(&format!("cd; {typo}; mkdir picored-setup; cp picored.json dns.env picored-setup"));
-    converse(fra1, "picored install", &[("Take it now?", "y"), ("Add it?", "n"), ("Go live?", "y")]);
+    converse(fra1, "picored install", &[("Apply it now?", "y"), ("Add it?", "n"), ("Go live?", "y")]);
 
     fra1.run(&format!("{FILTER} iif eth0 th dport 7946 drop"));
     is_refused(par1, INSTALL, "Open TCP and UDP port 7946");

@@ -119,10 +119,10 @@ fn pair(site_db: &str) -> Option<Net> {
     }
 
     init(desk, "www.example.com --primary fra1", &format!("fra1={FRA1},par1={PAR1}"));
-    assert!(deploy(desk, "").contains("WARNING: the standby par1 may take writes"));
+    assert!(deploy(desk, "").contains("WARNING: the standby par1 may accept writes"));
     assert!(!servers[1].try_run("picored doctor"));
     wait_for("the warning", || {
-        servers[0].code("picored status").1.contains("par1 may take writes").then_some(())
+        servers[0].code("picored status").1.contains("par1 may accept writes").then_some(())
     });
 
     for server in servers {

@@ -158,7 +158,7 @@ fn a_reinstalled_server_with_the_old_file_stays_a_standby() {
         world.reinstall("n1");
         world.live_for(mins(10));
         assert!(world.writes_go_to("n2") && world.node("n1").data.writes.contains(&1));
-        assert!(world.status_of("n1").contains("n2 is the primary, but the file here names n1"));
+        assert!(world.status_of("n1").contains("n2 is the primary, but the configuration here names n1"));
     });
 }
 

@@ -97,7 +97,7 @@ fn a_dead_picored_whose_site_serves_is_told_apart_and_followed_up() {
     for_seeds(6, |seed| {
         let mut world = cluster(seed, 3, grouped);
         world.crash("n2", Down::Process);
-        let serves = "web: picored on n2 does not answer, but its site still serves and stays published";
+        let serves = "web: picored on n2 does not answer, but its site is still up and stays published";
         assert_eq!(read(&mut world, 10), [serves]);
         world.set_health("n2", "web", Health::Down);
         let removed = "web: n2 is down (not reachable) and was removed; 2 of 3 servers serve";

@@ -39,7 +39,7 @@ fn a_door_stays_closed_until_the_first_passing_check_and_then_nothing_runs() {
     for_seeds(5, |seed| {
         let mut world = closed(cluster(seed, 2 + seed as usize % 3, |_| {}));
         assert_eq!(world.run_until(mins(5), |world| !is_closed(world, "n2")), None);
-        assert!(said(&mut world, "status").contains("refuses visitors by the handler refuse"));
+        assert!(said(&mut world, "status").contains("refuses visitors (handler refuse)"));
         assert!(world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("n2 refuses visitors"));
         assert!(said(&mut world, "why").contains("http 502; it refuses visitors"));
         assert!(world.count("handler-started") < 10, "renewals are not logged");

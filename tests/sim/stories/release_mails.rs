@@ -14,7 +14,7 @@ use crate::stories::readme;
 use crate::{first_seed, for_seeds, mins, number_from_environment, secs};
 
 const NO_MAIL: [&str; 0] = [];
-const FAILED: &str = "web: n2 has failed its turn (exit 3) and was removed; 2 of 3 servers serve";
+const FAILED: &str = "web: n2 failed its release or reboot (exit 3) and was removed; 2 of 3 servers serve";
 const BACK: &str = "web: n2 is back after N min and is published; all is well";
 
 /// `NODES` and `SITES` set the size.
@@ -91,7 +91,7 @@ fn a_release_that_is_taken_back_within_seconds_is_still_mailed() {
         finish(&mut world, "n2", json!({"cmd": "end-turn"}));
 
         let mails = read(&mut world, 5);
-        assert!(mails.concat().contains("failed its turn (exit 3)"), "{mails:?}");
+        assert!(mails.concat().contains("failed its release or reboot (exit 3)"), "{mails:?}");
         mailbox::judge(&world);
     });
 }
@@ -105,7 +105,9 @@ fn the_mail_about_a_site_that_is_down_names_a_server_that_a_failed_turn_keeps_ou
     world.run_for(mins(3));
 
     let alarm = world.outside.mails.iter().find(|mail| mail.told.summary.starts_with("SITE DOWN"));
-    let is_named = alarm.is_some_and(|mail| mail.told.text.contains("n2 stays out after its failed turn"));
+    let is_named = alarm.is_some_and(|mail| {
+        mail.told.text.contains("n2 is still out of DNS, because its release or reboot failed")
+    });
     assert!(is_named, "{}", mailbox::list(&world.outside.mails));
 }
 
@@ -124,7 +126,10 @@ fn a_failed_turn_of_many_sites_is_one_mail() {
     let mut world = cluster(first_seed(), 3, sites);
     fail_turn(&mut world, "n2");
     let mails = read(&mut world, 5);
-    assert!(mails.len() == 1 && mails[0].contains("more: n2 has failed its turn (exit 3)"), "{mails:?}");
+    assert!(
+        mails.len() == 1 && mails[0].contains("more: n2 failed its release or reboot (exit 3)"),
+        "{mails:?}"
+    );
 }
 
 #[test]
@@ -152,8 +157,7 @@ fn checks_that_fail_after_the_reboot_raise_an_alarm() {
         drain(&mut world, "n2", mins(1));
         world.set_health("n2", "web", Health::Wrong);
         reboot(&mut world, "n2");
-        let alarm =
-            "web: n2 has failed its turn (its checks do not pass) and was removed; 2 of 3 servers serve";
+        let alarm = "web: n2 failed its release or reboot (its checks do not pass) and was removed; 2 of 3 servers serve";
         assert_eq!(read(&mut world, 11), [alarm]);
         assert_eq!(read(&mut world, 20), NO_MAIL);
 

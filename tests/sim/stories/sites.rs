@@ -132,7 +132,7 @@ fn a_server_whose_long_tags_do_not_arrive_is_unknown_and_stays() {
         let members = world.ask(0, r#"{"cmd":"members"}"#);
         assert_eq!(members["members"][2]["tags"][format!("a.{site}")], "unknown", "{members}");
         let summary = world.ask(0, r#"{"cmd":"status"}"#)["summary"].to_string();
-        assert!(summary.contains("WARNING") && summary.contains("states of the apps on n3"), "{summary}");
+        assert!(summary.contains("WARNING") && summary.contains("check results of n3"), "{summary}");
         assert!(
             world.outside.starts_since(since).all(|start| start.told.addrs.len() == 3),
             "{}",

@@ -170,14 +170,38 @@ fn a_former_primary_that_returns_with_its_old_file_stands_by() {
 }
 
 #[test]
+fn a_subject_about_a_standby_that_is_back_is_not_cut_off() {
+    for_seeds(3, |seed| {
+        let mut world = at_rest(World::new(seed).nodes(2).with(|settings| {
+            *settings = readme::settings(false);
+            settings.hands_over = true;
+            settings.backup = read_only("n1");
+            settings.dns_name = "my-little-shop.example";
+        }));
+        world.crash("n2", Down::Machine);
+        world.run_for(mins(5));
+        world.start("n2");
+        world.run_for(mins(5));
+
+        let subject = subjects(&world).pop().expect("a mail");
+        assert!(subject.starts_with("my-little-shop.example: n2 is back"), "{subject}");
+        assert!(subject.ends_with(" min; all is well"), "{subject}");
+    });
+}
+
+#[test]
 fn a_standby_without_the_proof_is_an_alarm_until_it_has_one() {
     for_seeds(3, |seed| {
         let mut world = pair(seed, read_only("n1"));
         world.node_mut("n2").has_broken_line = true;
         world.run_for(mins(13));
-        assert!(status(&mut world, "n1").contains("the standby n2 may take writes"));
+        assert!(status(&mut world, "n1").contains("the standby n2 may accept writes"));
         assert!(
-            world.outside.mails.iter().any(|mail| mail.told.text.contains("the standby n2 may take writes"))
+            world
+                .outside
+                .mails
+                .iter()
+                .any(|mail| mail.told.text.contains("the standby n2 may accept writes"))
         );
 
         world.node_mut("n2").has_broken_line = false;

@@ -267,7 +267,7 @@ impl fmt::Display for Problem<'_> {
             }
             Self::StandIn { app, standby } => write!(f, "{app}: {standby}"),
             Self::Writable { app, node } => {
-                write!(f, "{app}: the standby {node} may take writes; run `picored doctor` there")
+                write!(f, "{app}: the standby {node} may accept writes; run `picored doctor` there")
             }
             Self::Vacancy { app, vacancy } => write!(f, "{app}: {vacancy}"),
             Self::Stage { app, node, stage } => match stage.bar() {
@@ -276,17 +276,16 @@ impl fmt::Display for Problem<'_> {
                 }
                 None => write!(
                     f,
-                    "{app}: {node} has booted, and takes no writes until it has heard its standbys; if they are dead, \
-                     that ends within five minutes"
+                    "{app}: {node} has rebooted, and refuses writes until it hears from its standbys, for five minutes at most"
                 ),
             },
             Self::CopyFailure { app, node, cause } => {
-                write!(f, "{app}: the copy of the data to {node} keeps failing: {}", visible(cause))
+                write!(f, "{app}: copying the data to {node} keeps failing: {}", visible(cause))
             }
             Self::OtherPrimary { app, named, primary } => write!(
                 f,
-                "{app}: {primary} is the primary, but the file here names {named}; correct \"prefer\", or run \
-                 `picored promote {app}` on {named}"
+                "{app}: {primary} is the primary, but the configuration here names {named}. To keep {primary}, name \
+                 it in \"prefer\" on all servers. To move to {named}, run `picored promote {app}` there"
             ),
             Self::Newcomer { node } => write!(
                 f,
@@ -330,7 +329,7 @@ impl fmt::Display for Problem<'_> {
             }
             Self::StatesUnknown { node, port } => write!(
                 f,
-                "this node cannot learn the states of the apps on {node}, so it would miss their failure; open TCP \
+                "this node does not receive the check results of {node}, so it would miss a failure there; open TCP \
                  port {port} between the servers (see `picored ping`)"
             ),
             Self::NotJoined(entries) => not_joined(f, entries),
@@ -367,7 +366,7 @@ impl fmt::Display for Problem<'_> {
             Self::Handler(handler, fault) => of_handler(f, handler, *fault),
             Self::DoorClosed { node, handler } => write!(
                 f,
-                "{} refuses visitors by the handler {handler}, so they go to the other servers",
+                "{} refuses visitors (handler {handler}), so they go to the other servers",
                 node.unwrap_or("this server")
             ),
             Self::Certificate { app, nodes, left } => write!(
@@ -397,7 +396,7 @@ impl fmt::Display for Problem<'_> {
                     }
                 };
                 let nodes = first_few(nodes.iter().map(ToString::to_string).collect(), ", ");
-                write!(f, "the file on {nodes} differs from that on {other} in the {kind} {name} ({what})")
+                write!(f, "the {kind} {name} is configured differently on {nodes} than on {other} ({what})")
             }
             Self::NoSuchServer { key, name } => write!(
                 f,
@@ -426,13 +425,13 @@ impl fmt::Display for Mismatch<'_> {
 }
 
 pub fn untried_text(cause: Option<&str>) -> String {
-    format!("cannot start its checks: {}", visible(cause.unwrap_or("it lacks processes or memory")))
+    format!("cannot start its checks: {}", visible(cause.unwrap_or("it is out of processes or memory")))
 }
 
 fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Result {
     let why = |entry: &JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
     let why = first_few(entries.iter().filter_map(why).collect(), "; ");
-    f.write_str("some servers in the file have not been reached since the start")?;
+    f.write_str("some configured servers have not been reached since picored started")?;
     if why.is_empty() { Ok(()) } else { write!(f, " ({why})") }
 }
 
@@ -463,7 +462,7 @@ fn of_handler(f: &mut fmt::Formatter<'_>, handler: &control::Handler, fault: Han
         HandlerFault::GaveUp => {
             write!(f, " gave up here: {exit}; fix the cause (`picored status -v`), then run `picored reload`")
         }
-        HandlerFault::Failing => write!(f, " failed {times} times in a row: {exit}; it is still retried"),
+        HandlerFault::Failing => write!(f, " failed {times} times in a row: {exit}; picored keeps retrying"),
         HandlerFault::Postponed => optional(f, " is ", handler.waits.as_deref()),
         HandlerFault::Stuck => f.write_str(" is stuck and cannot be killed"),
         HandlerFault::Failed if times == 1 => write!(f, " failed once: {exit}"),

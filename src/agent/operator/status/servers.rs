@@ -62,7 +62,7 @@ impl<'a> View<'a> {
         match Tag::of(member, &tag::key(name, Some(app))).map(|tag| tag.state) {
             None => Some(format!("it has no handler {name} for {app}")),
             Some(Availability::Paused) => Some(format!("its last runs of {name} failed")),
-            Some(Availability::Unable) => Some(format!("it waits, or {name} gave up there")),
+            Some(Availability::Unable) => Some(format!("it may not make changes, or {name} gave up there")),
             Some(Availability::Idle | Availability::Running) => None,
         }
     }

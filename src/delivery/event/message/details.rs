@@ -12,12 +12,11 @@ use crate::delivery::inputs::server_status::copy_age;
 use crate::delivery::inputs::world::AppDecision;
 use crate::text::{alike, duration, rfc3339, visible};
 
-const OVERLOAD_ADVICE: &str =
-    "Too few servers are well, from load or a fault, so picored keeps all that still answer.";
+const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a fault, so picored keeps every server that still answers.";
 const MISSING_TEXT_ADVICE: &str = "Look at the page. If it is fine, correct the check on all servers. Until a server has \
-    the text again, picored fails over by the status code alone.";
+    the text again, picored only checks the status code.";
 const FAILED_TURN_ADVICE: &str =
-    "Repair the cause and repeat the command, or run `picored maint off` on that server.";
+    "Fix the cause and repeat the command, or run `picored maint off` on that server.";
 
 impl Message<'_> {
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
@@ -80,7 +79,7 @@ impl Message<'_> {
         let mut failed = self.outages.iter().filter(|alarm| alarm.is_failed_turn());
         let alarm = failed.find(|alarm| is_down(alarm.app_name()) && is_running(&alarm.node))?;
         Some(format!(
-            "{} stays out after its failed turn. If its copy works, `picored maint off` there brings the site back.",
+            "{} is still out of DNS, because its release or reboot failed. If the site works there, run `picored maint off` on it.",
             visible(&alarm.node)
         ))
     }

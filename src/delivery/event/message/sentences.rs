@@ -39,7 +39,7 @@ impl Message<'_> {
 
         if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
             let after = duration_phrase("after", self.outage_secs(event));
-            let text = format!("{} reaches {} again{after}", self.world.node, event.node);
+            let text = format!("{} can reach {} again{after}", self.world.node, event.node);
             alike::add(groups, &text, "", &text);
             return;
         }
@@ -69,7 +69,7 @@ impl Message<'_> {
 
             let stays =
                 if detail == Detail::All && !server.is_removed() { " and stays published" } else { "" };
-            return format!("picored on {} does not answer, but its site still serves{stays}", event.node);
+            return format!("picored on {} does not answer, but its site is still up{stays}", event.node);
         }
         self.state(event, detail) + &dns_outcome(event, server, detail)
     }
@@ -101,12 +101,12 @@ impl Message<'_> {
             EventKind::AppMaint => {
                 format!("{node} {is} in maintenance{so_far}{}", maintenance_reason(&cause, detail))
             }
-            EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned{because}"),
+            EventKind::NodeFailed if event.is_planned() => format!("{node} is down as planned{because}"),
             EventKind::NodeFailed if self.world.lacks_quorum() => {
                 format!("{node} {is} unreachable from {}{so_far}", self.world.node)
             }
             EventKind::AppDown if event.is_failed_turn() && !event.is_reminder() => {
-                format!("{node} has failed its turn{because}")
+                format!("{node} failed its release or reboot{because}")
             }
             EventKind::AppDown | EventKind::NodeFailed => {
                 format!(
@@ -117,18 +117,18 @@ impl Message<'_> {
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
             EventKind::DiskFailing => format!("{node} cannot write to its disk{so_far}{because}"),
-            EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
+            EventKind::NoQuorum => format!("{node} {is} unable to make changes{so_far}{because}"),
             EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far}{because}"),
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
             EventKind::CertificateExpiring => self.expiry(event, detail),
             EventKind::CopyDiffers | EventKind::SetupDiffers => event.why().into(),
             EventKind::HandOverFailing => format!("the hand-over on {node} {is} broken{so_far}{because}"),
             EventKind::RenewalFailing => format!("certificates would fail to renew on {node}{because}"),
-            EventKind::StandbyWritable => format!("the standby {node} may take writes{because}"),
+            EventKind::StandbyWritable => format!("the standby {node} may accept writes{because}"),
             EventKind::DataCopyFailing => {
-                format!("the copy of the data to {node} {is} failing{so_far}{because}")
+                format!("copying the data to {node} {is} failing{so_far}{because}")
             }
-            EventKind::PrimaryFailing => "no server takes writes until you promote one".into(),
+            EventKind::PrimaryFailing => "no server accepts writes until you promote one".into(),
             EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
             }
@@ -141,22 +141,24 @@ impl Message<'_> {
                 format!("{node} is back{after} as planned{because}")
             }
 
-            _ if self.unreported_alarm(event).is_some() => self.past_state(event, detail) + ", is fine again",
+            _ if self.unreported_alarm(event).is_some() => {
+                self.past_state(event, detail) + ", but is fine again"
+            }
             EventKind::AppUp | EventKind::NodeJoined => format!("{node} is back{after}"),
             EventKind::AppReachable => format!("{node} is reachable again{after}"),
             EventKind::PacketLossOver => format!("{node} no longer loses packets{after}"),
             EventKind::DiskRecovered => format!("{node} can write to its disk again{after}"),
             EventKind::Quorum => format!("{node} has a quorum again{after}"),
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
-            EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
+            EventKind::WitnessRecovered => format!("{node} can reach the witnesses again{after}"),
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
-            EventKind::HandOverRecovered => format!("hand-over alarm ends on {node}"),
-            EventKind::StandbyRecovered => format!("standby alarm ends on {node}"),
-            EventKind::DataCopyRecovered => format!("the copy of the data to {node} no longer fails{after}"),
+            EventKind::HandOverRecovered => format!("the hand-over alarm on {node} is over"),
+            EventKind::StandbyRecovered => format!("the standby alarm on {node} is over"),
+            EventKind::DataCopyRecovered => format!("copying the data to {node} no longer fails{after}"),
             EventKind::PrimaryRecovered => format!("{node} no longer waits for a promotion{after}"),
             EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
             EventKind::RenewalRecovered => format!("certificates can renew on {node} again{after}"),
-            EventKind::NameRecovered => format!("no name fails on {node}{after}"),
+            EventKind::NameRecovered => format!("no domain fails on {node} any more{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
             // `sites.rs` words these.
@@ -174,14 +176,18 @@ impl Message<'_> {
     /// Such as `par1 was down for 3 min (HTTP 502)`.
     fn past_state(&self, event: &Occurrence, detail: Detail) -> String {
         if self.unreported_alarm(event).unwrap_or(event).is_failed_turn() {
-            return format!("{} failed its turn{}", event.node, detail.aside(&short_cause(event)));
+            return format!(
+                "{} failed its release or reboot{}",
+                event.node,
+                detail.aside(&short_cause(event))
+            );
         }
 
         let state = match event.kind.topic() {
             _ if event.is_planned() => "was in maintenance",
             EventKind::AppDown | EventKind::NodeFailed => "was down",
             EventKind::AppUnreachable => "was unreachable",
-            EventKind::NoQuorum => "was unable to act",
+            EventKind::NoQuorum => "was unable to make changes",
             EventKind::PacketLoss => "had heavy packet loss",
             EventKind::DiskFailing => "could not write to its disk",
             _ => "had a fault",
@@ -270,10 +276,10 @@ fn addition(server: &Server<'_>, detail: Detail) -> String {
         return format!(" but is NOT PUBLISHED yet{}", obstacle(server, detail));
     }
     if verdict == Verdict::Mismatch {
-        return ", but lacks the text".into();
+        return ", but lacks the expected text".into();
     }
-    if server.is_backup() {
-        return " and stands by".into();
+    if server.is_backup() && detail != Detail::Least {
+        return " and is on standby".into();
     }
     if detail != Detail::All {
         return String::new();

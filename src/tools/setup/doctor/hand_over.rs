@@ -38,7 +38,7 @@ pub fn test(report: &mut Report, path: &Path, config: &Config) {
         match &proof.writes {
             Some(Writes::Refused) => report.ok("this server is read-only, and has refused a test write"),
             Some(Writes::Unproven(why)) => {
-                report.fail(&format!("this standby may take writes: {why}"), STANDBY_ADVICE)
+                report.fail(&format!("this standby may accept writes: {why}"), STANDBY_ADVICE)
             }
             Some(Writes::Taken) | None => {}
         }
@@ -78,7 +78,7 @@ fn unprepared_standbys(report: &mut Report, config: &Config, plan: Option<&Plan>
         if !is_prepared && app.policy.named_primary() != Some(&config.agent.membership.node) {
             report.begin(Test::HandOver, &app.check.name);
             report.fail(
-                "this standby may take writes: /etc/picored-web does not know that it is one",
+                "this standby may accept writes: /etc/picored-web does not know that it is one",
                 STANDBY_ADVICE,
             );
         }

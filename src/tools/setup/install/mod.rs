@@ -85,9 +85,5 @@ fn remove(removal: &Removal, sources: Sources) -> Result<(), String> {
 }
 
 fn require_root() -> Result<(), String> {
-    if geteuid().is_root() {
-        Ok(())
-    } else {
-        Err("only root can do that; put sudo before the command".into())
-    }
+    if geteuid().is_root() { Ok(()) } else { Err("only root can do that; run the command with sudo".into()) }
 }

@@ -88,7 +88,7 @@ pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     let (Ok(lines) | Err(lines)) = retry(SHORT_PATIENCE, || {
         let outlook = verify::dns(expected);
         let late =
-            Vec::from_iter(outlook.faults.iter().map(|fault| format!("{fault}. It has not followed yet.")));
+            Vec::from_iter(outlook.faults.iter().map(|fault| format!("{fault}. DNS has not changed yet.")));
         if late.is_empty() { Ok(outlook.answers) } else { Err(late) }
     });
     say(&lines.join("\n"));

@@ -64,7 +64,7 @@ pub fn run(server: &mut Server) -> Result<String, String> {
 
     setup_folder::write(&interview.files()?)?;
     say(&format!(
-        "\nYour answers are in the folder {}. It has secrets. Delete it once all servers run, or to be asked again.",
+        "\nYour answers are in the folder {}. It has secrets. Delete it once all servers are running. If you delete it now, install asks again.",
         setup_folder::FOLDER
     ));
     Ok(interview.options.nodes.swap_remove(0).name)

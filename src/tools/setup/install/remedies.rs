@@ -38,7 +38,7 @@ impl Remedies {
             self.trust(outcome)
         } else if tls.is_some_and(|tls| tls.client_cert.is_none()) && names("client_cert") {
             say(&format!("  note  {}", outcome.text()));
-            self.add_file("client_cert", "File with a client certificate and its key, or none")
+            self.add_file("client_cert", "Path to a client certificate and its key, or \"none\"")
         } else if status == Some(401) && !self.headers.contains_key("Authorization") {
             self.log_in()
         } else if tls.is_none() && matches!(status, Some(300..400)) && !self.headers.contains_key(FORWARDED) {
@@ -50,12 +50,12 @@ impl Remedies {
 
     fn trust(&mut self, outcome: &Outcome) -> Result<bool, String> {
         say(&format!("  note  {}", outcome.text()));
-        if self.add_file("ca_file", "File with the CA's certificate, or none")? {
+        if self.add_file("ca_file", "Path to the certificate of the CA, or \"none\"")? {
             return Ok(true);
         }
 
         say(
-            "Without it, failover and alerts work. But picored cannot warn of an expiry, or hand visitors over.",
+            "Failover and alerts work without a valid certificate, but picored cannot warn you before it expires, or hand visitors over.",
         );
         let accepts = terminal::confirm("Accept any certificate?").is_ok();
         self.settings.extend(accepts.then(|| ("any_certificate", "true".into())));
@@ -81,7 +81,7 @@ impl Remedies {
 
     fn log_in(&mut self) -> Result<bool, String> {
         say("  note  the page asks for a login");
-        let login = ask_secret("Login as USER:PASSWORD, or nothing")?;
+        let login = ask_secret("Login as USER:PASSWORD, or Enter for none")?;
         if !login.is_empty() {
             self.headers
                 .insert("Authorization".into(), format!("Basic {}", base64::encode(login.as_bytes())).into());

@@ -15,6 +15,7 @@ use super::web::WebUpdate;
 use super::{include, outcome, setup_folder};
 use crate::text::alike;
 use crate::tools::copy::readiness::awaits_first_copy;
+use crate::tools::copy::saves_folder;
 use crate::tools::setup::doctor::Test;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
@@ -229,7 +230,10 @@ impl<'a> Install<'a> {
         for app in &self.wanted.config.agent.apps {
             if awaits_first_copy(&self.wanted.config, &app.check.name) {
                 let data = app.policy.copied().join(", ");
-                steps.push(format!("replace {data} here with the primary's, and save what that replaces"));
+                let saves = saves_folder(&app.check.name).display().to_string();
+                steps.push(format!(
+                    "replace {data} here with the primary's, and keep the old data in {saves}"
+                ));
             }
         }
         steps.extend(self.server.facts.status.is_some().then(|| "reload picored".into()));
@@ -448,7 +452,7 @@ fn find_file(options: &Options) -> Result<Option<PathBuf>, String> {
     }
     if setup_folder::exists()? {
         say(&format!(
-            "The folder {} has your answers and secrets. Delete it here once all servers run.",
+            "The folder {} has your answers and secrets. Delete it here once all servers are running.",
             setup_folder::FOLDER
         ));
         setup_folder::protect();
@@ -456,7 +460,8 @@ fn find_file(options: &Options) -> Result<Option<PathBuf>, String> {
     }
     if !terminal::exists() {
         return Err(
-            "there is no file to install, and no terminal to ask at. Use `ssh -t`, or name a file".into()
+            "there is no file to install, and no terminal for the questions. Use `ssh -t`, or name a file"
+                .into(),
         );
     }
     Ok(None)
@@ -468,8 +473,8 @@ fn prefers_setup_folder(options: &Options) -> bool {
         return false;
     }
     say(&format!(
-        "The folder {0} is newer than {CONFIG}. `picored install {0}` takes it.",
+        "The folder {0} is newer than {CONFIG}. To apply it, run `picored install {0}`.",
         setup_folder::FOLDER
     ));
-    !options.is_confirmed && terminal::exists() && terminal::confirm("Take it now?").is_ok()
+    !options.is_confirmed && terminal::exists() && terminal::confirm("Apply it now?").is_ok()
 }

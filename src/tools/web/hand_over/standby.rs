@@ -24,7 +24,7 @@ impl Writes {
                 .into(),
             Self::Refused => format!("The standby {node} refuses writes."),
             Self::Unproven(why) => {
-                format!("WARNING: the standby {node} may take writes, so it stays out of DNS: {why}.")
+                format!("WARNING: the standby {node} may accept writes, so it stays out of DNS: {why}.")
             }
         }
     }
