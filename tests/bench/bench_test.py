@@ -110,7 +110,7 @@ def tables() -> None:
 
 def targets() -> None:
     def verdicts(cpu: float, kib: int) -> list[bool]:
-        found = {"picored": {"cpu": cpu, "between": kib}, "memberlist": {"cpu": 70.0}}
+        found = {"picored": {"cpu": cpu, "between": kib}, "memberlist": {"cpu": 105.0}}
         return ["MISSED" not in line for line in readme_costs.targets(found).splitlines()]
 
     same("at the limits", verdicts(70.0, 4882), [True, True])

@@ -9,7 +9,6 @@ import re
 import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
 
 import costs
 import origin
@@ -18,24 +17,35 @@ import peers
 import record
 import services
 import wire
-from readme_servers import BUNDLE, SERVERS, Site
+from readme_servers import BUNDLE, Pair, Site, Trio, TrioWithScript
 
 NAME, BLOCK = "readme", "as the README sets it up"
 PEAK_BYTES_MAX = 5_000_000
+# Of memberlist's CPU time.
+CPU_SHARE_MAX = 2 / 3
+# The DNS handler and the tests of the hand-over run once in this time.
+IDLE_SECS = 600
+PEERS = 3
 # Two checks on each server fall into this time.
 WATCH_SECS = 21
 # The first checks and the safety rules take about half a minute.
 START_SECS_MAX = 90
 # The handlers' daily dry runs first come within 15 s of the start. They and the gossip about the start must be over.
 REST_SECS = 25
-TITLES = {"picored": "picored", "script": "picored with `checks/https`", "memberlist": "memberlist", "serf": "Serf"}
+TITLES = {
+    "picored": "The README's pair",
+    "trio": "Three servers with `nsupdate`",
+    "script": "The same with `checks/https`",
+    "memberlist": "memberlist",
+    "serf": "Serf",
+}
+SITES: dict[str, type[Site]] = {"picored": Pair, "trio": Trio, "script": TrioWithScript}
 # (key, label, decimal places), in table order.
 ROWS = [
     ("cpu", "**CPU time, ms per minute**", 1),
     ("cpu_daemon", "of that, the daemon", 1),
-    ("cpu_children", "of that, checks and other children", 1),
+    ("cpu_children", "of that, checks, handlers and other children", 1),
     ("cpu_cron", "of that, the cron line", 1),
-    ("cpu_resync", "of that, its share of the DNS handler's regular runs", 1),
     ("between", "**Peak resident memory between runs of handlers, KiB**", 0),
     ("between_each", "the same, if a page that they share counts once for each process", 0),
     ("daemon", "the daemon at its own peak", 0),
@@ -74,7 +84,7 @@ class WanSerf(peers.Serf):
 
 
 def missing(picored: peers.Picored) -> list[str]:
-    programs = ("nginx", "named", "nsupdate", "dig", "openssl", "curl", "nsenter")
+    programs = ("nginx", "cron", "named", "nsupdate", "dig", "openssl", "curl", "nsenter")
     files = [BUNDLE, pathlib.Path(picored.program or "picored")]
     files.append(files[1].with_name(files[1].name.replace("picored", "picored-https")))
     absent = [program for program in programs if not shutil.which(program, path=services.PATH)]
@@ -99,7 +109,7 @@ def start_peers(
         # Serf says that it starts before it listens.
         if not net.reaches(1, node.place, peers.PORT):
             raise TimeoutError(f"{kind.title} does not start: {' / '.join(node.log[-3:])}")
-    expect(f"{kind.title}: they know each other", lambda: all(node.alive() == SERVERS for node in nodes))
+    expect(f"{kind.title}: they know each other", lambda: all(node.alive() == PEERS for node in nodes))
     return nodes
 
 
@@ -116,8 +126,9 @@ def idle(sites: Mapping[str, Site], groups: Mapping[str, costs.Group], seconds: 
     before, began = counters(), time.monotonic()
     time.sleep(seconds)
     after, minutes = counters(), (time.monotonic() - began) / 60
+    sizes = {name: sites[name].size if name in sites else PEERS for name in groups}
     return {
-        name: {key: (value - before[name][key]) / minutes / SERVERS for key, value in now.items()}
+        name: {key: (value - before[name][key]) / minutes / sizes[name] for key, value in now.items()}
         for name, now in after.items()
     }
 
@@ -139,14 +150,11 @@ def cpu_of(site: Site, action: Callable[[Site], None]) -> float:
     return sorted(samples)[1]
 
 
-def add_occasional(own: dict[str, float], site: Site, settings: Mapping[str, Any]) -> None:
-    """Adds what happens once a minute or less often."""
-    resync_minutes = int(settings["handlers"]["dns"]["resync"].removesuffix("m"))
+def add_single_runs(own: dict[str, float], site: Site) -> None:
     own["cpu_children"] = own["cpu"] - own["cpu_daemon"]
-    own["cpu_cron"] = cpu_of(site, Site.cron) / SERVERS
+    own["cpu_cron"] = cpu_of(site, Site.cron) / site.size
+    own["cpu"] += own["cpu_cron"]
     own["cpu_handler"] = cpu_of(site, sync)
-    own["cpu_resync"] = own["cpu_handler"] / resync_minutes / SERVERS
-    own["cpu"] += own["cpu_cron"] + own["cpu_resync"]
 
 
 def add_peaks(figures: Figures, sites: Mapping[str, Site]) -> None:
@@ -172,36 +180,37 @@ def measure(folder: pathlib.Path, listener: peers.Listener, seconds: float) -> t
     kinds = [kind for kind in (memberlist, WanSerf(origin.ROOT)) if not kind.missing()]
     with contextlib.ExitStack() as stack:
         groups, sites, nodes = {}, {}, {}
-        for name in ["picored", "script", *(kind.name for kind in kinds)]:
+        for name in [*SITES, *(kind.name for kind in kinds)]:
             (folder / name).mkdir(parents=True)
             groups[name] = stack.enter_context(contextlib.closing(costs.Group(folder / name / "cgroup")))
-        for number, name in enumerate(("picored", "script"), 21):
-            sites[name] = Site(folder / name, number, picored.program, groups[name], script=name == "script")
+        for number, (name, kind_of_site) in enumerate(SITES.items(), 21):
+            sites[name] = kind_of_site(folder / name, number, picored.program, groups[name])
             stack.callback(sites[name].close)
             sites[name].cron()
         settings = sites["picored"].settings()
         memberlist.timing = [f"-{key}={settings[key]}" for key in TIMING]
-        for number, kind in enumerate(kinds, 23):
-            net = stack.enter_context(contextlib.closing(wire.Wire(number, SERVERS)))
+        for number, kind in enumerate(kinds, 21 + len(SITES)):
+            net = stack.enter_context(contextlib.closing(wire.Wire(number, PEERS)))
             nodes[kind.name] = start_peers(kind, net, folder / kind.name, groups[kind.name], listener)
 
-        def all_is_well() -> bool:
-            return all(site.is_published() and all(s.is_well() for s in site.servers) for site in sites.values())
-
-        expect("all servers are in DNS", all_is_well)
+        expect("all servers are in DNS", lambda: all(site.is_healthy() for site in sites.values()))
+        pair = sites["picored"]
+        assert isinstance(pair, Pair)
+        pair.turn_hand_over_on()
+        expect("the hand-over is on", pair.hands_over)
         time.sleep(REST_SECS)
         logs = [[server.logged() for server in site.servers] for site in sites.values()]
         figures = idle(sites, groups, seconds)
         for site, old in zip(sites.values(), logs, strict=True):
             new = "".join(server.logged()[len(text) :] for server, text in zip(site.servers, old, strict=True))
-            if found := re.search(r".* (WARN|ERROR) .*|.*event=handler-done.*", new):
+            if found := re.search(r".* (WARN|ERROR) .*", new):
                 raise OSError(f"picored was not idle: {found[0]}")
         for name, cluster in nodes.items():
-            if any(node.has_ended() or node.alive() < SERVERS for node in cluster):
+            if any(node.has_ended() or node.alive() < PEERS for node in cluster):
                 raise OSError(f"a node of {TITLES[name]} has failed")
             figures[name]["between"] = max(costs.peak_kib(node.pid) for node in cluster)
         for name, site in sites.items():
-            add_occasional(figures[name], site, settings)
+            add_single_runs(figures[name], site)
         add_peaks(figures, sites)
     return figures, [f"{kind.title} {kind.version()}" for kind in kinds]
 
@@ -216,15 +225,17 @@ def table(figures: Figures) -> str:
 
 def targets(figures: Figures) -> str:
     cpu, peak_bytes = figures["picored"]["cpu"], figures["picored"]["between"] * 1024
-    limit = figures.get("memberlist", {}).get("cpu")
+    peer_cpu = figures.get("memberlist", {}).get("cpu")
 
     def verdict(met: bool) -> str:
         return "met" if met else "MISSED"
 
-    about_cpu = "not known" if limit is None else f"{verdict(cpu <= limit)}, {cpu:.1f} against {limit:.1f} ms a minute"
+    about_cpu = "not known"
+    if peer_cpu is not None:
+        about_cpu = f"{verdict(cpu <= CPU_SHARE_MAX * peer_cpu)}, {cpu / peer_cpu:.2f} times"
     return (
-        f"- Target, at most memberlist's CPU time: {about_cpu}.\n"
-        f"- Target, at most {PEAK_BYTES_MAX / 1e6:.0f} MB between runs of handlers: "
+        f"- Target for the pair, at most two thirds of memberlist's CPU time: {about_cpu}.\n"
+        f"- Target for the pair, at most {PEAK_BYTES_MAX / 1e6:.0f} MB between runs of handlers: "
         f"{verdict(peak_bytes <= PEAK_BYTES_MAX)}, {peak_bytes / 1e6:.2f} MB."
     )
 
