@@ -159,14 +159,20 @@ def recording() -> None:
         record.put(record.page(f"{folder}/README.md"), "a", "0")
         same("README.md stands for the page", page.read_text(), form.format(0, 0))
         record.put(page, "a", "1", complete=False)
+        same("an incomplete run changes nothing", page.read_text(), form.format(0, 0))
+
+        other = pathlib.Path(folder, "other.md")
+        record.put(other, "c", "1")
+        same("a new block is added", other.read_text(), "\n<!-- c -->\n1\n<!-- /c -->\n")
+        other.write_text("<!-- c -->\ntext\n")
         with contextlib.suppress(SystemExit):
-            record.put(page, "c", "1")
-            problems.append("a block without markers is accepted")
-        same("refused writes change nothing", page.read_text(), form.format(0, 0))
+            record.put(other, "c", "1")
+            problems.append("a block without an end is accepted")
+        same("a refused write changes nothing", other.read_text(), "<!-- c -->\ntext\n")
 
         def try_to_lock(_old: str) -> str:
-            with page.open() as other, contextlib.suppress(BlockingIOError):
-                fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            with page.open() as reader, contextlib.suppress(BlockingIOError):
+                fcntl.flock(reader, fcntl.LOCK_SH | fcntl.LOCK_NB)
                 return "unlocked"
             return "locked"
 

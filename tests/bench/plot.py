@@ -1,4 +1,4 @@
-"""Draws SVG line charts over the number of members, for tests/FIGURES.md."""
+"""Draws SVG line charts over the number of members, for scripts/dev/scale."""
 
 import math
 import pathlib

@@ -63,15 +63,20 @@ def busy_ticks() -> int:
 
 
 def update(path: pathlib.Path, block: str, change: Callable[[str], str]) -> None:
-    """Replaces the text of a block with `change(old text)`."""
+    """Replaces the text of a block with `change(old text)`. A block that the page lacks is added at its end."""
     begin, end = f"<!-- {block} -->", f"<!-- /{block} -->"
     try:
+        path.touch()
         with path.open("r+", encoding="utf-8") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
-            before, _, rest = file.read().partition(begin)
+            text = file.read()
+            if begin not in text and end not in text:
+                text += f"\n{begin}\n{end}\n"
+
+            before, _, rest = text.partition(begin)
             old, found, after = rest.partition(end)
             if not found:
-                sys.exit(f"figures: {path} lacks the markers {begin} and {end}")
+                sys.exit(f"figures: {path} needs both markers, first {begin} and then {end}")
             text = f"{before}{begin}\n{change(old.strip())}\n{end}{after}"
             file.seek(0)
             file.write(text)

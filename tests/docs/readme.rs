@@ -81,15 +81,10 @@ fn every_link_leads_to_a_file_and_a_heading() {
     }
 }
 
-/// Runs the self-test of `scripts/dev/bench`. It checks that the comparison in FIGURES.md has the script's format, and
-/// that its ratios match its figures.
 #[test]
-fn the_comparison_table_is_what_the_bench_writes() {
+fn the_benchmark_passes_its_self_test() {
     let home = env!("CARGO_MANIFEST_DIR");
-    let done = Command::new("python3")
-        .args(["scripts/dev/bench", "--self-test", "tests/FIGURES.md"])
-        .current_dir(home)
-        .output();
+    let done = Command::new("python3").args(["scripts/dev/bench", "--self-test"]).current_dir(home).output();
     let Ok(done) = done else { return skip("python3 is not installed; scripts/dev/setup does it") };
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }

@@ -1,4 +1,4 @@
-//! Large groups of unsteady servers, of which three are published. `tests/FIGURES.md` has the commands for the full sizes.
+//! Large groups of unsteady servers, of which three are published. `tests/README.md` has the commands for the full sizes.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! time (4.1).
 //!
 //! `SIZES=10,100,1000,10000 cargo test --profile sim --test sim scale -- --nocapture` prints the table of
-//! tests/FIGURES.md.
+//! `make scale`.
 
 use std::time::Duration;
 
