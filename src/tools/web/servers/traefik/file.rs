@@ -35,16 +35,24 @@ struct Wanted<'a> {
     revision: String,
 }
 
+#[derive(PartialEq)]
+enum Access {
+    /// It takes no lock. While Traefik rejects the file, the daemon's writers hold the lock nearly all the time.
+    Read,
+    /// One process at a time has it, so that older marks never replace newer ones.
+    Write,
+}
+
 /// `own_folder` has the `plan`.
 pub fn follow_marks(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder)? else { return Ok(()) };
+    let Some(wanted) = Wanted::new(plan, own_folder, Access::Write)? else { return Ok(()) };
     wanted.write(&wanted.text)?;
     wanted.wait_until_loaded()
 }
 
 /// The same, but it puts the old file back if Traefik does not load the new one.
 pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder)? else { return Ok(()) };
+    let Some(wanted) = Wanted::new(plan, own_folder, Access::Write)? else { return Ok(()) };
     let old = wanted.present();
     wanted.write(&wanted.text)?;
 
@@ -59,7 +67,7 @@ pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
 
 /// Why Traefik does not run with the file as it should be now. It changes nothing.
 pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder)? else { return Ok(()) };
+    let Some(wanted) = Wanted::new(plan, own_folder, Access::Read)? else { return Ok(()) };
     if wanted.present().as_ref() != Some(&wanted.text) {
         let folder = wanted.settings.folder.display();
         return Err(format!(
@@ -70,8 +78,8 @@ pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
 }
 
 impl<'a> Wanted<'a> {
-    /// `None` without Traefik. One process at a time has it, so that older marks never replace newer ones.
-    fn new(plan: &'a Plan, own_folder: &str) -> Result<Option<Self>, String> {
+    /// `None` without Traefik.
+    fn new(plan: &'a Plan, own_folder: &str, access: Access) -> Result<Option<Self>, String> {
         let Some(settings) = plan.copied.get::<Settings>(KEY) else { return Ok(None) };
 
         let path = format!("{own_folder}/{VALUES_FILE}");
@@ -79,7 +87,9 @@ impl<'a> Wanted<'a> {
         let values = json::read(&values).map_err(|error| format!("{path}: {error}"))?;
 
         let folder = open_shared_folder(&settings.folder).map_err(|error| about(&settings, &error))?;
-        lock(&folder).map_err(|error| about(&settings, &error))?;
+        if access == Access::Write {
+            lock(&folder).map_err(|error| about(&settings, &error))?;
+        }
 
         let with_marks = |revision: &str| {
             render::with_marks(plan, &values, revision, &|site, name| marks::of_name(plan, site, name))
