@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::machines::{Machine, wait_for};
 use crate::one_file::terminal::converse;
 use crate::site::{self, THREE};
-use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose};
+use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, wait_until_relayed};
 
 const PAIR: &str = "203.0.113.10 fra1\n198.51.100.7 par1";
 const VISITOR: &str = "198.18.0.1";
@@ -148,18 +148,8 @@ fn add_server(stage: &Stage, server: &Machine) -> String {
 
     let (code, said) = server.code(INSTALL);
     assert!(code == 2 && said.lines().last().is_some_and(|last| PAGE.contains(last)), "{said}");
-    // Traefik needs some seconds to notice that a third server is not there yet.
-    if stage.servers.len() > 2 {
-        wait_until_relayed(stage.at("fra1"), server);
-    }
     stage.get_certificate(server);
     stage.install(server)
-}
-
-fn wait_until_relayed(asked: &Machine, owner: &Machine) {
-    let token = owner.run("cat /etc/picored-web/answer");
-    let curl = format!("curl -si -H 'Host: www.example.com' 127.0.0.1/.well-known/acme-challenge/{token}");
-    wait_for("the relay", || asked.code(&curl).1.contains("Picored-Answer").then_some(()));
 }
 
 fn all_that_the_page_promises(stage: &Stage, own_part: fn(&Stage)) {
@@ -290,7 +280,8 @@ fn a_wrong_file_beside_picoreds_is_no_protection(stage: &Stage) {
     let fra1 = stage.at("fra1");
     fra1.run("echo 'http: {nonsense: {a: 1}}' >/srv/site/dynamic/other.yml; picored maint on");
     wait_for("the alarm", || fra1.code("picored status").1.contains("broken").then_some(()));
-    assert!(fra1.code("picored doctor").1.contains("another file in that folder may be wrong"));
+    let doctor = fra1.code("picored doctor").1;
+    assert!(doctor.contains("another file in that folder may be wrong"), "{doctor}");
     fra1.run("rm /srv/site/dynamic/other.yml; picored maint off");
     stage.wait_for_hand_over("on");
 

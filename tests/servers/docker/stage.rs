@@ -203,6 +203,10 @@ impl Stage {
         };
         let test = test.replace("curl", "curl -m 3 -A picored --connect-to ::127.0.0.1:");
         wait_for("the proxy", || server.try_run(&test).then_some(()));
+        // Among three servers, Traefik's relay skips one for up to 10 s after it has found it down.
+        if self.proxy == Proxy::Traefik && self.servers.len() > 2 && server.name != "fra1" {
+            wait_until_relayed(self.at("fra1"), server);
+        }
         server.run("iptables -D DOCKER-USER -p tcp --dport 14000 -j DROP");
     }
 
@@ -254,6 +258,12 @@ impl Drop for Stage {
             println!("On {name}:\n{}", self.at(name).code(logs).1);
         }
     }
+}
+
+pub fn wait_until_relayed(asked: &Machine, owner: &Machine) {
+    let token = owner.run("cat /etc/picored-web/answer");
+    let curl = format!("curl -si -H 'Host: www.example.com' 127.0.0.1/.well-known/acme-challenge/{token}");
+    wait_for("the relay", || asked.code(&curl).1.contains("Picored-Answer").then_some(()));
 }
 
 pub fn compose(server: &Machine, arguments: &str) {
