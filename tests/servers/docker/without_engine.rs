@@ -64,6 +64,7 @@ fn under_systemd_the_daemon_reads_a_containers_configuration() {
         server.run(
             "sed -i 's|listen 443 ssl;|& include /etc/picored-web/nginx.conf;|' /box/etc/nginx/nginx.conf",
         );
+        server.run("chroot /box nginx -s reload");
     }
     for server in [servers, servers].concat() {
         server.run("picored install --yes --no-cron");
