@@ -1,4 +1,4 @@
-//! Follows `etc/docs/deploy-tutorial.md` and `server-down.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
+//! Follows `etc/docs/first-cluster.md` and `server-down.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
 
 mod one_file;
 mod output;
@@ -41,7 +41,7 @@ struct Page {
 
 impl Page {
     fn read() -> Self {
-        let mut blocks = code_blocks(include_str!("../../../etc/docs/deploy-tutorial.md"));
+        let mut blocks = code_blocks(include_str!("../../../etc/docs/first-cluster.md"));
         let mut next = || blocks.next().expect("a block");
         assert!(next().starts_with("apt"));
         let page = Self {

@@ -19,7 +19,7 @@ fn blocks<const N: usize>(page: &str) -> [&str; N] {
 #[test]
 fn the_tutorial_leads_to_two_servers_and_the_next_page_to_three() {
     let [health, first, first_output, _apt, copy, nginx, certbot, second, second_output] =
-        blocks(include_str!("../../../etc/docs/first-cluster.md"));
+        blocks(include_str!("../../../etc/docs/tutorial.md"));
     let [entry, apply, third, third_output] = blocks(include_str!("../../../etc/docs/servers.md"));
     let [_, _, rebuild] = blocks(include_str!("../../../etc/docs/install.md"));
 

@@ -127,7 +127,7 @@ pub fn serve(server: &Machine, line: &str, folder: &str) {
 
 pub fn from_manual(words: &str) -> &'static str {
     let pages =
-        [include_str!("../../../etc/docs/deploy-tutorial.md"), include_str!("../../../etc/docs/releases.md")];
+        [include_str!("../../../etc/docs/first-cluster.md"), include_str!("../../../etc/docs/releases.md")];
     pages.into_iter().flat_map(code_blocks).find(|block| block.contains(words)).expect(words)
 }
 
