@@ -135,7 +135,7 @@ fn follow_the_page(net: &Net, web: Web) {
     assert!(code == 1 && said.contains("nyc1, par1: no certificate") && said.contains(&line), "{said}");
     wait_for_dns(net, &["fra1"]);
 
-    let step = "Add it on every server, get the new servers' certificates, and deploy again.";
+    let step = "Add the line on every server, obtain a certificate on each server that doesn't have one yet, and deploy again.";
     assert!(include_str!("../../../etc/docs/deploy.md").replace('\n', " ").contains(step));
     for server in SERVERS {
         web.include_hand_over(net.at(server));

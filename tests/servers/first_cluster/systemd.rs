@@ -197,7 +197,7 @@ impl Walk {
         let [curl, dig, status] = watch.try_into().expect("three commands");
         let mut commands = row.split('`').skip(1).step_by(2);
         let (fault, repair) = (commands.next().expect("a fault"), commands.next());
-        let is_served = row.contains("the page");
+        let is_served = row.contains("home page");
         let stopped: &[&str] = if is_served { &[] } else { &[PAR1] };
 
         self.wait_until_well();
