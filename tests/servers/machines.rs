@@ -134,7 +134,9 @@ impl Drop for Net {
 impl Machine {
     /// Returns a command that runs its arguments on this machine, as root with a login's PATH.
     fn enter(&self) -> Command {
-        let mut command = Command::new("nsenter");
+        // A login does not inherit the signals that `nohup make test` ignores.
+        let mut command = Command::new("env");
+        command.args(["--default-signal", "nsenter"]);
         // A machine that is off runs nothing.
         let first = self.boot().as_ref().map_or(Some(self.space.first), systemd_below);
         let Some(first) = first else { return Command::new("false") };
@@ -254,7 +256,7 @@ impl Machine {
                       exec dockerd --storage-driver vfs >>/var/log/docker.log 2>&1";
         let mut command = Command::new("env");
         command.env_clear().envs(enter.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.args(self.cgroup("enter")).arg("nsenter").args(enter.get_args());
+        command.args(self.cgroup("enter")).arg(enter.get_program()).args(enter.get_args());
         command.args(["unshare", "--mount", "--cgroup", "sh", "-ec", script]).stdin(Stdio::null());
 
         *self.engine.lock().expect("no panic holds it") = Some(command.spawn().expect("it starts"));
