@@ -195,8 +195,11 @@ impl Case<'_> {
         let Some(suspected) = node.last_noted("node-suspect", name).filter(|at| *at >= node.started) else {
             return false;
         };
-        let silence = DEADTIME
-            + secs(if standby::acts_later(world, &self.settings, &node.name, name) { 10 } else { 0 });
+        let acts_later = match self.writer(world) {
+            Some(primary) => *primary == *node.name,
+            None => standby::acts_later(world, &self.settings, &node.name, name),
+        };
+        let silence = DEADTIME + secs(if acts_later { 10 } else { 0 });
         let answered_at = |addr| node.tried.get(&addr).and_then(|tried: &Tried| tried.answered_at);
         let witnesses = (0..self.settings.witnesses).map(witness_address);
         let apps =
@@ -312,7 +315,10 @@ impl Case<'_> {
     /// The last step of the ranking applies, because no server is up.
     fn is_all_down(&self, world: &World) -> bool {
         let is_up = |shown: &Shown| {
-            shown.member == "alive" && shown.app == "up" && self.may_go(world, shown.addrs[0]).is_err()
+            shown.member == "alive"
+                && shown.app == "up"
+                && self.may_go(world, shown.addrs[0]).is_err()
+                && !self.lacks_data(world, world.node(&shown.node))
         };
         self.settings.all_down == AllDown::Best
             && self.told.guard == "min-up"
@@ -387,7 +393,7 @@ impl Case<'_> {
                 ("broken", owner_is(&|node| !node.health.contains(&Health::Up))),
                 ("impaired", owner_is(&Node::was_impaired)),
                 ("strained", owner_is(&|node| self.is_still_strained(world, node))),
-                ("lacks data", self.copies_data() && owner_is(&|node| self.is_barred(world, node))),
+                ("lacks data", owner_is(&|node| self.lacks_data(world, node))),
                 ("old copy", owner_is(&|node| has_old_copy(world, node))),
             ];
             if !is_excused("removals", &excuses)
@@ -403,11 +409,15 @@ impl Case<'_> {
         self.settings.backup.as_ref().is_some_and(|backup| !backup.copy.is_empty())
     }
 
-    fn is_barred(&self, world: &World, node: &Node) -> bool {
+    /// If picored copies the data, a promotion makes the primary, whatever the file says. `data` judges who that is.
+    fn writer(&self, world: &World) -> Option<Box<str>> {
+        self.copies_data().then(|| known_writer(world, self.index)).flatten()
+    }
+
+    fn lacks_data(&self, world: &World, node: &Node) -> bool {
         let members = world.nodes[self.index].agent.iter().flat_map(|agent| agent.membership().members());
-        Instance::all(&self.told.app, members)
-            .iter()
-            .any(|server| *server.node == *node.name && server.is_barred())
+        let is_barred = |server: &Instance| *server.node == *node.name && server.is_barred();
+        self.copies_data() && Instance::all(&self.told.app, members).iter().any(is_barred)
     }
 
     /// A server that has stayed in DNS through its failures counts as impaired until its check has forgotten them.
@@ -425,8 +435,7 @@ impl Case<'_> {
     fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
         let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
         let prefer = if world.promoted.is_some() { world.promoted.as_slice() } else { prefer };
-        // `data` judges who is the primary if picored copies the data.
-        let writer = self.copies_data().then(|| known_writer(world, self.index)).flatten();
+        let writer = self.writer(world);
         let prefer: Vec<_> = writer.iter().chain(prefer).collect();
         let place = |addr| {
             let owner = world.nodes.iter().find(|node| node.had(addr))?;

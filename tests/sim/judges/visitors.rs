@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use picored::safety::ranking::position::{Position, Stage};
 use picored::time::Instant;
 
 use crate::engine::net::INTERNET;
@@ -226,14 +227,21 @@ impl Case<'_> {
     fn is_healthy(&self, node: &Node) -> bool {
         let app = &self.world.settings.apps[self.app];
         node.serves(self.app)
-            && !self.is_unfit_standby(node)
+            && !self.is_unfit(node)
             && !self.side().any(|viewer| self.world.seems_withdrawn(viewer, node, app))
     }
 
-    /// It would store writes, or it has never got the data that picored copies.
-    fn is_unfit_standby(&self, node: &Node) -> bool {
+    /// It would store writes, it has never got the data that picored copies, or it has come back without it.
+    fn is_unfit(&self, node: &Node) -> bool {
         let is_copied = self.world.settings.backup.as_ref().is_some_and(|backup| !backup.copy.is_empty());
-        is_copied && (node.has_broken_line || (node.copy_fails && node.data.writes.is_empty()))
+        let has_no_copy = node.copy_fails && node.data.writes.is_empty();
+        is_copied && (node.has_broken_line || has_no_copy || self.stage(node).lacks_data())
+    }
+
+    /// What the server says about its data. The judge of `data` checks that against the writes.
+    fn stage(&self, node: &Node) -> Stage {
+        let own = node.agent.as_ref().and_then(|agent| agent.membership().member(&node.name));
+        own.map_or(Stage::Ready, |own| Position::read(own, &self.world.settings.apps[self.app]).stage)
     }
 
     fn side(&self) -> impl Iterator<Item = &Node> {
