@@ -29,13 +29,15 @@ const LOSS_HEAVY: f64 = 0.1;
 const SUSPICION_MAX: Duration = secs(72);
 /// A server that returns has its vote again after a stable minute, and gossip needs some time before that.
 const VOTE_AFTER: Duration = secs(75);
+/// A primary that has booted waits this long for a standby that may have been promoted.
+const STANDBY_AWAITED: Duration = secs(100);
 /// Larger clusters are not judged, because the cost grows with the square of their size.
 const NODES_MAX: usize = 20;
 
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 16] = [
+const EXCEPTIONS: [Exception; 17] = [
     ("maintenance", |case| !case.is_healthy(case.server)),
     ("slow after a hang", |case| case.server.may_seem_to_hang(case.world.now)),
     ("handler disabled", |case| case.server.has_said_never),
@@ -44,6 +46,7 @@ const EXCEPTIONS: [Exception; 16] = [
     ("verify", |case| case.serves_the_other_servers()),
     ("verify by TCP", |case| case.only_its_open_port_is_seen()),
     ("grace", |case| case.has_just_started()),
+    ("unheard standby", |case| case.a_booted_primary_waits()),
     ("max_remove", |case| case.too_many_would_go()),
     ("stranger", |case| case.has_never_met_a_published_server()),
     ("retry", |case| case.a_handler_backs_off()),
@@ -299,6 +302,13 @@ impl Case<'_> {
         let is_new = |owner: &Node| owner.life > 0 && self.world.now.since(owner.started) < secs(30);
         let awaits_result = is_new(self.server) && self.server.health.iter().any(|app| *app != Health::Up);
         awaits_result || self.world.owner_of(self.addr).is_some_and(is_new)
+    }
+
+    fn a_booted_primary_waits(&self) -> bool {
+        let waits = |node: &Node| {
+            self.stage(node) == Stage::Unheard && self.world.now.since(node.started) < STANDBY_AWAITED
+        };
+        self.side().count() < self.world.nodes.len() && self.side().any(waits)
     }
 
     /// A server that has left DNS before the window no longer counts.
