@@ -20,19 +20,26 @@ struct Story {
 
 #[test]
 fn data() {
-    search(16, |seed| {
-        let mut world = cluster(seed, 2 + seed as usize % 2);
-        world.hides_dns = seed % 5 == 0;
-        let (mut story, loses_disks) = (Story::default(), seed % 3 > 0);
+    search(16, play);
+}
 
-        for _ in 0..12 {
-            story.disturb(&mut world, loses_disks);
-            let pause = secs(5) + world.rng.duration_below(mins(4));
-            world.live_for(pause);
-        }
-        repair(&mut world);
-        judge(&mut world, &story);
-    });
+#[test]
+fn seeds_that_once_failed() {
+    [12_227_321, 12_227_328, 12_227_475, 12_227_486, 12_227_647].into_iter().for_each(play);
+}
+
+fn play(seed: u64) {
+    let mut world = cluster(seed, 2 + seed as usize % 2);
+    world.hides_dns = seed.is_multiple_of(5);
+    let (mut story, loses_disks) = (Story::default(), !seed.is_multiple_of(3));
+
+    for _ in 0..12 {
+        story.disturb(&mut world, loses_disks);
+        let pause = secs(5) + world.rng.duration_below(mins(4));
+        world.live_for(pause);
+    }
+    repair(&mut world);
+    judge(&mut world, &story);
 }
 
 impl Story {

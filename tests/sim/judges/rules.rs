@@ -318,7 +318,7 @@ impl Case<'_> {
             shown.member == "alive"
                 && shown.app == "up"
                 && self.may_go(world, shown.addrs[0]).is_err()
-                && !self.lacks_data(world, world.node(&shown.node))
+                && !self.is_barred(world, world.node(&shown.node))
         };
         self.settings.all_down == AllDown::Best
             && self.told.guard == "min-up"
@@ -393,7 +393,7 @@ impl Case<'_> {
                 ("broken", owner_is(&|node| !node.health.contains(&Health::Up))),
                 ("impaired", owner_is(&Node::was_impaired)),
                 ("strained", owner_is(&|node| self.is_still_strained(world, node))),
-                ("lacks data", owner_is(&|node| self.lacks_data(world, node))),
+                ("lacks data", owner_is(&|node| self.is_barred(world, node))),
                 ("old copy", owner_is(&|node| has_old_copy(world, node))),
             ];
             if !is_excused("removals", &excuses)
@@ -414,10 +414,10 @@ impl Case<'_> {
         self.copies_data().then(|| known_writer(world, self.index)).flatten()
     }
 
-    fn lacks_data(&self, world: &World, node: &Node) -> bool {
+    fn is_barred(&self, world: &World, node: &Node) -> bool {
         let members = world.nodes[self.index].agent.iter().flat_map(|agent| agent.membership().members());
-        let is_barred = |server: &Instance| *server.node == *node.name && server.is_barred();
-        self.copies_data() && Instance::all(&self.told.app, members).iter().any(is_barred)
+        let says_so = |server: &Instance| *server.node == *node.name && server.is_barred();
+        self.copies_data() && Instance::all(&self.told.app, members).iter().any(says_so)
     }
 
     /// A server that has stayed in DNS through its failures counts as impaired until its check has forgotten them.

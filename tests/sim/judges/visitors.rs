@@ -241,7 +241,7 @@ impl Case<'_> {
         is_copied && (node.has_broken_line || has_no_copy || self.stage(node).lacks_data())
     }
 
-    /// What the server says about its data. The judge of `data` checks that against the writes.
+    /// What the server says about its data. The search in `data` requires that every server has all writes in the end.
     fn stage(&self, node: &Node) -> Stage {
         let own = node.agent.as_ref().and_then(|agent| agent.membership().member(&node.name));
         own.map_or(Stage::Ready, |own| Position::read(own, &self.world.settings.apps[self.app]).stage)
