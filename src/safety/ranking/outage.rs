@@ -18,8 +18,8 @@ use crate::safety::addresses::{self, Address, sorted, union};
 use crate::time::Instant;
 
 /// How long the servers get after an outage of the site to work off the requests that have waited. With more, a
-/// server that hangs could stay for over 90 s beside slow ones, which take a minute to prove that they serve.
-const BACKLOG_TIME: Duration = Duration::from_secs(20);
+/// server that hangs could stay for over 90 s beside slow ones, which take over 70 s to prove that they serve.
+const BACKLOG_TIME: Duration = Duration::from_secs(15);
 
 /// Whether the site is down, or has just been.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -94,7 +94,7 @@ impl Chooser<'_> {
         }
 
         // Case `no-sound-server`: while none that is up is sound, one that fails at an open port stays. That lasts for 60 s
-        // after its last success, or for 20 s after an outage of the site.
+        // after its last success, or for 15 s after an outage of the site.
         let may_share = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
         let mut good = self.instances.iter().filter(|other| self.counts_as_up(other));
         let is_better = |other: &Instance| other.is_sound() && other.reported_verdict() < server.verdict();

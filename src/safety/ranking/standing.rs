@@ -83,6 +83,8 @@ enum Demand {
     Indifferent,
     /// It leaves when its stay is over.
     Spare,
+    /// It gets visitors in an overload, so its stay ends early. They will show whether it is well.
+    Trial,
     /// It is well again, or no help at all. Its checks alone decide.
     Void,
 }
@@ -135,9 +137,15 @@ impl Standing {
             return Demand::Void;
         }
         if !checks.has_trouble {
+            if self.loaded_until.is_none() {
+                return Demand::Void;
+            }
             // Case `untested-backup`: in an overload, passes without visitors do not make a backup well.
-            let is_untested = self.is_out_of_dns() && self.loaded_until.is_some();
-            return if is_untested { Demand::Spare } else { Demand::Void };
+            if self.is_out_of_dns() {
+                return Demand::Spare;
+            }
+            // Case `backup-trial`: a backup that gets visitors in an overload has a relapse if it fails them.
+            return Demand::Trial;
         }
         // Case `load-follows`: a backup whose strain has moved on to its successor has failed from load.
         let has_passed_strain_on =
@@ -313,12 +321,13 @@ impl Damping {
     fn update(&mut self, now: Instant, demand: Demand, is_load: bool, calm_time: Duration) {
         match demand {
             Demand::Needed => self.enter(now, is_load),
-            Demand::Indifferent | Demand::Spare => self.begin_stay(now, calm_time),
+            Demand::Indifferent | Demand::Spare | Demand::Trial => self.begin_stay(now, calm_time),
             Demand::Void => *self = Self { on_trial_until: self.on_trial_until, ..Self::default() },
         }
         self.stays_until = self.stays_until.filter(|until| *until > now);
 
-        if demand == Demand::Spare && self.is_in && self.stays_until.is_none() {
+        let leaves = demand == Demand::Trial || (demand == Demand::Spare && self.stays_until.is_none());
+        if self.is_in && leaves {
             *self = Self { on_trial_until: Some(now + calm_time), ..Self::default() };
         }
     }

@@ -200,14 +200,14 @@ fn a_server_that_has_just_gone_down_stays_while_all_others_waver() {
 }
 
 #[test]
-fn a_late_answer_at_the_end_of_a_shared_hang_removes_no_other_server_for_20_s() {
+fn a_late_answer_at_the_end_of_a_shared_hang_removes_no_other_server_for_15_s() {
     let mut node = node();
     node.expect("+down, +down, +down l=down", &[1, 2, 3]);
     node.now = at(500);
     node.expect("+up q=slow s=kept, +down, +down l=down", &[1, 2]);
     node.expect("+up, +down", &[1]);
-    assert_eq!(node.rank("+up q=slow s=kept, +down").overall.until, Some(at(520)));
-    node.now = at(520);
+    assert_eq!(node.rank("+up q=slow s=kept, +down").overall.until, Some(at(515)));
+    node.now = at(515);
     node.expect("+up q=slow s=kept, +down", &[1]);
 }
 

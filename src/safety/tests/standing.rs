@@ -146,6 +146,27 @@ fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
 }
 
 #[test]
+fn a_backup_that_is_published_during_its_stay_and_fails_again_has_a_relapse() {
+    let passing = Findings { state: AppState::Up, still_answers: true, ..Findings::default() };
+    let mut server = Server::new(strained());
+    assert!(server.is_in(0, OVERLOAD));
+
+    server.checks = passing;
+    server.is_in(6, LOADED_PLACES);
+    assert!(!server.standing.despite_failures.is_in());
+
+    server.checks = strained();
+    assert!(server.is_in(8, OVERLOAD));
+
+    server.checks = passing;
+    server.is_unpublished = true;
+    for (minute, is_impaired) in [(9, true), (248, true), (249, false)] {
+        server.is_in(minute, LOADED_PLACES);
+        assert_eq!(server.standing.despite_failures.is_in(), is_impaired, "{minute}");
+    }
+}
+
+#[test]
 fn a_backup_has_failed_from_load_if_it_passes_while_its_successor_is_strained() {
     for (trend, need, is_load) in [
         (Trend::Passes, LOADED_PLACES, true),
