@@ -270,8 +270,8 @@ impl<'a> Tags<'a> {
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return name.is(key.as_bytes()).then_some(value);
         }
-        let named = serf::raw_tags(self.meta).filter(|(key, _)| name.is(key));
-        named.filter_map(|(_, value)| core::str::from_utf8(value).ok()).last()
+        let (start, rest) = name.parts();
+        serf::tag_by_parts(self.meta, start, rest)
     }
 
     pub fn has(self, name: Name<'_>) -> bool {
@@ -290,7 +290,9 @@ impl<'a> Tags<'a> {
             move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
         let long = self.long_from(first);
         let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
-        Self { long, ..self }.all().filter_map(move |(name, value)| Some((subject(name)?, value)))
+        let tags =
+            serf::tags_starting(self.meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
+        tags.filter_map(move |(name, value)| Some((subject(name)?, value)))
     }
 
     /// All names and values, including the operator's.
@@ -311,6 +313,9 @@ impl<'a> Tags<'a> {
 
     /// The long tags that do not sort before `name`.
     fn long_from(self, name: Name<'_>) -> &'a [Bounds] {
+        if self.long.is_empty() {
+            return self.long;
+        }
         let (start, rest) = name.parts();
         let is_before = |key: &str| key.strip_prefix(start).map_or_else(|| key < start, |key| key < rest);
         &self.long[self.long.partition_point(|bounds| is_before(self.at(bounds).0))..]

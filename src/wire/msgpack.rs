@@ -8,6 +8,9 @@ use rmp::Marker;
 
 use super::Error;
 
+const FIXSTR_EMPTY: u8 = 0xA0;
+const FIXSTR_LONGEST: u8 = 0xBF;
+
 /// Reads values from the front of a byte slice. It borrows from the slice, never allocates, and checks every
 /// length.
 #[derive(Clone, Debug)]
@@ -177,6 +180,15 @@ impl<'a> Reader<'a> {
 
     /// Like [`Reader::str`], but accepts any bytes.
     pub fn raw(&mut self) -> Result<&'a [u8], Error> {
+        // Nearly all tags are fixstr, and reading them is most of a large cluster's work.
+        if let [marker @ FIXSTR_EMPTY..=FIXSTR_LONGEST, rest @ ..] = self.rest {
+            let len = (*marker - FIXSTR_EMPTY) as usize;
+            if len <= rest.len() {
+                self.rest = &rest[len..];
+                return Ok(&rest[..len]);
+            }
+        }
+
         let len = match self.marker()? {
             Marker::Null => 0,
             Marker::FixStr(n) => u64::from(n),

@@ -147,26 +147,59 @@ fn bounded(count: u32) -> Result<u32, Error> {
 
 /// Like [`raw_tags`], but skips tags that are not UTF-8.
 pub fn tags(meta: &[u8]) -> impl Iterator<Item = (&str, &str)> {
+    tags_starting(meta, "")
+}
+
+/// The same for the names that begin with `start`.
+pub fn tags_starting<'a>(meta: &'a [u8], start: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
     let text = |bytes| core::str::from_utf8(bytes).ok();
-    raw_tags(meta).filter_map(move |(name, value)| Some((text(name)?, text(value)?)))
+    raw_tags(meta).filter_map(move |(name, value)| {
+        if !name.starts_with(start.as_bytes()) {
+            return None;
+        }
+        Some((text(name)?, text(value)?))
+    })
 }
 
 /// Iterates over the tags in a member's metadata, and stops at the first malformed one. As in Serf, metadata
 /// without the leading 0xFF is the value of the single tag `role`.
 pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let map = meta.strip_prefix(&[TAGS]);
-    let role = map.is_none().then_some((&b"role"[..], meta));
+    let mut role = map.is_none().then_some((&b"role"[..], meta));
     let mut reader = Reader::new(map.unwrap_or_default());
-    let count = reader.map().unwrap_or(0);
-    // The position of the next tag is unknown after an error.
-    let tags = (0..count).map_while(move |_| Some((reader.raw().ok()?, reader.raw().ok()?)));
-    role.into_iter().chain(tags.fuse())
+    let mut left = reader.map().unwrap_or(0);
+
+    // Each pass reads every member's tags many times, and a build for size does not inline iterator adapters.
+    core::iter::from_fn(move || {
+        if left == 0 {
+            return role.take();
+        }
+        if let (Ok(name), Ok(value)) = (reader.raw(), reader.raw()) {
+            left -= 1;
+            return Some((name, value));
+        }
+        // The position of the next tag is unknown after an error.
+        left = 0;
+        None
+    })
 }
 
 /// Returns the value of a tag. The last duplicate wins, as in Go's map.
 pub fn tag<'a>(meta: &'a [u8], name: &str) -> Option<&'a str> {
-    let named = raw_tags(meta).filter(|(key, _)| *key == name.as_bytes());
-    named.filter_map(|(_, value)| core::str::from_utf8(value).ok()).last()
+    tag_by_parts(meta, name, "")
+}
+
+/// The same for the name that consists of `start` and `rest`.
+pub fn tag_by_parts<'a>(meta: &'a [u8], start: &str, rest: &str) -> Option<&'a str> {
+    let mut found = None;
+    for (name, value) in raw_tags(meta) {
+        if name.len() == start.len() + rest.len()
+            && name.strip_prefix(start.as_bytes()) == Some(rest.as_bytes())
+        {
+            found = core::str::from_utf8(value).ok().or(found);
+        }
+    }
+    found
 }
 
 /// Metadata that holds `tags` (0xFF and a map, in the order given).
