@@ -3,6 +3,7 @@
 //! Each value is parsed by the module that gives it meaning. `tags.md` describes the values.
 
 use core::fmt;
+use core::ops::Deref;
 
 use crate::encoding::hash::Fnv;
 use crate::limits::LONG_TAGS_COUNT_MAX;
@@ -218,10 +219,68 @@ impl fmt::Display for Name<'_> {
     }
 }
 
+/// A member's metadata.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Meta {
+    bytes: Box<[u8]>,
+    filter: NameFilter,
+}
+
+impl Meta {
+    pub fn tags(&self) -> Tags<'_> {
+        Tags { filter: self.filter, ..Tags::of(&self.bytes) }
+    }
+}
+
+impl<T: AsRef<[u8]>> From<T> for Meta {
+    fn from(bytes: T) -> Self {
+        Self { bytes: bytes.as_ref().into(), filter: NameFilter::of(bytes.as_ref()) }
+    }
+}
+
+impl Deref for Meta {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// A Bloom filter of how the names in some metadata begin. Each pass asks every member for dozens of tags, and a
+/// healthy member has few of them.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct NameFilter(u64);
+
+impl NameFilter {
+    const ANY: Self = Self(u64::MAX);
+
+    fn of(meta: &[u8]) -> Self {
+        let mut bits = 0;
+        for (name, _) in serf::raw_tags(meta) {
+            bits |= Self::bit(name.first(), None) | Self::bit(name.first(), name.get(2));
+        }
+        Self(bits)
+    }
+
+    /// Whether a name may begin with `start` and `rest`.
+    fn admits(self, start: &str, rest: &str) -> bool {
+        let (start, rest) = (start.as_bytes(), rest.as_bytes());
+        let third = if start.len() > 2 { start.get(2) } else { rest.get(2 - start.len()) };
+        self.0 & Self::bit(start.first(), third) != 0
+    }
+
+    /// The second byte is nearly always a dot.
+    fn bit(first: Option<&u8>, third: Option<&u8>) -> u64 {
+        let [first, third] = [*first.unwrap_or(&0), *third.unwrap_or(&0)];
+        1 << (first.wrapping_mul(5).wrapping_add(third) % 64)
+    }
+}
+
 /// A member's tags: those in its metadata, or else its long tags.
 #[derive(Clone, Copy)]
 pub struct Tags<'a> {
     meta: &'a [u8],
+    filter: NameFilter,
     /// See [`Packed`].
     text: &'a str,
     long: &'a [Bounds],
@@ -252,7 +311,7 @@ impl Packed {
     }
 
     pub fn tags(&self) -> Tags<'_> {
-        Tags { meta: serf::NO_TAGS, text: &self.text, long: &self.bounds }
+        Tags { text: &self.text, long: &self.bounds, ..Tags::of(serf::NO_TAGS) }
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -262,15 +321,18 @@ impl Packed {
 
 impl<'a> Tags<'a> {
     pub fn of(meta: &'a [u8]) -> Self {
-        Self { meta, text: "", long: &[] }
+        Self { meta, filter: NameFilter::ANY, text: "", long: &[] }
     }
 
     /// The last duplicate wins, as in Go's map.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
+        let (start, rest) = name.parts();
+        if !self.filter.admits(start, rest) {
+            return None;
+        }
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return name.is(key.as_bytes()).then_some(value);
         }
-        let (start, rest) = name.parts();
         serf::tag_by_parts(self.meta, start, rest)
     }
 
@@ -290,8 +352,8 @@ impl<'a> Tags<'a> {
             move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
         let long = self.long_from(first);
         let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
-        let tags =
-            serf::tags_starting(self.meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
+        let meta = if self.filter.admits(start, rest) { self.meta } else { serf::NO_TAGS };
+        let tags = serf::tags_starting(meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
         tags.filter_map(move |(name, value)| Some((subject(name)?, value)))
     }
 
@@ -432,10 +494,23 @@ mod tests {
     }
 
     #[test]
+    fn the_filter_admits_every_start_of_a_name_and_no_absent_kind() {
+        for name in ["v", "p.", "a.w", "a.ü", "cluster", "w.q.web"] {
+            let filter = NameFilter::of(&serf::encode_tags([(name, "")].into_iter()));
+            for end in (1..=name.len()).filter(|&end| name.is_char_boundary(end)) {
+                for middle in (1..=end).filter(|&middle| name.is_char_boundary(middle)) {
+                    assert!(filter.admits(&name[..middle], &name[middle..end]), "{name} {middle} {end}");
+                }
+            }
+            assert!(!filter.admits("m.", "") && !filter.admits("w.l.", "web"), "{name}");
+        }
+    }
+
+    #[test]
     fn tags_are_found_by_their_whole_name() {
         let meta = serf::encode_tags([("a.web", "up"), ("a.web2", "down"), ("p.web", "x")].into_iter());
         let packed = Packed::new(&mut Tags::of(&meta).all());
-        for tags in [Tags::of(&meta), packed.tags()] {
+        for tags in [Tags::of(&meta), Meta::from(&meta).tags(), packed.tags()] {
             let names = [Name::App("web"), Name::App("we"), Name::Publish, Name::Version];
             assert_eq!(names.map(|it| tags.get(it)), [Some("up"), None, None, None]);
             assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));

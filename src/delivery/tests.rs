@@ -20,6 +20,7 @@ use crate::check::AppState;
 use crate::membership::State as MemberState;
 use crate::safety::ranking::Instance;
 use crate::safety::{Address, Addresses, Decision, Reason};
+use crate::tags::Meta;
 
 fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -59,7 +60,7 @@ fn config(mode: Mode, place: Place) -> Config {
 }
 
 /// Metadata as Serf writes it, for fewer than 16 tags.
-fn meta(tags: &[(String, String)]) -> Box<[u8]> {
+fn meta(tags: &[(String, String)]) -> Meta {
     let mut bytes = vec![0xff, 0x80 | u8::try_from(tags.len()).expect("few")];
     for text in tags.iter().flat_map(|(key, value)| [key, value]) {
         bytes.extend([0xda, 0, u8::try_from(text.len()).expect("short")]);
@@ -292,7 +293,7 @@ fn env<'a>(run: &'a Run, name: &str) -> &'a str {
 }
 
 /// The metadata of a current version with these handlers.
-fn meta_of(delivery: &Delivery) -> Box<[u8]> {
+fn meta_of(delivery: &Delivery) -> Meta {
     meta(&[delivery.tags(), vec![("v".into(), "0.2.0".into())]].concat())
 }
 

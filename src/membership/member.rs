@@ -11,7 +11,7 @@ use super::long_tags::{Knowledge, LongTags};
 use super::suspicion::Suspicion;
 use crate::encoding::names::names;
 use crate::rng::Rng;
-use crate::tags::{Name, Tags};
+use crate::tags::{Meta, Name, Tags};
 use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
@@ -65,7 +65,7 @@ pub struct Member {
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
     /// See [`Member::tags`].
-    pub meta: Box<[u8]>,
+    pub meta: Meta,
     /// Set while `meta` announces long tags.
     pub(super) long_tags: Option<Box<LongTags>>,
     pub vsn: [u8; 6],
@@ -135,7 +135,10 @@ impl Member {
     }
 
     pub fn tags(&self) -> Tags<'_> {
-        self.long_tags.as_ref().map_or(Tags::of(&self.meta), |long| long.packed.tags())
+        match &self.long_tags {
+            Some(long) => long.packed.tags(),
+            None => self.meta.tags(),
+        }
     }
 
     pub fn knowledge(&self) -> Knowledge {
@@ -164,7 +167,7 @@ impl Member {
 
     /// Whether `meta` is from another process than the present metadata.
     pub(super) fn has_restarted(&self, meta: &[u8]) -> bool {
-        Tags::of(meta).get(Name::Start) != Tags::of(&self.meta).get(Name::Start)
+        Tags::of(meta).get(Name::Start) != self.meta.tags().get(Name::Start)
     }
 
     /// Stores the contents of an accepted alive message.

@@ -19,7 +19,7 @@ struct Node {
     delivery: Delivery,
     alive: bool,
     /// The tags of the last two ticks, oldest first.
-    shown: Vec<Box<[u8]>>,
+    shown: Vec<Meta>,
     run: Option<(RunId, Run, Instant)>,
 }
 

@@ -27,7 +27,7 @@ fn happen(scene: &mut Scene, events: &[(MemberEvent, &str)]) {
     }
 }
 
-fn encoded(tags: &[(&str, &str)]) -> Box<[u8]> {
+fn encoded(tags: &[(&str, &str)]) -> Meta {
     crate::wire::serf::encode_tags(tags.iter().copied()).into()
 }
 

@@ -27,8 +27,8 @@ struct Node {
     delivery: Option<Delivery>,
     goal: Vec<u8>,
     /// What it sees of the others: whether they run, and their tags.
-    sees: Vec<(bool, Box<[u8]>)>,
-    shown: Vec<Box<[u8]>>,
+    sees: Vec<(bool, Meta)>,
+    shown: Vec<Meta>,
     runs: Vec<(Option<RunId>, Run, Instant)>,
     exit: i32,
     saved: Saved,
@@ -181,7 +181,7 @@ impl Net {
         }
         self.nodes[index].shown = vec![meta_of(&delivery); LATE];
         self.nodes[index].delivery = Some(delivery);
-        let held: Vec<Box<[u8]>> =
+        let held: Vec<Meta> =
             (0..3).filter(|&n| n != index).map(|n| self.nodes[n].sees[index].1.clone()).collect();
         (0..3).for_each(|viewer| self.see(viewer, index, true));
         self.run_for(1);

@@ -332,7 +332,11 @@ fn without_a_state_file_peers_supply_the_previous_tags() {
     let former = known(&net, 1, "a").meta.clone();
     restart_at(&mut net, 0, None, UNIX);
     net.run(30 * SECOND);
-    assert!(net.saw(|i, event| i == 0 && *event == Event::OwnSeen { meta: former.clone() }), "{:?}", net.log);
+    assert!(
+        net.saw(|i, event| i == 0 && *event == Event::OwnSeen { meta: (*former).into() }),
+        "{:?}",
+        net.log
+    );
     assert!(!net.saw(|i, event| i != 0 && matches!(event, Event::OwnSeen { .. })));
 }
 

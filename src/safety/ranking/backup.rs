@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::instance::Instance;
 use super::steadiness;
 use super::verdict::Rank;
+use crate::collections::sorted_map::SortedMap;
 use crate::encoding::names::names;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::{Decision, Reason};
@@ -82,7 +83,8 @@ impl Backup {
             let is_incumbent =
                 incumbents.iter().any(|old| old.node == address.node || old.addr == address.addr);
             let is_usable = contains(usable, address.addr);
-            let server = instances.iter().find(|server| server.node == address.node);
+            let server = instances.binary_search_by(|server| server.node.cmp(&address.node)).ok();
+            let server = server.map(|index| &instances[index]);
             let is_impaired =
                 is_usable && server.is_some_and(|server| server.verdict().rank() == Rank::Impaired);
             Precedence {
@@ -106,13 +108,15 @@ impl Backup {
         let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(precedence).collect();
         ranked.sort_unstable();
         let mut first: Vec<Rc<str>> = Vec::new();
+        let mut places: SortedMap<Rc<str>, usize> = SortedMap::default();
         for Precedence { node, .. } in ranked {
-            if !first.contains(&node) {
+            if places.get(&node).is_none() {
+                places.insert(node.clone(), first.len());
                 first.push(node);
             }
         }
 
-        let surplus = first.split_off(self.publish_max.min(first.len()));
+        first.truncate(self.publish_max);
         let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);
         let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
         decision.desired = Some(kept.into());
@@ -125,7 +129,12 @@ impl Backup {
             let is_less_steady = latest.is_some_and(|latest| last_failure(&address.node) > latest);
             (address, Reason::Backup { first: first.clone(), is_less_steady })
         };
-        let in_order = surplus.iter().flat_map(|node| backups.iter().filter(move |it| it.node == *node));
-        decision.backups = in_order.filter(|it| contains(usable, it.addr)).cloned().map(explained).collect();
+        let mut in_order: Vec<Vec<Address>> = vec![Vec::new(); places.len()];
+        for address in backups.into_iter().filter(|it| contains(usable, it.addr)) {
+            if let Some(&place) = places.get(&address.node) {
+                in_order[place].push(address);
+            }
+        }
+        decision.backups = in_order.into_iter().flatten().map(explained).collect();
     }
 }
