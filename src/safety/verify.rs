@@ -383,10 +383,12 @@ impl EndpointProbes {
         is_over
     }
 
-    /// An answer to the probe for an alarm replaces an older result of the one that the safety rules read.
+    /// An answer to the probe of a suspect replaces an older result of the probe that the safety rules go on reading.
     fn share_answer(&mut self, index: usize) {
         let Entry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
-        let Key::Node { app, node, purpose: Purpose::Alarm } = &wanted.key else { return };
+        let Key::Node { app, node, purpose: Purpose::Alarm | Purpose::Suspect(_) } = &wanted.key else {
+            return;
+        };
         let (key, answer) = (Key::node(app, node, Purpose::Failed), *answer);
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.wanted.key == key) else { return };
         if let Some(last) = entry.last.as_mut().filter(|last| last.began < answer.began) {

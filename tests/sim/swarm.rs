@@ -474,3 +474,9 @@ fn a_seed_repeats_its_run_exactly() {
     };
     for_seeds(3, |seed| assert_eq!(trace(seed), trace(seed)));
 }
+
+/// The partner has answered again after a failed probe, and the deadtime rule's watch ends before the next one.
+#[test]
+fn half_of_a_pair_remembers_that_the_other_half_has_just_answered() {
+    story(14_570_074, Recipe::draw(14_570_074));
+}

@@ -4,11 +4,12 @@ use super::*;
 use crate::check::attempt::Outcome;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, VERIFY_TRIES_MAX};
 use crate::safety::verify::{
-    EndpointProbes, Key, LastProbe, PROBE_TIMEOUT, ProbeId, Step, UNTRIED_RETRY, VERIFY_EVERY, Wanted,
+    EndpointProbes, Key, LastProbe, PROBE_TIMEOUT, ProbeId, Purpose, Step, UNTRIED_RETRY, VERIFY_EVERY,
+    Wanted,
 };
 
 fn key(node: &str) -> Key {
-    Key::node("web", &node.into(), crate::safety::verify::Purpose::Failed)
+    Key::node("web", &node.into(), Purpose::Failed)
 }
 
 fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
@@ -59,6 +60,24 @@ fn all_addresses_are_probed_at_once_and_one_answer_is_enough() {
     assert_eq!(steps(&mut probes), (vec![], vec![started[2]]));
     assert!(!probes.handle_result(at(3), started[2], &silence()), "too late to matter");
     assert_eq!(probes.next_deadline(), Some(at(30)));
+}
+
+#[test]
+fn an_answer_to_the_probe_of_a_suspect_replaces_an_older_failure_and_outlasts_that_probe() {
+    for purpose in [Purpose::Alarm, Purpose::Suspect(0)] {
+        let mut probes = EndpointProbes::default();
+        probes.want(at(0), vec![wanted("b", 0, 1)]);
+        probes.handle_timeout(at(5));
+        steps(&mut probes);
+
+        let suspect = Wanted { key: Key::node("web", &"b".into(), purpose), ..wanted("b", 0, 1) };
+        probes.want(at(10), vec![wanted("b", 0, 1), suspect]);
+        let (started, _) = steps(&mut probes);
+        probes.handle_result(at(11), started[0], &answer());
+        probes.want(at(12), vec![wanted("b", 0, 1)]);
+
+        assert_eq!(probes.last(&key("b")), Some(LastProbe { began: at(10), ended: at(11), answered: true }));
+    }
 }
 
 #[test]
@@ -413,7 +432,7 @@ fn https_removes_a_broken_server_or_a_stranger_but_nobody_for_the_probers_own_tr
 
 /// Twenty sites on one port of the node `b`, and the probes that have started.
 fn twenty_sites() -> (EndpointProbes, Vec<Key>, Vec<ProbeId>) {
-    let purpose = crate::safety::verify::Purpose::Failed;
+    let purpose = Purpose::Failed;
     let keys: Vec<Key> =
         (0..20).map(|site| Key::node(&format!("s{site:02}"), &"b".into(), purpose)).collect();
     let mut probes = EndpointProbes::default();
@@ -432,7 +451,7 @@ fn endpoints_may_come_in_any_order_and_the_first_of_a_key_counts() {
 
 #[test]
 fn the_sites_on_a_port_share_the_lists_that_are_equal() {
-    let purpose = crate::safety::verify::Purpose::Failed;
+    let purpose = Purpose::Failed;
     let site = |name, peer| Wanted {
         key: Key::node(name, &"b".into(), purpose),
         healthy_peers: [Verify::Tcp { port: 443 }.target(ip(peer))].into(),
