@@ -480,3 +480,9 @@ fn a_seed_repeats_its_run_exactly() {
 fn half_of_a_pair_remembers_that_the_other_half_has_just_answered() {
     story(14_570_074, Recipe::draw(14_570_074));
 }
+
+/// A runner with a full disk restarts from an old state, and reaches the number of its last run again while it is cut off.
+#[test]
+fn an_alarm_under_a_reused_run_number_is_ended() {
+    story(15_930_777, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(15_930_777) });
+}

@@ -65,11 +65,14 @@ impl EventQueue {
     ///
     /// If the peer knows a later run of this node than it does itself, this node has lost its state, or started from an old
     /// one. Its alerts that the peer lacks may have numbers that were used before, so they are logged again as a new run.
-    /// If its numbers have caught up since, an alert that it has forgotten shows the same.
+    /// If its numbers have caught up since, another hash for its last run shows the same, or an alert that it has forgotten.
     pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
         let me = self.replica.me.clone();
         let peer = AlertLog::restore(alerts, runs);
-        let has_gone_back = runs.run_of(&me).number > self.replica.own_run().number
+        let (known, own) = (runs.run_of(&me), self.replica.own_run());
+        let has_reused_number = own.hash.is_some() && known > own;
+        let has_gone_back = known.number > own.number
+            || has_reused_number
             || peer.iter().any(|alert| alert.sender == me && self.log.has_forgotten(alert));
 
         let mut misnumbered = Vec::new();
