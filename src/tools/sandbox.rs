@@ -22,6 +22,14 @@ pub fn widen(name: &str, text: &str) -> Result<(), String> {
     systemctl(&["restart", "picored"])
 }
 
+/// Removes a drop-in. picored keeps its rights until its next start.
+pub fn narrow(name: &str) {
+    if fs::remove_file(Path::new(FOLDER).join(name)).is_ok() {
+        let _ = fs::remove_dir(FOLDER);
+        let _ = systemctl(&["daemon-reload"]);
+    }
+}
+
 fn systemctl(words: &[&str]) -> Result<(), String> {
     let done =
         Command::new("systemctl").args(words).output().map_err(|error| format!("systemctl: {error}"))?;

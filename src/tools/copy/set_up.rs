@@ -16,11 +16,13 @@ use crate::control::{CopyStep, Role};
 use crate::driver::disk::files;
 use crate::safety::ranking::backup::Copying;
 use crate::text::duration;
+use crate::tools::sandbox;
 
 /// The operator's own copy counts as failing at this age.
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
 /// For `settle`, and for the news of the primary.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The shipped unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
 const DROP_IN: &str = "copy.conf";
 const DROP_IN_TEXT: &str =
     "# picored has written this, because the copy of the data must keep its owners and modes.
@@ -37,7 +39,7 @@ pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&
     let keys = if is_needed { Key::all(config)? } else { Vec::new() };
 
     if is_needed {
-        crate::tools::sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
+        sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
     } else {
         remove_work();
     }
@@ -123,7 +125,6 @@ fn read_age(program: &str) -> Result<Duration, String> {
     whole.parse().map(Duration::from_secs).map_err(|_| format!("{program} prints no number of seconds"))
 }
 
-/// The shipped unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
 /// For the uninstaller.
 pub(super) fn remove() -> Result<String, String> {
     key::authorize(&[], "", "")?;
@@ -147,7 +148,7 @@ fn remove_work() {
         let _ = fs::remove_dir(app);
     }
     let _ = fs::remove_file(Path::new(FOLDER).join("key"));
-    let _ = fs::remove_file(DROP_IN);
+    sandbox::narrow(DROP_IN);
     let _ = fs::remove_dir(apps);
     let _ = fs::remove_dir(FOLDER);
 }

@@ -134,8 +134,12 @@ fn an_operators_own_copy_is_watched_by_its_age() {
     for name in ["fra1", "par1"] {
         stage.at(name).write("/usr/local/bin/lag", "#!/bin/sh\ncat /etc/lag\n");
         stage.at(name).run("chmod 755 /usr/local/bin/lag; echo 2.5 >/etc/lag");
+        let drop_in = "/etc/systemd/system/picored.service.d/copy.conf";
+        stage.at(name).run(&format!("mkdir -p $(dirname {drop_in}); touch {drop_in} ~/copy.conf"));
         assert_eq!(stage.install(name).0, 0);
-        stage.at(name).run("! grep picored ~/.ssh/authorized_keys");
+        stage.at(name).run(&format!(
+            "! grep picored ~/.ssh/authorized_keys && [ -e ~/copy.conf ] && [ ! -e {drop_in} ]"
+        ));
     }
 
     stage.at("par1").run("echo 7200 >/etc/lag; for try in 1 2 3; do ! picored copy; done");
