@@ -519,6 +519,22 @@ mod tests {
     }
 
     #[test]
+    fn versions_are_compared_as_numbers() {
+        for (version, minor, is_older) in [
+            ("0.1.0", 2, true),
+            ("0.10.0", 2, false),
+            ("0.10.0", 9, false),
+            ("0.10.0", 10, false),
+            ("0.9.0", 10, true),
+            ("0.9.12", 10, true),
+            ("1.0.0", 10, false),
+        ] {
+            let meta = encode(&[Name::Version.with(version)]);
+            assert_eq!(Tags::of(&meta).predate(minor), is_older, "{version} and 0.{minor}");
+        }
+    }
+
+    #[test]
     fn the_size_is_that_of_the_encoding() {
         let entries: Vec<Entry> = (0..300).map(|len| ("n".repeat(len), "v".repeat(300 - len))).collect();
         for count in 0..entries.len() {

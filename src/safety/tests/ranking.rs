@@ -244,6 +244,7 @@ fn a_server_without_the_text_ranks_between_an_impaired_one_and_one_with_errors()
         ("+maint", false),
         ("unknown", false),
         ("down q=failing version=0.8.0", false),
+        ("down q=failing version=0.10.0", true),
     ] {
         let need = node().rank(&format!("+down q=mismatch b=1, {other}")).need;
         assert_eq!(need.ignores_text, ignores_text, "{other}");

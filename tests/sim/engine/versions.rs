@@ -1,15 +1,18 @@
 //! Plays nodes of version 0.3. They run today's code behind a translator, which shows them under the old version, and hides
 //! the tags that 0.3 does not know. The tests with real programs run the released binary.
 
+use picored::agent::VERSION;
 use picored::wire::crypt::{Key, KeyRing};
 use picored::wire::packet::{Builder, Envelope, open};
 use picored::wire::stream::{Reader, seal};
 
 use crate::engine::world::World;
 
-/// Swapped in both directions, so that relayed tags arrive as they were sent.
+/// Version 0.3, padded with zeros to the length of the current version.
+const OLD_VERSION: &str = "0.3.0000".split_at(VERSION.len()).0;
+/// Swapped in both directions, so that relayed tags arrive as they were sent. Both texts of a pair have the same length.
 const SWAPS: [[&str; 2]; 4] =
-    [[picored::agent::VERSION, "0.3.0"], ["t.long", "t.LONG"], ["w.f.", "w.F."], ["w.q.", "w.Q."]];
+    [[VERSION, OLD_VERSION], ["t.long", "t.LONG"], ["w.f.", "w.F."], ["w.q.", "w.Q."]];
 
 impl World {
     pub fn translate_packet(&self, from: usize, to: usize, bytes: &[u8]) -> Vec<u8> {

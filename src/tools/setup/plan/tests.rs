@@ -29,13 +29,13 @@ fn running(own: &str, installed: &Value, members: &str) -> Value {
         let (name, state) =
             (letter.to_ascii_lowercase(), if letter.is_lowercase() { "alive" } else { "failed" });
         let address = format!("{}:7946", address(name));
-        json!({ "name": name, "self": own.starts_with(name), "state": state, "version": "0.9.0", "address": address })
+        json!({ "name": name, "self": own.starts_with(name), "state": state, "version": "0.10.0", "address": address })
     };
     let instances = Value::from_iter(members.to_lowercase().chars().map(|name| json!({ "node": name })));
     json!({
         "host_name": own, "program": "/usr/local/bin/picored", "release": "digest", "user": "root", "supervisor": "cron",
         "files": { CONFIG: installed.to_string() }, "members": Value::from_iter(members.chars().map(member)),
-        "status": { "node": own, "version": "0.9.0", "apps": [{ "name": "web", "instances": instances }] },
+        "status": { "node": own, "version": "0.10.0", "apps": [{ "name": "web", "instances": instances }] },
     })
 }
 
