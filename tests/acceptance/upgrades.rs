@@ -110,6 +110,21 @@ fn without_changes_and_back_to_0_8() {
     without_changes_and_back("0.8", "An upgrade from 0.8 without failures, then a downgrade");
 }
 
+#[test]
+fn runner_first_from_0_9() {
+    runner_first("0.9", "An upgrade from 0.9 while web servers fail, the runner first");
+}
+
+#[test]
+fn runner_last_from_0_9() {
+    runner_last("0.9", "An upgrade from 0.9 while web servers fail, the runner last");
+}
+
+#[test]
+fn without_changes_and_back_to_0_9() {
+    without_changes_and_back("0.9", "An upgrade from 0.9 without failures, then a downgrade");
+}
+
 fn runner_first(version: &'static str, what: &'static str) {
     upgrade_scenario(version, what, |cluster| {
         let [runner, second, third] = cluster.runner_and_others();
