@@ -16,6 +16,7 @@ mod record;
 mod serve;
 pub mod set_up;
 mod site;
+mod sshd;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::key::{self, Key};
 use super::site::Site;
-use super::{kinds, program, promotion, record};
+use super::{kinds, program, promotion, record, sshd};
 use crate::config::Config;
 use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
@@ -37,6 +37,9 @@ pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<
 
         if site.copying() == Copying::Made {
             found.extend(obstacles(&site, role.as_ref(), is_staged).into_iter().map(Finding::Fail));
+            found.extend(sshd::obstacles(&site, role.as_ref()).into_iter().map(|obstacle| {
+                if obstacle.is_certain { Finding::Fail(obstacle.text) } else { Finding::Note(obstacle.text) }
+            }));
         }
         match &role {
             Some(role) if is_staged => found.extend(of_new_file(&site, role)),
@@ -72,14 +75,6 @@ fn obstacles(site: &Site<'_>, role: Option<&Role>, is_staged: bool) -> Vec<Strin
     }
     if program::run(program::command("ssh").args(["-Q", "kex"])).is_err() {
         found.push("OpenSSH's ssh is not installed; install the package openssh-client".into());
-    }
-    let settings = program::run(program::command("sshd").arg("-T")).unwrap_or_default();
-    if settings.lines().any(|line| line.split(' ').eq(["permitrootlogin", "no"])) {
-        found.push(
-            "sshd lets nobody log in as root; set `PermitRootLogin forced-commands-only`, which allows only keys that \
-             run a fixed command, and reload sshd"
-                .into(),
-        );
     }
 
     let primary = role.and_then(|role| role.primary.as_deref()).or(site.policy.named_primary());

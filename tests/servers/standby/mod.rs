@@ -4,6 +4,7 @@ mod bad_days;
 mod costs;
 mod pasted;
 mod promotions;
+mod sshd;
 mod stage;
 
 use std::time::Duration;
