@@ -66,4 +66,6 @@ def app_template(apps: Any, app: str, names: list[str]) -> Any:
         )
     if "{host}" not in template.get("version", "{host}"):
         del template["version"]
+    # Even an entry with {host} goes. A copy of the folder without the database would pass for a whole one.
+    template.pop("copy", None)
     return template

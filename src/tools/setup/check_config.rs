@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::geteuid;
 
-use super::{advice, init, unused_keys};
+use super::{advice, copy_lists, init, unused_keys};
 use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
@@ -74,6 +74,7 @@ pub fn add_notes(config: &mut Config, path: &Path) {
     config.notes.extend(logs_nowhere(config));
     config.notes.extend(publishes_private(config));
     config.notes.extend(advice::notes(config));
+    config.notes.extend(copy_lists::notes(config));
 }
 
 /// The internal command for `scripts/deploy`: `__list FILE`.

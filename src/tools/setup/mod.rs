@@ -10,6 +10,7 @@
 mod advice;
 mod apply;
 pub mod check_config;
+mod copy_lists;
 mod daemon;
 pub mod doctor;
 mod facts;

@@ -14,6 +14,7 @@ pub mod work;
 
 use serde::Serialize;
 
+use super::copy_lists;
 use super::facts::{CONFIG, last_release};
 use crate::config::Config;
 use crate::encoding::json;
@@ -51,7 +52,11 @@ pub fn make(request: &Request) -> Result<Plan, String> {
     let new = configs.first().ok_or("there is no server to set up")?;
     members::refuse_last_server(request, new, &former)?;
     let old = Vec::from_iter(request.surveyed().map(|server| server.facts.config()));
-    let mut sites = names::changes(&Vec::from_iter(old.iter().flatten()), new);
+    let installed = Vec::from_iter(old.iter().flatten());
+    for config in &configs {
+        copy_lists::refuse_new_overlap(config, &installed)?;
+    }
+    let mut sites = names::changes(&installed, new);
 
     let found = departures::find(request, &old, new, &former)?;
     sites.extend(found.lines);

@@ -81,6 +81,8 @@ fn app_template(apps: &Value, app: &str, names: &[String]) -> Result<Value, Stri
     if !has_host(&template["version"]) {
         remove(&mut template, "version");
     }
+    // Even an entry with {host} goes. A copy of the folder without the database would pass for a whole one.
+    remove(&mut template, "copy");
     Ok(template)
 }
 

@@ -183,6 +183,16 @@ fn there_is_always_a_supervisor() {
 }
 
 #[test]
+fn two_apps_with_the_same_data_are_refused_unless_they_are_installed_already() {
+    let app = json!({ "checks": "always_up", "publish_max": 1, "prefer": ["a"], "standby": "read-only", "copy": ["/srv"] });
+    let one = with(file("ab", "www"), "apps", json!({ "web": app }));
+    let two = with(one.clone(), "apps", json!({ "shop": app, "web": app }));
+
+    assert!(refusal(&two, &[running("a", &one, "ab")]).contains("lists /srv, which shop lists too"));
+    plan(&two, &[running("a", &two, "ab"), fresh("b")]);
+}
+
+#[test]
 fn a_new_server_and_one_of_version_0_4_get_the_last_release() {
     let installed = file("abc", "www");
     let [mut a, mut b] = ["a", "b"].map(|name| running(name, &installed, "ab"));
