@@ -17,6 +17,7 @@ mod serve;
 pub mod set_up;
 mod site;
 mod sshd;
+pub mod turns;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -254,6 +254,36 @@ class Releases(unittest.TestCase):
         self.assertEqual([commands("echo new"), commands(has_failed=True)], [["new"]] * 2)
         self.assertEqual(commands(has_failed=True, stage="replay-failed"), ["missed", "new"])
 
+    def order(self, primaries, apps=None, **troubles):
+        """Each of the servers a, b and c is "down", "slow", in a "turn", or healthy."""
+
+        def server(name):
+            trouble = troubles.get(name)
+            own = {"node": name, "member": "alive", "verdict": "slow" if trouble == "slow" else "well"}
+            app = {"state": "down" if trouble == "down" else "up", "instances": [own | {"copy_age_secs": 0}]}
+            answers = {
+                "status": {
+                    "node": name,
+                    "apps": [app | {"name": one} for one in primaries],
+                    "overrides": [{"turn": trouble == "turn"}],
+                },
+                "why": {"apps": [{"name": one, "primary": primary} for one, primary in primaries.items()]},
+            }
+            return SimpleNamespace(name=name, ask=answers.get, call=lambda *_: "")
+
+        cluster = mock.Mock(wanted=SimpleNamespace(files="abc"), skipped=set())
+        return "".join(one.name for one in Rolling(cluster, None, [], list(map(server, "abc")), apps).servers)
+
+    def test_the_primary_comes_first_unless_it_could_not_get_the_turn(self):
+        self.assertEqual(self.order({"web": "c"}), "cab")
+        self.assertEqual(self.order({"web": "c"}, b="down"), "cba")
+        self.assertEqual(self.order({"web": "c"}, a="down", b="down", c="down"), "cab")
+        self.assertEqual(self.order({"web": "c"}, a="down", b="turn"), "bca")
+        self.assertEqual(self.order({"web": "a"}, b="slow", c="down"), "cba")
+
+    def test_only_the_primary_of_the_published_site_comes_first(self):
+        self.assertEqual(self.order({"web": "b", "shop": "c"}, {"shop"}), "cab")
+
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")
 

@@ -76,7 +76,8 @@ class Publication:
         configured = [folder.server for folder in self.folders if folder.current and self.configs[folder.name]]
         # --uninstall leaves the file.
         running = [server for server in configured if not server.attempt("installed")[0]]
-        self.rolling = Rolling(self.cluster, self.options, self.order.flags, running)
+        apps = {app for files in self.configs.values() for app, root in roots_in(files).items() if root == self.root}
+        self.rolling = Rolling(self.cluster, self.options, self.order.flags, running, apps)
         self.ledger = Ledger.latest(at_once(lambda folder: folder.read("ledger"), self.folders))
 
         # Version 0.6, an interrupted run or the operator may have brought all servers to one release.

@@ -11,7 +11,7 @@ from ..setup import broken, hand_over
 from ..ssh.cluster import Cluster, at_once, begin_job
 from ..ssh.server import Server
 from ..ssh.shell import MARK
-from . import pages
+from . import pages, primaries
 from .absentees import Absentees
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .turn import Turn, broken_apps, last_stage, turns
@@ -30,6 +30,8 @@ class Rolling:
     flags: list[str]
     # Those that take part. They are sorted into the order of their turns.
     servers: list[Server]
+    # The apps that the release is for. None means all.
+    apps: set[str] | None = None
 
     def __post_init__(self) -> None:
         self.statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
@@ -43,7 +45,8 @@ class Rolling:
 
         texts = at_once(lambda server: server.call("marked", "releases"), self.servers)
         self.journal = Journal.of(texts, self.statuses)
-        self.servers = sorted(self.servers, key=lambda one: (self.rank(one.name), self.is_well(one.name)))
+        self.primaries = primaries.find(self.servers, self.statuses, self.apps)
+        self.servers = sorted(self.servers, key=lambda one: self.position(one.name))
 
     def look_for_absentees(self) -> None:
         """A server that had just died still counted as running at the start."""
@@ -61,11 +64,23 @@ class Rolling:
             return IN_TURN
         return OUT if is_out(status) or name in self.journal.behind() else SERVING
 
+    def position(self, name: str) -> tuple[bool, bool, int, bool, bool]:
+        """A primary comes right after a server that still has the turn, unless its standby has to be repaired first."""
+        rank, is_primary = self.rank(name), name in self.primaries.values()
+        leads = is_primary and (is_out(self.statuses[name]) or self.has_relief(name))
+        return rank != IN_TURN, not leads, rank, self.is_well(name), not is_primary
+
+    def has_relief(self, name: str) -> bool:
+        """Whether another server can take the visitors of this one, now or after the turn that it still has."""
+        others = {other: status for other, status in self.statuses.items() if other != name}
+        return any(turns(status) or (self.is_well(other) and not is_out(status)) for other, status in others.items())
+
     def announce(self, servers: list[Server], work: str) -> None:
         names = ", then ".join(server.name for server in servers)
         drain = "hand the visitors over" if "--quick" in self.flags else "leave DNS, wait for the last visitors"
         say(f"On {names}: {drain}, {work}, and return.")
         self.absentees.warn_of_unlisted()
+        primaries.warn(self.primaries, [server.name for server in servers], set(self.statuses), self.absentees.running)
         if old := ", ".join(one.name for one, can in zip(servers, at_once(pages.can_visit, servers)) if not can):
             say(f"Note: picored on {old} is too old to judge the home page, or to go back. A plain deploy upgrades it.")
 

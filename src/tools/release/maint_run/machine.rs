@@ -15,6 +15,8 @@ pub enum State {
     /// For the turn.
     Waiting,
     Draining(Drain),
+    /// A standby copies the primary's data.
+    Copying,
     Running,
     Checking,
     /// The work is done, and the handlers publish the server again.
@@ -130,14 +132,14 @@ impl Machine {
     pub fn may_serve(&self, now: Instant, times: Times) -> bool {
         match self.state {
             State::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
-            state => state < State::Running,
+            state => state < State::Copying,
         }
     }
 
     /// What the daemon is to do if this process dies now.
     pub fn lapse(&self) -> Lapse {
         match self.state {
-            State::Waiting | State::Draining(_) => Lapse::Cancel,
+            State::Waiting | State::Draining(_) | State::Copying => Lapse::Cancel,
             State::Running if self.reboots => Lapse::Return,
             State::Running => Lapse::Fail,
             State::Checking => Lapse::Return,
@@ -202,18 +204,16 @@ impl Machine {
     }
 
     fn advance(&self, now: Instant, times: Times, seen: &Observation) -> Step {
+        let is_sure = seen.hold == Hold::Held && seen.caller == Caller::Present;
         match self.state {
             State::Waiting => Step::Enter(State::Draining(Drain::Provider)),
             State::Draining(Drain::Provider) => Step::Enter(State::Draining(Drain::NameServers)),
             State::Draining(Drain::NameServers) => Step::Enter(State::Draining(Drain::Caches)),
-            State::Draining(Drain::Caches) => {
-                let is_sure = seen.hold == Hold::Held && seen.caller == Caller::Present;
-                if is_sure && self.time_in_state(now) >= times.drain {
-                    Step::Enter(State::Running)
-                } else {
-                    Step::Stay
-                }
+            State::Draining(Drain::Caches) if is_sure && self.time_in_state(now) >= times.drain => {
+                Step::Enter(State::Copying)
             }
+            State::Copying if is_sure => Step::Enter(State::Running),
+            State::Draining(Drain::Caches) | State::Copying => Step::Stay,
             State::Running if self.reboots => Step::End(Outcome::Rebooting),
             State::Running => Step::Enter(State::Checking),
             State::Checking => Step::Enter(State::Returning),
@@ -223,7 +223,7 @@ impl Machine {
 
     fn fail(&self, why: String) -> Step {
         Step::End(match self.state {
-            State::Waiting | State::Draining(_) => Outcome::CalledOff(why),
+            State::Waiting | State::Draining(_) | State::Copying => Outcome::CalledOff(why),
             State::Running | State::Checking if self.can_undo => return Step::Undo(why),
             State::Running | State::Checking => Outcome::Failed(why),
             State::Returning => Outcome::NotBack(why),
@@ -241,6 +241,7 @@ impl Machine {
             State::Draining(Drain::Provider) => spent >= REMOVAL_MIN && now.since(self.started) >= times.wait,
             State::Draining(Drain::NameServers) => spent >= times.spread,
             State::Draining(Drain::Caches) | State::Running => false,
+            State::Copying => spent >= times.wait.max(COPY_MIN),
             State::Checking => spent >= times.checks,
             State::Returning => spent >= RETURN_MAX,
         }
@@ -253,6 +254,8 @@ pub const COMMAND_ALARM: Duration = Duration::from_secs(600);
 const NEEDED_MAX: Duration = Duration::from_secs(3);
 /// The handlers get this long even if `--wait` is used up.
 const REMOVAL_MIN: Duration = Duration::from_secs(30);
+/// A standby's copy gets this long even if `--wait` is shorter.
+const COPY_MIN: Duration = Duration::from_secs(600);
 /// The longest `hold_up` of a flapping app, and then a handler's run.
 const RETURN_MAX: Duration = Duration::from_secs(720);
 
@@ -262,11 +265,12 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
     const TIMES: Times = Times { wait: MINUTE, spread: MINUTE, drain: MINUTE, checks: MINUTE };
-    const STATES: [State; 7] = [
+    const STATES: [State; 8] = [
         State::Waiting,
         State::Draining(Drain::Provider),
         State::Draining(Drain::NameServers),
         State::Draining(Drain::Caches),
+        State::Copying,
         State::Running,
         State::Checking,
         State::Returning,
@@ -305,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_disturbance_calls_the_turn_off_only_before_the_command() {
-        let expected = "off off off off back back back";
+        let expected = "off off off off off back back back";
         assert_eq!(in_each_state(|seen| seen.caller = Caller::Gone), expected);
         assert_eq!(in_each_state(|seen| seen.hold = Hold::NotHeld), expected);
         assert_eq!(in_each_state(|seen| seen.hold = Hold::Needed("".into())), expected);
@@ -315,17 +319,17 @@ mod tests {
     fn the_command_does_not_begin_while_the_caller_is_silent() {
         assert_eq!(
             in_each_state(|seen| seen.caller = Caller::Silent),
-            "waits waits waits waits back back back"
+            "waits waits waits waits waits back back back"
         );
     }
 
     #[test]
     fn only_a_failure_of_the_command_or_the_checks_keeps_the_server_out() {
         let outcomes = in_each_state(|seen| seen.progress = Progress::Failed("".into()));
-        assert_eq!(outcomes, "off off off off failed failed not-back");
+        assert_eq!(outcomes, "off off off off off failed failed not-back");
 
         let outcomes = in_each_state(|seen| seen.progress = Progress::Pending("".into()));
-        assert_eq!(outcomes, "off off off waits runs failed not-back");
+        assert_eq!(outcomes, "off off off waits off runs failed not-back");
     }
 
     #[test]
@@ -350,10 +354,11 @@ mod tests {
             })
         };
 
-        // The drain ends in second 62.
+        // The drain ends in second 62, and the copy in second 63.
         assert_eq!(needed_during(62..64), "back");
         assert_eq!(needed_during(62..100), "off");
-        assert_eq!(needed_during(63..100), "back");
+        assert_eq!(needed_during(63..100), "off");
+        assert_eq!(needed_during(64..100), "back");
     }
 
     #[test]
@@ -364,8 +369,8 @@ mod tests {
                     .may_serve(Instant::ZERO + Duration::from_secs(second), TIMES)
             })
         };
-        assert_eq!(serves(54), [true, true, true, true, false, false, false]);
-        assert_eq!(serves(55), [true, true, true, false, false, false, false]);
+        assert_eq!(serves(54), [true, true, true, true, false, false, false, false]);
+        assert_eq!(serves(55), [true, true, true, false, false, false, false, false]);
     }
 
     #[test]
@@ -391,7 +396,7 @@ mod tests {
                 })
                 .join(" ")
         };
-        assert_eq!(lapses(false), "cancel cancel cancel cancel fail return nothing");
-        assert_eq!(lapses(true), "cancel cancel cancel cancel return return nothing");
+        assert_eq!(lapses(false), "cancel cancel cancel cancel cancel fail return nothing");
+        assert_eq!(lapses(true), "cancel cancel cancel cancel cancel return return nothing");
     }
 }

@@ -12,6 +12,7 @@ mod machine;
 mod options;
 mod quick;
 mod server;
+mod standby;
 mod viewer;
 mod worker;
 

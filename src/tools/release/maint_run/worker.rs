@@ -13,6 +13,7 @@ use super::machine::{
 use super::options::Options;
 use super::quick::Quick;
 use super::server::{Obstacle, Server};
+use super::standby::StandbyCopies;
 use crate::config::Config;
 use crate::control::{LEASE_SECS, Lapse, Request, WhyApp};
 use crate::driver::disk::files;
@@ -53,6 +54,7 @@ pub fn run(
         apps: Vec::new(),
         zones: None,
         last_visitors: Duration::ZERO,
+        copies: None,
         command: None,
         comparison: Comparison::new(&config, &[], false),
         has_failed_before: false,
@@ -82,6 +84,7 @@ struct Worker<'a> {
     zones: Option<lookup::drain::Drain<'a>>,
     /// For how long visitors may still come to the apps that were out before the turn.
     last_visitors: Duration,
+    copies: Option<StandbyCopies<'a>>,
     command: Option<Running>,
     comparison: Comparison<'a>,
     /// An earlier turn has left this server out.
@@ -145,6 +148,7 @@ impl Worker<'_> {
                 }
                 None
             }
+            State::Copying => return Ok((self.copy_data(), hold?)),
             State::Running => return Ok((self.run_command(), Hold::Held)),
             State::Checking => return Ok((self.check(spent)?, hold?)),
             State::Returning => self.server.not_back(&self.apps)?,
@@ -257,6 +261,11 @@ impl Worker<'_> {
         Ok(obstacle.map(|text| text + "; --drain replaces this wait"))
     }
 
+    fn copy_data(&mut self) -> Progress {
+        let start = || StandbyCopies::new(self.config, self.file, self.options.app.as_deref());
+        self.copies.get_or_insert_with(start).progress()
+    }
+
     /// Reports the failure at once, so that it is mailed even if the server returns.
     fn undo(&mut self, why: String) {
         say(&format!("going back to the release before: {why}"));
@@ -347,7 +356,7 @@ impl Worker<'_> {
             State::Checking if self.is_undoing => say("waiting for the checks"),
             State::Checking => say("the command has succeeded; waiting for the checks"),
             State::Returning => say("ending the maintenance"),
-            State::Waiting | State::Draining(Drain::NameServers) | State::Running => {}
+            State::Waiting | State::Draining(Drain::NameServers) | State::Copying | State::Running => {}
         }
     }
 
@@ -433,7 +442,9 @@ impl Worker<'_> {
     /// The slower pace is for requests that grow with the number of sites.
     fn pause(&self) -> Duration {
         match self.machine.state() {
-            State::Waiting | State::Draining(Drain::Caches) | State::Running => Duration::from_millis(300),
+            State::Waiting | State::Draining(Drain::Caches) | State::Copying | State::Running => {
+                Duration::from_millis(300)
+            }
             State::Draining(_) | State::Checking | State::Returning => Duration::from_secs(1),
         }
     }
