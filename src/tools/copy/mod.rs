@@ -109,6 +109,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
     for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
         match record::try_lock(&site) {
             Ok(None) => {}
+            Ok(Some(_lock)) if turns::is_paused(&site) => {}
             Ok(Some(_lock)) => drop(set_up::follow_primary(&site, false, &|_| {})),
             Err(why) => drop(site.daemon().report(CopyStep::Fail, &why)),
         }

@@ -42,7 +42,7 @@ class Page(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if (name := self.path.rpartition("=")[2]).startswith("entry-"):
             pathlib.Path("/srv/data/uploads", name).write_text(name)
-            query(f"INSERT INTO entries VALUES ('{name}')")
+            query(f"INSERT INTO entries (text) VALUES ('{name}')")
         self.do_GET()
 
 

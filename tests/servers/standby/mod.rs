@@ -4,6 +4,7 @@ mod bad_days;
 mod costs;
 mod pasted;
 mod promotions;
+mod releases;
 mod second_site;
 mod sshd;
 mod stage;
