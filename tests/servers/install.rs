@@ -264,6 +264,9 @@ fn what_an_operator_changed_stays() {
     );
     assert!(!server.try_run("test -e /etc/cron.d/picored"));
 
+    let (code, said) = install(desk, "--prefix opt n1");
+    assert!(code != 0 && said.contains("must be an absolute path"), "{said}");
+
     // An upgrade keeps a custom prefix. A failed uninstall must not leave the server without its cron line.
     assert_eq!(install(desk, "--prefix /opt n1").0, 0);
     server.write("/srv/supervisor", "while :; do /opt/bin/picored run; done");
