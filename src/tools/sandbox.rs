@@ -31,7 +31,10 @@ pub fn narrow(name: &str) {
 }
 
 fn systemctl(words: &[&str]) -> Result<(), String> {
-    let done =
-        Command::new("systemctl").args(words).output().map_err(|error| format!("systemctl: {error}"))?;
+    let done = Command::new("systemctl")
+        .args(words)
+        .current_dir("/")
+        .output()
+        .map_err(|error| format!("systemctl: {error}"))?;
     if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).trim_end().into()) }
 }

@@ -79,6 +79,8 @@ fn accounts(passwd: &str) -> impl Iterator<Item = Account<'_>> {
         let (name, _password) = (fields.next()?, fields.next()?);
         let (uid, gid) = (number(fields.next()?)?, number(fields.next()?)?);
         let (_gecos, home) = (fields.next()?, fields.next()?);
+        // An empty home would make `~/.ssh` a path in the current folder.
+        let home = if home.starts_with('/') { home } else { "/" };
         Some(Account { name, uid: Uid::from_raw(uid), gid: Gid::from_raw(gid), home })
     })
 }
@@ -122,6 +124,11 @@ mod tests {
         assert_eq!(found, [("root", 0), ("web", 33)]);
         let web = accounts(PASSWD).find(|account| account.name == "web").unwrap();
         assert_eq!((web.gid.as_raw(), web.home), (34, "/var/www"));
+    }
+
+    #[test]
+    fn a_home_is_never_relative() {
+        assert_eq!(accounts("root:x:0:0:root::/bin/sh").next().unwrap().home, "/");
     }
 
     #[test]

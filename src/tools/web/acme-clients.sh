@@ -45,6 +45,7 @@ list_acme_sh() {
             /*) source=${mode%/}$challenges ;;
             *) source=other ;;
             esac
+            set -f # A name may begin with *. This loop is a subshell.
             for name in $(setting Le_Domain "$file") $(setting Le_Alt "$file" | tr , ' '); do
                 [ "$name" = no ] || echo "acme.sh $name $source"
             done

@@ -64,7 +64,8 @@ struct SharedName<'a> {
 
 /// Only root can read the files of some clients.
 pub fn find() -> Vec<Renewal> {
-    let done = Command::new("/bin/sh").args(["-c", include_str!("acme-clients.sh")]).output();
+    let done =
+        Command::new("/bin/sh").args(["-c", include_str!("acme-clients.sh")]).current_dir("/").output();
     let printed = done.map(|done| done.stdout).unwrap_or_default();
 
     let parse = |line: &str| {

@@ -2,6 +2,7 @@
 
 mod bad_days;
 mod costs;
+mod current_folder;
 mod pasted;
 mod promotions;
 mod releases;

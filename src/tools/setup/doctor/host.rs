@@ -73,7 +73,7 @@ fn is_ignored_by_cron(table: &Path) -> bool {
 /// Runs `command` with the functions that the installers detect supervisors with. Returns its first line.
 fn ask(command: &str) -> String {
     let script = [include_str!("../../../../scripts/lib/supervisor.sh"), command].concat();
-    let done = Command::new("/bin/sh").args(["-c", &script]).output();
+    let done = Command::new("/bin/sh").args(["-c", &script]).current_dir("/").output();
     let printed = done.map(|done| done.stdout).unwrap_or_default();
     String::from_utf8_lossy(&printed).lines().next().unwrap_or_default().into()
 }

@@ -36,7 +36,7 @@ impl Shell {
     pub fn start(functions: &str) -> io::Result<Self> {
         // Other runs know the shell by its argument.
         let mut command = Command::new("/bin/sh");
-        command.args(["-s", "picored-deploy"]).env("PATH", files::PATH).process_group(0);
+        command.args(["-s", "picored-deploy"]).env("PATH", files::PATH).current_dir("/").process_group(0);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
 
         let output = BufReader::new(child.stdout.take().expect("it is piped"));

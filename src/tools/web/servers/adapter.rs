@@ -211,6 +211,7 @@ impl Instance {
 pub fn run(words: &[&str]) -> Result<String, String> {
     let done = Command::new(words[0])
         .args(&words[1..])
+        .current_dir("/")
         .output()
         .map_err(|error| format!("{}: {error}", words[0]))?;
     let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).trim_end().to_owned();

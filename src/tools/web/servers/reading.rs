@@ -36,9 +36,9 @@ impl Reading {
     }
 
     fn read(&mut self, pattern: &Path, is_optional: bool) -> Vec<(PathBuf, String)> {
-        // Only the web server knows the value of a variable.
+        // Only the web server knows the value of a variable, and the folder in which it was started.
         let has_variable = pattern.to_string_lossy().contains('{');
-        if has_variable || self.is_exhausted() {
+        if has_variable || pattern.is_relative() || self.is_exhausted() {
             self.give_up();
             return Vec::new();
         }
@@ -73,5 +73,18 @@ impl Reading {
         } else {
             self.give_up();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Apache's `-d` and `ServerRoot` may be relative.
+    #[test]
+    fn a_relative_path_is_a_gap_and_is_not_read_from_the_current_folder() {
+        assert!(Path::new("Cargo.toml").exists());
+        let mut reading = Reading::new(&Place::Host);
+        assert!(reading.files("Cargo.toml".as_ref()).is_empty() && reading.gap.is_some());
     }
 }

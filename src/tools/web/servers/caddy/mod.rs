@@ -93,7 +93,8 @@ impl Server {
 
     /// Where it keeps its own files, as the XDG specification says.
     fn folders(&self, variable: &str, below_home: &str) -> Vec<PathBuf> {
-        let own = |name| self.instance.process.as_ref()?.variable(name).map(PathBuf::from);
+        let process = self.instance.process.as_ref();
+        let own = |name| process?.variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
         let usual = [PathBuf::from("/var/lib/caddy")]
             .into_iter()
             .chain(users::find("root").map(|root| root.home.into()));
