@@ -60,6 +60,8 @@ pub enum Step {
     End,
     /// Waits until the primary's writes have ended. The answer is the number of that freeze.
     Drain,
+    /// The same for `--force`. The answer is a `drain::Drained`. Version 0.9 does not know this step.
+    ForcedDrain,
     Resign {
         freeze: u64,
     },

@@ -5,6 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 
 use super::daemon::Daemon;
+use super::drain::Drained;
 use super::fetch::{self, Occasion};
 use super::link::{Link, Step};
 use super::site::{Say, Site};
@@ -14,6 +15,19 @@ use crate::safety::ranking::position::{Position, Stage};
 use crate::safety::role::PROMOTION_LEASE;
 use crate::tags::Name;
 use crate::text::duration;
+
+/// Why the primary has not resigned.
+enum TakeOverError {
+    /// Its writes may not have ended. The copy itself works.
+    Drain(String),
+    Copy(String),
+}
+
+impl From<String> for TakeOverError {
+    fn from(why: String) -> Self {
+        Self::Copy(why)
+    }
+}
 
 pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
     let (daemon, me) = (site.daemon(), site.node());
@@ -32,9 +46,17 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
     let primary = role.primary.as_deref().filter(is_running);
 
     let last_copy = match primary.filter(|_| site.copying() == Copying::Made) {
-        Some(primary) => {
-            take_over(site, primary, say).inspect_err(|why| drop(daemon.report(CopyStep::Fail, why)))
-        }
+        Some(primary) => match take_over(site, primary, is_forced, say) {
+            Ok(()) => Ok(()),
+            Err(TakeOverError::Drain(why)) if is_forced => Err(why),
+            Err(TakeOverError::Drain(why)) => {
+                return Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)));
+            }
+            Err(TakeOverError::Copy(why)) => {
+                let _ = daemon.report(CopyStep::Fail, &why);
+                Err(why)
+            }
+        },
         None => Err(String::new()),
     };
     if let Err(why) = last_copy {
@@ -50,7 +72,7 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
 /// Why a standby whose primary makes no last copy needs `--force`.
 pub fn obstacle(site: &Site<'_>, role: &Role) -> Option<String> {
     let me = site.node();
-    let way_on = format!("To promote {me} anyway, run `picored promote {} --force` on it", site.app);
+    let way_on = how_to_force(site);
     let primary = role.primary.as_deref().unwrap_or_default();
 
     if role.stage == Stage::Behind {
@@ -70,6 +92,10 @@ pub fn obstacle(site: &Site<'_>, role: &Role) -> Option<String> {
     }
 }
 
+fn how_to_force(site: &Site<'_>) -> String {
+    format!("To promote {} anyway, run `picored promote {} --force` on it", site.node(), site.app)
+}
+
 pub fn describe_age(me: &str, role: &Role) -> String {
     let Some(age) = role.age_secs else { return format!("it is unknown how old the data on {me} is") };
     let [age, missing] = [age, role.missing_secs].map(|secs| duration(Duration::from_secs(secs)));
@@ -82,20 +108,35 @@ pub fn describe_age(me: &str, role: &Role) -> String {
 }
 
 /// The first copy keeps the time without writes short, and shows that the last one can work.
-fn take_over(site: &Site<'_>, primary: &str, say: Say<'_>) -> Result<(), String> {
+fn take_over(site: &Site<'_>, primary: &str, is_forced: bool, say: Say<'_>) -> Result<(), TakeOverError> {
     let link = Link::open(site, primary)?;
     fetch::run(&link, Occasion::Routine, say)?;
 
     while_frozen(site.daemon(), || {
-        let freeze: u64 = link.ask(Step::Drain)?;
+        let freeze = drain(&link, is_forced, say).map_err(TakeOverError::Drain)?;
         say(&format!("{primary} has stopped its writes"));
         fetch::run(&link, Occasion::Last, say)?;
-        link.ask(Step::Resign { freeze })
+        Ok(link.ask(Step::Resign { freeze })?)
     })
 }
 
+/// Waits for the requests on the primary, and returns the number of its freeze.
+fn drain(link: &Link<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> {
+    // A primary of version 0.9 knows only the plain step, and never refuses it because of a request.
+    if is_forced && let Ok(Drained { freeze, risk }) = link.ask(Step::ForcedDrain) {
+        if let Some(risk) = risk {
+            say(&format!("a write may be lost on {}: {risk}", link.server));
+        }
+        return Ok(freeze);
+    }
+    link.ask(Step::Drain)
+}
+
 /// If this process dies, the lease runs out, and the primary takes writes again.
-fn while_frozen(daemon: Daemon<'_>, work: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
+fn while_frozen(
+    daemon: Daemon<'_>,
+    work: impl FnOnce() -> Result<(), TakeOverError>,
+) -> Result<(), TakeOverError> {
     daemon.report(CopyStep::Freeze, "")?;
     let (keep_going, stop) = mpsc::channel::<()>();
 

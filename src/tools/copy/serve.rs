@@ -58,7 +58,8 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
             json!(export(site, &node, (!asks_standby).then_some((term, serial)))?)
         }
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
-        Step::Drain => json!(drain::run(site)?),
+        Step::Drain => json!(drain::run(site, false)?.freeze),
+        Step::ForcedDrain => json!(drain::run(site, true)?),
         Step::Resign { freeze } => json!(daemon.step(CopyStep::Resign, 0, freeze)?),
     })
 }

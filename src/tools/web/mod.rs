@@ -5,7 +5,7 @@ pub mod hand_over;
 pub mod includes;
 pub mod marks;
 mod names;
-mod place;
+pub mod place;
 pub mod render;
 pub mod renewals;
 mod request;

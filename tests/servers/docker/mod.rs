@@ -1,7 +1,7 @@
 //! Follows etc/docs/docker.md, with a real Docker engine on each server.
 
 mod load;
-mod stage;
+pub mod stage;
 mod without_engine;
 
 use serde_json::json;
@@ -101,7 +101,7 @@ fn losses_table() {
     }
 }
 
-fn moved_in(proxy: Proxy) -> Option<Stage> {
+pub fn moved_in(proxy: Proxy) -> Option<Stage> {
     Stage::new(proxy, PAIR).inspect(follow_the_page)
 }
 
@@ -210,8 +210,8 @@ fn a_stopped_application_costs_no_get(stage: &Stage) {
     stage.wait_for_hand_over("on");
 }
 
-/// No container is restarted for this change.
-fn a_standby_stores_nothing(stage: &Stage) {
+/// Makes par1 a read-only standby of fra1. No container is restarted for this change.
+pub fn make_standby(stage: &Stage) {
     site::edit(stage.at("desk"), |file| {
         for (key, value) in
             [("publish_max", json!(1)), ("prefer", json!(["fra1"])), ("standby", json!("read-only"))]
@@ -223,6 +223,10 @@ fn a_standby_stores_nothing(stage: &Stage) {
     stage.install(stage.at("fra1"));
     assert!(stage.install(stage.at("par1")).contains("The standby par1 refuses writes."));
     stage.wait_for_dns(&[FRA1]);
+}
+
+fn a_standby_stores_nothing(stage: &Stage) {
+    make_standby(stage);
 
     let stored = stage.writes("par1");
     wait_for("the primary to get a write", || {

@@ -9,6 +9,7 @@ mod releases;
 mod second_site;
 mod sshd;
 mod stage;
+mod uploads;
 
 use std::time::Duration;
 

@@ -1,20 +1,18 @@
 //! Finds the process that really gets a site's connections. It opens one, and looks for the other end in each network.
 //! So it need not know Docker's NAT, and an nginx inside an application's container does not mislead it.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::fs;
 use std::net::TcpStream;
 use std::path::PathBuf;
 
 use super::Place;
 use super::process::{Process, option};
+use super::sockets::{self, Socket};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The state of such a socket in /proc/net/tcp.
-const LISTENING: &str = "0A";
 
 pub enum Front {
     /// Nothing listens.
@@ -30,13 +28,6 @@ pub struct Listener {
     pub place: Place,
     /// A container may publish another port as 443.
     pub port: u16,
-}
-
-struct Socket {
-    local: SocketAddr,
-    remote: SocketAddr,
-    is_listening: bool,
-    inode: String,
 }
 
 /// Several processes may share a socket, as with systemd. One of the `known` programs is preferred.
@@ -83,7 +74,7 @@ fn networks(known: &[&str]) -> Vec<Vec<Process>> {
 
 fn listener(processes: &[Process], own_end: SocketAddr) -> Option<Listener> {
     let member = processes.iter().find(|process| process.path("net/tcp").exists())?;
-    let (mut listeners, accepted): (Vec<_>, Vec<_>) = sockets(member)
+    let (mut listeners, accepted): (Vec<_>, Vec<_>) = tcp_sockets(member)
         .filter(|socket| socket.is_listening || socket.remote == own_end)
         .partition(|socket| socket.is_listening);
 
@@ -103,39 +94,9 @@ fn holds(process: &Process, socket: &Socket) -> bool {
     files.any(|file| fs::read_link(file.path()).is_ok_and(|target| target == wanted))
 }
 
-fn sockets(process: &Process) -> impl Iterator<Item = Socket> {
-    let tables = ["net/tcp", "net/tcp6"].map(|table| File::open(process.path(table)));
-    let lines =
-        tables.into_iter().flatten().flat_map(|table| BufReader::new(table).lines().map_while(Result::ok));
-    lines.filter_map(|line| Socket::parse(&line))
-}
-
-impl Socket {
-    fn parse(line: &str) -> Option<Self> {
-        let fields = Vec::from_iter(line.split_whitespace());
-        let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-        Some(Self {
-            local: address(local)?,
-            remote: address(remote)?,
-            is_listening: state == LISTENING,
-            inode: inode.into(),
-        })
-    }
-}
-
-/// The kernel prints an address as words of 32 bits, in the machine's byte order.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (words, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for start in (0..words.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(words.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
-    }
-
-    let ip = match <[u8; 4]>::try_from(&bytes[..]) {
-        Ok(four) => IpAddr::from(four),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
-    };
-    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+fn tcp_sockets(process: &Process) -> impl Iterator<Item = Socket> {
+    let tables = ["net/tcp", "net/tcp6"].map(|table| sockets::read(&process.path(table)));
+    tables.into_iter().flatten().flatten()
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 
 pub mod front;
 pub mod mounts;
+pub mod network;
 pub mod process;
+pub mod sockets;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};

@@ -5,13 +5,12 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::TcpStream;
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::Place;
+use super::network::Network;
 
 const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 const PIECE_BYTES_MAX: u64 = 200;
@@ -84,14 +83,13 @@ impl Process {
         Ok(kill_process(Pid::from_raw(self.pid).ok_or(io::ErrorKind::NotFound)?, signal)?)
     }
 
-    /// Connects from this process's network. Only a short-lived thread enters that.
+    pub fn network(&self) -> io::Result<Network> {
+        Network::at(&self.path("ns/net"))
+    }
+
+    /// Connects from this process's network.
     pub fn connect(&self, addr: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
-        let network = File::open(self.path("ns/net"))?;
-        let connect = move || {
-            move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
-            TcpStream::connect_timeout(&addr, timeout)
-        };
-        std::thread::Builder::new().spawn(connect)?.join().map_err(|_| io::ErrorKind::Other)?
+        self.network()?.enter(|| TcpStream::connect_timeout(&addr, timeout))
     }
 
     /// Searches the program's file for a `delimiter` that is followed by `start`, and returns the text up to the next one.

@@ -1,0 +1,108 @@
+//! On the primary: waits until no write can arrive any more, before the last copy of a promotion.
+//!
+//! The web server refuses new writes at once. But an upload that began earlier still reaches the application. So each
+//! connection from before the freeze must be closed, or silent for 30 s. `../README.md` has the rules.
+
+mod datagrams;
+mod entrances;
+mod obstacle;
+mod quic;
+mod sock_diag;
+mod tcp;
+mod watch;
+
+use core::time::Duration;
+use std::thread::sleep;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use super::site::Site;
+use crate::safety::ranking::position::Stage;
+use crate::tools::web::facts::plan::{self, Plan};
+use crate::tools::web::hand_over::standby;
+use entrances::Ports;
+use obstacle::Obstacle;
+use watch::Watch;
+
+const POLL: Duration = Duration::from_millis(200);
+/// The longest wait for the gossip and the marks.
+const REFUSAL_MAX: Duration = Duration::from_secs(20);
+/// The longest search for the web server, which may be restarting.
+const SEARCH_MAX: Duration = Duration::from_secs(3);
+/// The longest wait for the requests under way. Nobody can write meanwhile.
+const REQUESTS_MAX: Duration = Duration::from_secs(120);
+/// The time for an application that writes after its answer, or after its connection was closed.
+const LAST_PAUSE: Duration = Duration::from_secs(2);
+const LACKS_LINE: &str = "its web server does not refuse writes; add picored's line there";
+
+#[derive(Serialize, Deserialize)]
+pub struct Drained {
+    /// The number of the freeze.
+    pub freeze: u64,
+    /// Why a write may still arrive. Only a forced drain ends with such a risk.
+    pub risk: Option<String>,
+}
+
+pub fn run(site: &Site<'_>, is_forced: bool) -> Result<Drained, String> {
+    let plan = Plan::read(site.path)?.ok_or(LACKS_LINE)?;
+    let web_site = plan.sites.iter().find(|web_site| web_site.app == site.app).ok_or(LACKS_LINE)?;
+    let freeze = retry(REFUSAL_MAX, || require_refusal(site, web_site))?;
+    let deadline = Instant::now() + REQUESTS_MAX;
+    let ports = Ports::of(site, web_site, plan.container.as_ref());
+
+    // Waiting would not make the connections visible, and would only keep the site from taking writes.
+    let mut watch = match retry(SEARCH_MAX, || Watch::begin(&ports).require_full_view()) {
+        Ok(watch) => watch,
+        Err(_) if is_forced => Watch::begin(&ports),
+        Err(obstacle) => return Err(obstacle.with_advice()),
+    };
+
+    // A refused promotion cuts nobody off.
+    if let Err(obstacle) = wait(&mut watch, deadline)
+        && !obstacle.ends_by_closing()
+        && !is_forced
+    {
+        return Err(obstacle.with_advice());
+    }
+    if current_freeze(site)? != freeze {
+        return Err("it has taken writes again".into());
+    }
+
+    // An idle connection may be a WebSocket, which would go on writing and get its acknowledgements.
+    watch.close_connections();
+    let risk = match wait(&mut watch, deadline) {
+        Ok(()) => None,
+        Err(obstacle) if is_forced => Some(obstacle.to_string()),
+        Err(obstacle) => return Err(obstacle.with_advice()),
+    };
+
+    sleep(LAST_PAUSE);
+    Ok(Drained { freeze, risk })
+}
+
+fn wait(watch: &mut Watch, deadline: Instant) -> Result<(), Obstacle> {
+    retry(deadline.saturating_duration_since(Instant::now()), || watch.require_quiet())
+}
+
+/// Makes at least one attempt, and returns the result of the last.
+fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Err(_) if began.elapsed() < limit => sleep(POLL),
+            result => return result,
+        }
+    }
+}
+
+/// Returns the number of the freeze, if the web server refuses new writes.
+fn require_refusal(site: &Site<'_>, web_site: &plan::Site) -> Result<u64, String> {
+    let freeze = current_freeze(site)?;
+    if standby::takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
+}
+
+fn current_freeze(site: &Site<'_>) -> Result<u64, String> {
+    let role = site.daemon().role()?;
+    if role.stage == Stage::Frozen { Ok(role.freezes) } else { Err("it has not stopped its writes".into()) }
+}

@@ -1,0 +1,110 @@
+//! Tells from inbound datagrams whether an HTTP/3 connection from before the freeze is still in use.
+//!
+//! The kernel knows no such connections, so we can neither list nor close them. We can only wait for their silence.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::obstacle::Obstacle;
+
+/// Browsers send a ping every 15 s while a request is open, and drop a connection after 30 s of silence.
+const SILENCE: Duration = Duration::from_secs(30);
+/// About 4 MB. Any further flow counts as one from before the freeze.
+const FLOWS_MAX: usize = 50_000;
+/// RFC 8999, 5.1: this bit of the first byte marks a long header, which only a handshake uses.
+const LONG_HEADER: u8 = 0x80;
+
+pub struct Flows {
+    by_client: BTreeMap<SocketAddr, Origin>,
+    /// The last sign that a request may be open. At first, that is the time before we began to watch.
+    last_sign: (Instant, Obstacle),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Origin {
+    /// We have not seen its handshake. That is also true of a client whose address has changed.
+    BeforeFreeze,
+    AfterFreeze,
+}
+
+impl Flows {
+    pub fn new(now: Instant) -> Self {
+        Self { by_client: BTreeMap::new(), last_sign: (now, Obstacle::MissedDatagrams) }
+    }
+
+    pub fn handle_datagram(&mut self, now: Instant, client: SocketAddr, payload: &[u8]) {
+        let Some(first_byte) = payload.first() else { return };
+        let apparent = if first_byte & LONG_HEADER == 0 { Origin::BeforeFreeze } else { Origin::AfterFreeze };
+
+        let origin = self.by_client.get(&client).copied().unwrap_or(apparent);
+        if self.by_client.len() < FLOWS_MAX {
+            self.by_client.insert(client, origin);
+        }
+        if origin == Origin::BeforeFreeze {
+            self.last_sign = (now, Obstacle::Http3(client.ip()));
+        }
+    }
+
+    /// A datagram that we have missed may have belonged to any flow.
+    pub fn handle_loss(&mut self, now: Instant) {
+        self.last_sign = (now, Obstacle::MissedDatagrams);
+    }
+
+    pub fn obstacle(&self, now: Instant) -> Option<Obstacle> {
+        let (seen, obstacle) = &self.last_sign;
+        (now < *seen + SILENCE).then(|| obstacle.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HANDSHAKE: &[u8] = &[0xc3];
+    const DATA: &[u8] = &[0x43];
+
+    fn client(port: u16) -> SocketAddr {
+        ([192, 0, 2, 7], port).into()
+    }
+
+    #[test]
+    fn only_silence_that_we_have_seen_counts() {
+        let began = Instant::now();
+        let mut flows = Flows::new(began);
+        assert!(flows.obstacle(began + SILENCE / 2).is_some());
+        assert_eq!(flows.obstacle(began + SILENCE), None);
+
+        flows.handle_loss(began + SILENCE);
+        assert_eq!(flows.obstacle(began + SILENCE), Some(Obstacle::MissedDatagrams));
+    }
+
+    #[test]
+    fn the_first_datagram_decides_whether_a_flow_holds_the_promotion_up() {
+        let began = Instant::now();
+        let (mut flows, now) = (Flows::new(began), began + SILENCE);
+
+        flows.handle_datagram(now, client(1), HANDSHAKE);
+        flows.handle_datagram(now, client(1), DATA);
+        assert_eq!(flows.obstacle(now), None);
+
+        flows.handle_datagram(now, client(2), DATA);
+        flows.handle_datagram(now + SILENCE, client(2), HANDSHAKE);
+        assert_eq!(flows.obstacle(now + SILENCE), Some(Obstacle::Http3(client(2).ip())));
+        assert_eq!(flows.obstacle(now + SILENCE * 2), None);
+    }
+
+    #[test]
+    fn a_flow_that_finds_the_table_full_counts_as_an_earlier_one() {
+        let began = Instant::now();
+        let (mut flows, now) = (Flows::new(began), began + SILENCE);
+        for port in 0..=u16::MAX {
+            flows.handle_datagram(now, client(port), HANDSHAKE);
+        }
+        assert_eq!((flows.by_client.len(), flows.obstacle(now)), (FLOWS_MAX, None));
+
+        flows.handle_datagram(now, client(u16::MAX), DATA);
+        assert!(flows.obstacle(now).is_some());
+    }
+}

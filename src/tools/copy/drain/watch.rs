@@ -1,0 +1,79 @@
+//! Watches TCP and HTTP/3 in all the networks of a site.
+
+use std::io;
+use std::time::Instant;
+
+use super::datagrams::Capture;
+use super::entrances::{Entrance, Entrances, Ports};
+use super::obstacle::Obstacle;
+use super::quic::Flows;
+use super::sock_diag::SockDiag;
+use super::tcp::Connections;
+
+pub struct Watch {
+    tcp: Vec<Connections>,
+    http3: Vec<(Capture, Flows)>,
+    /// Why some connections may be missing here.
+    blind_spot: Option<Obstacle>,
+}
+
+impl Watch {
+    /// Every connection that exists now counts as one from before the freeze.
+    pub fn begin(ports: &Ports) -> Self {
+        let Entrances { found, blind_spot } = Entrances::find(ports);
+        let mut watch = Self { tcp: Vec::new(), http3: Vec::new(), blind_spot };
+
+        for entrance in found {
+            for result in [watch.add_tcp(&entrance), watch.add_http3(entrance)] {
+                if let Err(error) = result {
+                    watch.blind_spot.get_or_insert(error.into());
+                }
+            }
+        }
+        watch
+    }
+
+    fn add_tcp(&mut self, entrance: &Entrance) -> io::Result<()> {
+        let kernel = entrance.network.enter(SockDiag::open)?;
+        self.tcp.push(Connections::note(kernel, entrance.ports.clone())?);
+        Ok(())
+    }
+
+    fn add_http3(&mut self, Entrance { network, mut ports }: Entrance) -> io::Result<()> {
+        let bound = network.sockets("udp")?;
+        ports.retain(|port| bound.iter().any(|socket| socket.local.port() == *port));
+
+        if !ports.is_empty() {
+            self.http3.push((Capture::open(network, ports)?, Flows::new(Instant::now())));
+        }
+        Ok(())
+    }
+
+    pub fn require_full_view(self) -> Result<Self, Obstacle> {
+        self.blind_spot.clone().map_or(Ok(self), Err)
+    }
+
+    /// Looks at all connections once. The error is the greatest obstacle.
+    pub fn require_quiet(&mut self) -> Result<(), Obstacle> {
+        let mut greatest = self.blind_spot.clone();
+
+        for connections in &mut self.tcp {
+            greatest = greatest.max(connections.require_quiet().err());
+        }
+        for (capture, flows) in &mut self.http3 {
+            let now = Instant::now();
+            if !capture.read(|client, payload| flows.handle_datagram(now, client, payload)) {
+                flows.handle_loss(now);
+            }
+            greatest = greatest.max(flows.obstacle(now));
+        }
+        greatest.map_or(Ok(()), Err)
+    }
+
+    /// Closes the TCP connections from before the freeze. [`Self::require_quiet`] then reports any that survive.
+    pub fn close_connections(&mut self) {
+        for connections in &mut self.tcp {
+            connections.close();
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Reads the kernel's tables of sockets, such as `/proc/net/tcp`, `udp6` and `raw`.
+
+use core::net::{IpAddr, SocketAddr};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+/// The state of a listening TCP socket.
+const LISTENING: &str = "0A";
+
+pub struct Socket {
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+    pub is_listening: bool,
+    pub inode: u64,
+    /// The number of datagrams that the socket had no room for. It has no meaning for TCP.
+    pub drops: u64,
+}
+
+pub fn read(table: &Path) -> io::Result<impl Iterator<Item = Socket> + use<>> {
+    let lines = BufReader::new(File::open(table)?).lines().map_while(Result::ok);
+    Ok(lines.filter_map(|line| Socket::parse(&line)))
+}
+
+impl Socket {
+    fn parse(line: &str) -> Option<Self> {
+        let fields = Vec::from_iter(line.split_whitespace());
+        let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        Some(Self {
+            local: address(local)?,
+            remote: address(remote)?,
+            is_listening: state == LISTENING,
+            inode: inode.parse().ok()?,
+            drops: fields.get(12).and_then(|drops| drops.parse().ok()).unwrap_or(0),
+        })
+    }
+}
+
+/// The kernel prints an address as words of 32 bits, in the machine's byte order.
+fn address(text: &str) -> Option<SocketAddr> {
+    let (words, port) = text.split_once(':')?;
+    let mut bytes = Vec::new();
+    for start in (0..words.len()).step_by(8) {
+        bytes.extend(u32::from_str_radix(words.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
+    }
+
+    let ip = match <[u8; 4]>::try_from(&bytes[..]) {
+        Ok(four) => IpAddr::from(four),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+}
