@@ -3,18 +3,27 @@
 use crate::safety::ranking::backup::AGE_PREFIX;
 
 pub const FORMS: &str = "must be a folder such as \"/srv/uploads\", or like \"sqlite:/srv/site.db\", \"mariadb:NAME\", \
-    \"postgresql:NAME\" or \"age:/usr/local/bin/lag\"";
-/// Both databases allow 63 characters, and a copy adds a prefix.
+    \"postgresql:NAME\", \"mariadb:NAME@CONTAINER\" or \"age:/usr/local/bin/lag\"";
+/// Both databases allow 63 characters, and version 0.9 adds a prefix.
 const NAME_MAX: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Data<'a> {
     Folder(&'a str),
     Sqlite(&'a str),
-    MariaDb(&'a str),
-    PostgreSql(&'a str),
+    /// MariaDB or MySQL.
+    MariaDb(DatabaseName<'a>),
+    PostgreSql(DatabaseName<'a>),
     /// A program that tells the age of the operator's own copy.
     Age(&'a str),
+}
+
+/// `NAME`, or `NAME@CONTAINER`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct DatabaseName<'a> {
+    pub name: &'a str,
+    /// `None` for a database server on the host.
+    pub container: Option<&'a str>,
 }
 
 impl<'a> Data<'a> {
@@ -22,17 +31,33 @@ impl<'a> Data<'a> {
         let path = |path: &'a str| {
             Some(path).filter(|path| path.starts_with('/') && !path.contains(char::is_control))
         };
-        let name = |name: &'a str| {
-            let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-            (is_plain && (1..=NAME_MAX).contains(&name.len()) && !name.starts_with('-')).then_some(name)
-        };
 
         match text.split_at(text.find(':').map_or(0, |at| at + 1)) {
             ("sqlite:", rest) => path(rest).map(Self::Sqlite),
-            ("mariadb:", rest) => name(rest).map(Self::MariaDb),
-            ("postgresql:", rest) => name(rest).map(Self::PostgreSql),
+            ("mariadb:" | "mysql:", rest) => DatabaseName::parse(rest).map(Self::MariaDb),
+            ("postgresql:", rest) => DatabaseName::parse(rest).map(Self::PostgreSql),
             (AGE_PREFIX, rest) => path(rest).map(Self::Age),
             _ => path(text).map(Self::Folder),
         }
     }
+}
+
+impl<'a> DatabaseName<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let (name, container) = match text.split_once('@') {
+            Some((name, container)) => (name, Some(container)),
+            None => (text, None),
+        };
+        let is_valid = is_word(name, b"_-")
+            && name.len() <= NAME_MAX
+            && container.is_none_or(|name| is_word(name, b"_-."));
+        is_valid.then_some(Self { name, container })
+    }
+}
+
+/// Whether it has only letters, digits and these signs, and cannot be taken for an option.
+fn is_word(text: &str, signs: &[u8]) -> bool {
+    !text.is_empty()
+        && !text.starts_with('-')
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.contains(&byte))
 }

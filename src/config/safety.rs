@@ -89,15 +89,19 @@ pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) ->
     }
 }
 
-/// Reads an app's `publish_max`, `prefer`, `standby` and `copy`.
+/// Reads an app's `publish_max`, `prefer`, `standby`, `copy` and `copy_retention`.
 pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
     let standby = app.get(&app::STANDBY, report);
+    let is_retention_used = app.is_set(&app::COPY) || app.is_set(&app::COPY_RETENTION);
+    let copy_retention =
+        if is_retention_used { app.get(&app::COPY_RETENTION, report) } else { Duration::ZERO };
     let mut backup = None;
     if app.is_set(&app::PUBLISH_MAX) {
         let publish_max =
             usize::try_from(app.field(&app::PUBLISH_MAX).get_or(report, 0)).unwrap_or(usize::MAX);
         let prefer = lists::node_names(report, app.field(&app::PREFER));
-        backup = Some(Backup { publish_max, prefer, standby, copy: copied(report, app) });
+        let copy = copied(report, app);
+        backup = Some(Backup { publish_max, prefer, standby, copy, copy_retention });
     } else {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
         app.field(&app::PREFER).reject(report, text);

@@ -215,6 +215,14 @@ names! {
         Begin = "begin",
         /// Its copy is complete, and `number` seconds old. With a `text`, that is too old, and counts as a failure.
         Done = "done",
+        /// Its copy is `number` seconds old, but it would lack what `text` says as the primary.
+        Lacks = "lacks",
+        /// This server has saved writes that the primary lacks, and `text` says where. Without a `text`, it has none.
+        LostWrites = "lost-writes",
+        /// On the primary: its data was created anew, and most of it is gone.
+        Emptied = "emptied",
+        /// On the primary: it still has its data.
+        Intact = "intact",
         /// Its copy has failed, and `text` says why.
         Fail = "fail",
         /// The primary is to refuse writes. The standby must repeat this.

@@ -260,7 +260,9 @@ impl Delivery {
 
     /// Takes the state of something that only this node knows, such as its quorum. `why` is the cause of an alarm.
     pub fn handle_own_state(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
-        self.outages.set_own(kind, app, why, "");
+        // Each further save of lost writes is news.
+        let key = if kind == EventKind::WritesLost { why } else { "" };
+        self.outages.set_own(kind, app, why, key);
     }
 
     /// Queues an event for `serf` handlers. `member` is `None` if it is no longer in the table.

@@ -106,6 +106,10 @@ impl AppPolicy {
         self.backup.as_ref().map_or(&[], |backup| &backup.copy)
     }
 
+    pub fn copy_retention(&self) -> Duration {
+        self.backup.as_ref().map_or(Duration::ZERO, |backup| backup.copy_retention)
+    }
+
     pub fn copying(&self) -> Copying {
         match self.copied().first() {
             None => Copying::Unknown,

@@ -29,12 +29,25 @@ pub fn find(name: &str) -> Option<User> {
     Some(User { uid: account.uid.as_raw(), gid: account.gid.as_raw(), home: account.home.into() })
 }
 
+pub fn group_name(gid: u32) -> Option<String> {
+    let file = read_limited("/etc/group").ok()?;
+    groups(&file).find(|(_, id)| *id == gid).map(|(name, _)| name.into())
+}
+
+pub fn group_id(name: &str) -> Option<u32> {
+    let file = read_limited("/etc/group").ok()?;
+    groups(&file).find(|(known, _)| *known == name).map(|(_, id)| id)
+}
+
 /// `USER:GROUP`, with a number in place of an unknown name.
 pub fn owner_names(uid: u32, gid: u32) -> String {
-    let groups = read_limited("/etc/group").unwrap_or_default();
-    let group = groups.lines().find(|line| line.split(':').nth(2).and_then(number) == Some(gid));
-    let group = group.and_then(|line| line.split(':').next()).map_or(gid.to_string(), String::from);
-    format!("{}:{group}", user_name(uid).unwrap_or(uid.to_string()))
+    format!("{}:{}", user_name(uid).unwrap_or(uid.to_string()), group_name(gid).unwrap_or(gid.to_string()))
+}
+
+/// The user's and the group's ID for what [`owner_names`] has returned, perhaps on another server.
+pub fn owner_ids(names: &str) -> Option<(u32, u32)> {
+    let (user, group) = names.split_once(':')?;
+    Some((find(user).map(|user| user.uid).or(number(user))?, group_id(group).or(number(group))?))
 }
 
 /// Switches to the user and the user's groups. Returns the home directory.
@@ -82,6 +95,14 @@ fn accounts(passwd: &str) -> impl Iterator<Item = Account<'_>> {
         // An empty home would make `~/.ssh` a path in the current folder.
         let home = if home.starts_with('/') { home } else { "/" };
         Some(Account { name, uid: Uid::from_raw(uid), gid: Gid::from_raw(gid), home })
+    })
+}
+
+/// The names and IDs in `/etc/group`.
+fn groups(file: &str) -> impl Iterator<Item = (&str, u32)> {
+    file.lines().filter_map(|line| {
+        let mut fields = line.split(':');
+        Some((fields.next()?, number(fields.nth(1)?)?))
     })
 }
 

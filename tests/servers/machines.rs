@@ -252,12 +252,18 @@ impl Machine {
         self.remove_cgroup();
 
         let enter = self.enter();
-        let script = "mount -t sysfs none /sys; mount -t cgroup2 none /sys/fs/cgroup
+        // `docker exec` starts at the root of a mount namespace, so the machine's root must become that.
+        let script = "cd \"$0\"; pivot_root . sys; umount -l /sys
+                      mount -t sysfs none /sys; mount -t cgroup2 none /sys/fs/cgroup
                       exec dockerd --storage-driver vfs >>/var/log/docker.log 2>&1";
         let mut command = Command::new("env");
         command.env_clear().envs(enter.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.args(self.cgroup("enter")).arg(enter.get_program()).args(enter.get_args());
-        command.args(["unshare", "--mount", "--cgroup", "sh", "-ec", script]).stdin(Stdio::null());
+        command.args(self.cgroup("enter")).arg(enter.get_program());
+        command.args(enter.get_args().filter(|option| *option != "--root" && *option != "--wd"));
+        command
+            .args(["unshare", "--mount", "--cgroup", "sh", "-ec", script])
+            .arg(&self.root)
+            .stdin(Stdio::null());
 
         *self.engine.lock().expect("no panic holds it") = Some(command.spawn().expect("it starts"));
         wait_for("Docker", || self.try_run("docker version").then_some(()));

@@ -39,10 +39,6 @@ const FORMATS: &[&str] = &[
     "END ",
     "ENCRYPTED PRIVATE KEY",
     // The output of pg_dump.
-    "-- Data for Name: ",
-    "; Type: BLOBS;",
-    "COPY ",
-    " FROM stdin;\\n",
     "TOC entry ",
     "Data for ",
     "Name: ",

@@ -19,13 +19,19 @@ const LOSS_MAX_SECS: u64 = 5 * 60;
 #[derive(Default)]
 pub struct OwnDataCopy {
     failures: u8,
-    /// Why the last one has failed.
+    /// Set if the last copy has ended, but this server would still lack something as the primary.
+    has_lack: bool,
+    /// Why the last one has failed, or what is lacking.
     pub cause: Box<str>,
     /// `None` while the primary takes no writes.
     awaited_since: Option<Instant>,
     /// When the primary was last seen to take writes, in Unix time. After a restart, that is assumed for the start.
     writes_until: u64,
     fault: Fault,
+    /// Where this server has saved writes that the primary lacks. `None` until a child has looked, and empty if it has none.
+    lost_writes: Option<Box<str>>,
+    /// Set until the change of `lost_writes` has been passed on.
+    has_news_of_writes: bool,
 }
 
 impl OwnDataCopy {
@@ -44,9 +50,23 @@ impl OwnDataCopy {
     /// Also for a server that is no standby.
     pub fn handle_success(&mut self) {
         self.failures = 0;
+        self.has_lack = false;
         self.cause = "".into();
         self.awaited_since = None;
         self.fault.set(false);
+    }
+
+    /// A lack does not go away by itself, so it is an alarm at once.
+    pub fn handle_lack(&mut self, lack: &str) {
+        self.handle_success();
+        self.has_lack = true;
+        self.cause = shortened(lack, REASON_MAX).into();
+        self.fault.set(true);
+    }
+
+    pub fn handle_lost_writes(&mut self, place: &str) {
+        self.has_news_of_writes |= self.lost_writes.as_deref() != Some(place);
+        self.lost_writes = Some(place.into());
     }
 
     pub fn handle_failure(&mut self, cause: &str) {
@@ -61,7 +81,7 @@ impl OwnDataCopy {
     }
 
     pub fn is_failing(&self) -> bool {
-        self.failures >= FAILURES_MAX
+        self.failures >= FAILURES_MAX || self.has_lack
     }
 
     /// For how long the primary has taken writes after the copy of that date.
@@ -70,17 +90,23 @@ impl OwnDataCopy {
     }
 
     pub fn is_stale(&self, copied_at: u64) -> bool {
-        self.is_failing() || self.missing_secs(copied_at) > LOSS_MAX_SECS
+        self.failures >= FAILURES_MAX || self.missing_secs(copied_at) > LOSS_MAX_SECS
     }
 
     pub fn poll_event(&mut self) -> Option<Finding> {
         self.fault.poll_event(
             (EventKind::DataCopyFailing, ""),
-            (EventKind::DataCopyRecovered, "the copy no longer fails"),
+            (EventKind::DataCopyRecovered, "the copy is complete again"),
         )
     }
 
+    /// A change of the alarm about lost writes, and where those are.
+    pub fn poll_lost_writes(&mut self) -> Option<(EventKind, &str)> {
+        let place = self.lost_writes.as_deref().filter(|_| core::mem::take(&mut self.has_news_of_writes))?;
+        Some((if place.is_empty() { EventKind::WritesRecovered } else { EventKind::WritesLost }, place))
+    }
+
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.awaited_since.filter(|_| !self.is_failing()).map(|since| since + SILENCE_MAX)
+        self.awaited_since.filter(|_| self.failures < FAILURES_MAX).map(|since| since + SILENCE_MAX)
     }
 }

@@ -2,17 +2,20 @@
 
 use core::time::Duration;
 
+use super::own_hand_over::Finding;
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, OwnApp};
 use crate::encoding::names::names;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::backup::Copying;
-use crate::safety::role::{Facts, Role};
+use crate::safety::role::{DataCheck, Facts, Role};
 use crate::time::{Instant, earliest};
 
 /// From the start of one copy to that of the next. A long copy is followed by a pause of its own length.
 const COPY_EVERY: Duration = Duration::from_secs(60);
-const LOOK_UP_PAUSE: Duration = Duration::from_secs(5);
+/// Between two look-ups, and between two inspections while the primary's data is in doubt.
+const SHORT_PAUSE: Duration = Duration::from_secs(5);
+const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
 
 names! {
     pub enum StandbyJob {
@@ -20,12 +23,14 @@ names! {
         Copy = "run",
         /// Prints a line for each app: its name, and the servers that DNS has, with tabs between them.
         LookUp = "look-up",
+        /// On the primary: reports through the control socket whether its data is there, and lets old saves expire.
+        Inspect = "inspect",
     }
 }
 
 /// When the children run, by [`StandbyJob`].
 #[derive(Default)]
-pub struct StandbyJobs([Timer; 2]);
+pub struct StandbyJobs([Timer; 3]);
 
 #[derive(Default)]
 struct Timer {
@@ -91,6 +96,11 @@ impl Agent {
                 findings.push((app.name.clone(), text.to_owned(), found));
             }
 
+            if let Some((kind, place)) = own.data_copy.poll_lost_writes() {
+                let found = Finding { kind, text: "", is_news: kind.is_alarm() };
+                findings.push((app.name.clone(), place.to_owned(), found));
+            }
+
             own.vacancy.update(now, &self.identity.node, app);
             if let Some(found) = own.vacancy.poll_event() {
                 let text = app.vacancy().map_or(found.text.into(), |vacancy| vacancy.to_string());
@@ -109,8 +119,17 @@ impl Agent {
     pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
         let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
         let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
+        let mut sources =
+            self.apps.iter().filter(|own| own.role.term.is_some() && own.policy.copying() == Copying::Made);
+        let inspects = sources.clone().next().is_some();
+        if sources.any(|own| own.role.saved.data_check != DataCheck::Intact) {
+            let timer = &mut self.standby_jobs.0[StandbyJob::Inspect as usize];
+            timer.due_at = timer.due_at.min(now + SHORT_PAUSE);
+        }
 
-        for (job, is_wanted) in [(StandbyJob::Copy, copies), (StandbyJob::LookUp, looks_up)] {
+        for (job, is_wanted) in
+            [(StandbyJob::Copy, copies), (StandbyJob::LookUp, looks_up), (StandbyJob::Inspect, inspects)]
+        {
             let timer = &mut self.standby_jobs.0[job as usize];
             timer.is_wanted = is_wanted;
             if timer.deadline().is_some_and(|at| at <= now) {
@@ -130,11 +149,12 @@ impl Agent {
             // A promotion that was asked for during the run does not wait.
             StandbyJob::Copy if timer.due_at > started => {}
             StandbyJob::Copy => timer.due_at = (started + COPY_EVERY).max(now + now.since(started)),
-            StandbyJob::LookUp => timer.due_at = now + LOOK_UP_PAUSE,
+            StandbyJob::LookUp => timer.due_at = now + SHORT_PAUSE,
+            StandbyJob::Inspect => timer.due_at = now + INSPECT_EVERY,
         }
         for own in &mut self.apps {
             match (job, result) {
-                (StandbyJob::Copy, Ok(_)) => {}
+                (StandbyJob::Copy, Ok(_)) | (StandbyJob::Inspect, _) => {}
                 (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),
                 (StandbyJob::LookUp, _) => {
                     let mut lines = result.unwrap_or_default().lines();

@@ -6,7 +6,7 @@ use crate::control::{self, CopyStep, reply_line};
 use crate::delivery::test_run;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::position::{Position, Stage};
-use crate::safety::role::PROMOTION_LEASE;
+use crate::safety::role::{DataCheck, PROMOTION_LEASE};
 use crate::time::Instant;
 
 /// The fields of [`control::Request::Copy`].
@@ -51,6 +51,9 @@ impl Agent {
             }
             CopyStep::Resign => return Err("the primary has taken writes again".into()),
             CopyStep::Promote => role.promote(&self.membership, app, unix_secs),
+            CopyStep::Emptied => role.handle_inspection(DataCheck::Emptied),
+            CopyStep::Intact => role.handle_inspection(DataCheck::Intact),
+            CopyStep::LostWrites => own.data_copy.handle_lost_writes(text),
 
             _ if role.term.is_some() => return Err("this server is the primary".into()),
             CopyStep::Begin => (role.saved.term, role.saved.serial) = (term, number),
@@ -61,6 +64,10 @@ impl Agent {
                 } else {
                     own.data_copy.handle_failure(text)
                 }
+            }
+            CopyStep::Lacks => {
+                role.saved.copied_at = unix_secs.saturating_sub(number);
+                own.data_copy.handle_lack(text);
             }
             CopyStep::Fail => own.data_copy.handle_failure(text),
             CopyStep::Freeze => role.promoting_until = Some(now + PROMOTION_LEASE),

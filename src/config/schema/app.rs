@@ -58,6 +58,9 @@ pub static STANDBY: Setting<App, Standby> = word("standby", Standby::Writable.as
 
 pub static COPY: Setting<App, List> = set("copy", 0..=16, &texts(1..=512, Format::Data));
 
+pub static COPY_RETENTION: Setting<App, Duration> =
+    duration("copy_retention", secs(0)..=hours(30 * 24)).default(hours(7 * 24));
+
 pub static PUBLISH: Setting<App, List> = top::PUBLISH.repeated();
 
 pub struct App;
@@ -85,6 +88,7 @@ impl Object for App {
         &PREFER.key,
         &STANDBY.key,
         &COPY.key,
+        &COPY_RETENTION.key,
         &PUBLISH.key,
     ];
 }

@@ -33,6 +33,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::HandOverRecovered,
     EventKind::StandbyRecovered,
     EventKind::DataCopyRecovered,
+    EventKind::WritesRecovered,
     EventKind::PrimaryRecovered,
     EventKind::SetupRecovered,
     EventKind::RenewalRecovered,

@@ -60,11 +60,13 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
         | EventKind::HandOverFailing
         | EventKind::StandbyWritable
         | EventKind::DataCopyFailing
+        | EventKind::WritesLost
         | EventKind::PrimaryFailing => Some(EventKind::AppDown),
         EventKind::SiteRecovered
         | EventKind::HandOverRecovered
         | EventKind::StandbyRecovered
         | EventKind::DataCopyRecovered
+        | EventKind::WritesRecovered
         | EventKind::PrimaryRecovered => Some(EventKind::AppUp),
         EventKind::PacketLoss
         | EventKind::DiskFailing

@@ -134,5 +134,8 @@ fn has_site_down(outages: &Outages, event: &Occurrence) -> bool {
 
 /// An operator may forget to end a maintenance, so it gets reminders. The outages that it explains get none.
 fn gets_reminders(config: &Config, alarm: &Occurrence) -> bool {
-    (!alarm.is_planned() || alarm.kind == EventKind::AppMaint) && filter::wants(config, alarm)
+    // Lost writes get no worse while they wait.
+    let is_lasting =
+        alarm.kind != EventKind::WritesLost && (!alarm.is_planned() || alarm.kind == EventKind::AppMaint);
+    is_lasting && filter::wants(config, alarm)
 }

@@ -45,9 +45,12 @@ names! {
         /// This node is a read-only standby that does not refuse a test write, or that is over.
         StandbyWritable = "standby-writable",
         StandbyRecovered = "standby-recovered",
-        /// This standby's copies of an app's data keep failing, or that is over.
+        /// This standby's copies of an app's data keep failing or lack something, or that is over.
         DataCopyFailing = "data-copy-failing",
         DataCopyRecovered = "data-copy-recovered",
+        /// This node has saved writes of an app that the primary lacks, or the operator has deleted that save.
+        WritesLost = "writes-lost",
+        WritesRecovered = "writes-recovered",
         /// No server takes an app's writes until the operator promotes one, or that is over. One node raises them.
         PrimaryFailing = "primary-failing",
         PrimaryRecovered = "primary-recovered",
@@ -115,7 +118,8 @@ impl EventKind {
             Self::HandOverRecovered => (OwnApp, Up, Recovery(Self::HandOverFailing)),
             Self::StandbyWritable => (OwnApp, Up, Alarm(self)),
             Self::StandbyRecovered => (OwnApp, Up, Recovery(Self::StandbyWritable)),
-            Self::DataCopyFailing | Self::PrimaryFailing => (OwnApp, Up, Alarm(self)),
+            Self::DataCopyFailing | Self::PrimaryFailing | Self::WritesLost => (OwnApp, Up, Alarm(self)),
+            Self::WritesRecovered => (OwnApp, Up, Recovery(Self::WritesLost)),
             Self::DataCopyRecovered => (OwnApp, Up, Recovery(Self::DataCopyFailing)),
             Self::PrimaryRecovered => (OwnApp, Up, Recovery(Self::PrimaryFailing)),
             Self::SetupDiffers => (OwnNode, Up, Alarm(self)),
@@ -205,6 +209,8 @@ impl EventKind {
             | Self::StandbyRecovered
             | Self::DataCopyFailing
             | Self::DataCopyRecovered
+            | Self::WritesLost
+            | Self::WritesRecovered
             | Self::PrimaryFailing
             | Self::PrimaryRecovered
             | Self::PacketLoss

@@ -32,6 +32,8 @@ impl DiskJob {
             Self::HandOver(HandOverJob::Mark) => 10,
             // It makes several requests for each site.
             Self::HandOver(HandOverJob::Prove) => 600,
+            // It may count all rows.
+            Self::Standby(StandbyJob::Inspect) => 600,
             // A first copy may have many gigabytes.
             Self::Standby(StandbyJob::Copy) => 6 * 3_600,
         })

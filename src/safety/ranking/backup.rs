@@ -1,5 +1,6 @@
 //! The last part of the choice: of the servers that could be published, only the first `publish_max` are.
 
+use core::time::Duration;
 use std::rc::Rc;
 
 use super::instance::Instance;
@@ -10,13 +11,15 @@ use crate::encoding::names::names;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::{Decision, Reason};
 
-/// An app's `publish_max`, `prefer`, `standby` and `copy`.
+/// An app's `publish_max`, `prefer`, `standby`, `copy` and `copy_retention`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
     pub publish_max: usize,
     pub prefer: Vec<Box<str>>,
     pub standby: Standby,
     pub copy: Vec<Box<str>>,
+    /// How long a standby keeps what its copies have replaced.
+    pub copy_retention: Duration,
 }
 
 /// In `copy`, this begins a program that tells the age of the operator's own copy.
@@ -60,7 +63,13 @@ struct Precedence {
 
 impl Backup {
     pub fn new(publish_max: usize, prefer: Vec<Box<str>>) -> Self {
-        Self { publish_max, prefer, standby: Standby::Writable, copy: Vec::new() }
+        Self {
+            publish_max,
+            prefer,
+            standby: Standby::Writable,
+            copy: Vec::new(),
+            copy_retention: Duration::ZERO,
+        }
     }
 
     pub fn named_primary(&self) -> Option<&str> {

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::ranking::backup::Copying;
 use super::ranking::position::{self, Position, Stage};
 use crate::encoding::json::objects;
+use crate::encoding::names::names;
 use crate::membership::{Knowledge, Member, Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
@@ -23,6 +24,21 @@ const FIRST_TERM: u64 = 2;
 const TICK: Duration = Duration::from_secs(300);
 /// A promotion that is not renewed for this long has ended, and the primary takes writes again.
 pub const PROMOTION_LEASE: Duration = Duration::from_secs(20);
+/// A primary that has booted waits this long to learn whether its data is there. Then it goes on, because the inspection may be broken.
+const INSPECTION_MAX: Duration = Duration::from_secs(60);
+
+names! {
+    /// What a primary knows about its own data.
+    #[derive(Default)]
+    pub enum DataCheck {
+        #[default]
+        Intact = "intact",
+        /// The machine has booted, perhaps without its volume.
+        Pending = "pending",
+        /// The data was created anew, and most of it is gone.
+        Emptied = "emptied",
+    }
+}
 
 objects! {
     /// What the state file has, beside the term.
@@ -43,6 +59,7 @@ objects! {
         pub is_waiting: bool,
         /// The standby has refused a test write.
         pub is_proven: bool,
+        pub data_check: DataCheck,
     }
 }
 
@@ -57,6 +74,8 @@ pub struct Role {
     pub promoting_until: Option<Instant>,
     wait: Wait,
     next_tick: Instant,
+    /// Set once the primary has begun to wait for the inspection of its data.
+    inspection_until: Option<Instant>,
 }
 
 /// What a pass knows.
@@ -87,6 +106,15 @@ impl Role {
     /// Anything may have happened while the machine was off, and its disk may be an old snapshot.
     pub fn handle_boot(&mut self) {
         self.saved.is_waiting = self.term.is_some();
+        if self.term.is_some() && self.saved.data_check == DataCheck::Intact {
+            self.saved.data_check = DataCheck::Pending;
+        }
+    }
+
+    pub fn handle_inspection(&mut self, result: DataCheck) {
+        if self.term.is_some() {
+            self.saved.data_check = result;
+        }
     }
 
     /// `answer` has the servers that the name servers give, and is empty if they do not tell.
@@ -153,8 +181,14 @@ impl Role {
     fn lead(&mut self, facts: &Facts<'_>) -> Stage {
         self.saved.is_proven = false;
         self.saved.is_called = false;
+        if facts.copying != Copying::Made {
+            self.saved.data_check = DataCheck::Intact;
+        }
         if facts.others().any(|other| self.is_behind(&other.name, Position::read(other, facts.app))) {
             return Stage::Behind;
+        }
+        if self.awaits_inspection(facts) {
+            return Stage::Unheard;
         }
         if let Some(stage) = self.wait_for_standbys(facts) {
             return stage;
@@ -173,6 +207,11 @@ impl Role {
 
         let is_promoting = |other: &Member| Position::read(other, facts.app).stage == Stage::Promoting;
         if running.any(is_promoting) { Stage::Frozen } else { Stage::Ready }
+    }
+
+    fn awaits_inspection(&mut self, facts: &Facts<'_>) -> bool {
+        self.saved.data_check == DataCheck::Pending
+            && facts.now < *self.inspection_until.get_or_insert(facts.now + INSPECTION_MAX)
     }
 
     fn wait_for_standbys(&mut self, facts: &Facts<'_>) -> Option<Stage> {
@@ -217,8 +256,14 @@ impl Role {
         }
     }
 
-    /// Whether the standby has data that this primary has never given it. A power cut may lose one tick.
+    /// Whether the standby has data that this primary has lost, or has never given it. A power cut may lose one tick.
     fn is_behind(&self, standby: &str, position: Position<'_>) -> bool {
+        if self.saved.data_check == DataCheck::Emptied
+            && position.term >= FIRST_TERM
+            && !position.stage.lacks_data()
+        {
+            return true;
+        }
         let served = self.saved.served.iter().find(|(node, _)| **node == *standby);
         let known = served.map_or(0, |(_, serial)| *serial).max(self.saved.serial + 1);
         self.term == Some(position.term) && position.serial > known
@@ -255,9 +300,14 @@ impl Role {
         if self.term.take() >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
             self.saved.copied_at = unix_secs;
         }
+        // It must not stand in for the new primary before it has a copy.
+        if self.saved.data_check == DataCheck::Emptied {
+            self.saved.copied_at = 0;
+        }
         self.saved.serial = 0;
         self.saved.served.clear();
         self.saved.is_waiting = false;
+        self.saved.data_check = DataCheck::Intact;
         self.wait = Wait::default();
     }
 

@@ -5,6 +5,20 @@ pub use with_ring::*;
 #[cfg(not(feature = "https"))]
 pub use without_ring::*;
 
+/// The SHA-256 of these bytes, in Base64.
+pub fn digest(bytes: impl AsRef<[u8]>) -> String {
+    let mut digest = Digest::start();
+    digest.add(bytes.as_ref());
+    digest.text()
+}
+
+/// A word that no data has, to separate the answers of a database's client.
+pub fn random_word() -> Result<String, String> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| error.to_string())?;
+    Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
+}
+
 #[cfg(feature = "https")]
 mod with_ring {
     use ring::signature::{Ed25519KeyPair, KeyPair};

@@ -43,6 +43,18 @@ impl Daemon<'_> {
         self.message(step, text, 0, 0).map(drop)
     }
 
+    /// Reports a complete copy whose data is so old, and what this server would still lack as the primary.
+    pub fn report_copy(self, age_secs: u64, lacks: &[String]) -> Result<(), String> {
+        match lacks {
+            [] => self.step(CopyStep::Done, 0, age_secs),
+            // The daemon of version 0.9 knows only failures.
+            [first, ..] => self
+                .message(CopyStep::Lacks, first, 0, age_secs)
+                .map(drop)
+                .or_else(|_| self.report_age(age_secs, first)),
+        }
+    }
+
     pub fn report_age(self, secs: u64, fault: &str) -> Result<(), String> {
         self.message(CopyStep::Done, fault, 0, secs).map(drop)
     }

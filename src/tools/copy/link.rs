@@ -5,17 +5,16 @@ use core::time::Duration;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::{fs, thread};
+use std::thread;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::disk::Scratch;
 use super::key::Key;
-use super::kinds::State;
-use super::program;
 use super::site::Site;
+use super::state::State;
+use super::{program, sshd};
 use crate::encoding::json;
 use crate::text::shortened;
 use crate::wire::base64;
@@ -23,7 +22,6 @@ use crate::wire::base64;
 /// The first word of the two remote commands. The first reads a [`Question`], and the second is rsync's sender.
 pub const ASK: &str = "ask";
 pub const SEND: &str = "send";
-const SSH_PORT: u16 = 22;
 const POLL: Duration = Duration::from_millis(20);
 /// ssh's own timeout does not cover a login that hangs.
 const LOGIN_POLLS_MAX: u32 = 3_000;
@@ -55,7 +53,12 @@ pub enum Step {
         term: u64,
         serial: u64,
         asks_standby: bool,
+        /// Version 0.9 lacks it, and gets each dump as one file.
+        #[serde(default)]
+        takes_pieces: bool,
     },
+    /// Asks a promoted server what it had copied last. The answer is an [`Inheritance`](super::record::Inheritance).
+    Inheritance,
     /// Removes the dumps.
     End,
     /// Waits until the primary's writes have ended. The answer is the number of that freeze.
@@ -77,6 +80,9 @@ pub struct Manifest {
     pub age_secs: u64,
     /// In the order of `copy`.
     pub parts: Vec<State>,
+    /// Version 0.9 lacks it. It sends each dump as one file, and knows no other options of rsync than its own.
+    #[serde(default)]
+    pub has_pieces: bool,
 }
 
 pub struct Link<'a> {
@@ -101,7 +107,7 @@ impl<'a> Link<'a> {
             "-S",
             "socket",
             "-p",
-            &port_of(site, server).to_string(),
+            &sshd::port_of(site, server).to_string(),
             "-i",
         ]);
         ssh.arg(key.write()?).arg(addr.ip().to_canonical().to_string());
@@ -190,12 +196,4 @@ impl Drop for Link<'_> {
         let _ = self.master.kill();
         let _ = self.master.wait();
     }
-}
-
-/// From the server's `ssh` in `nodes`, if that is like `ssh://root@192.0.2.1:2222`.
-fn port_of(site: &Site<'_>, server: &str) -> u16 {
-    let text = fs::read_to_string(site.path).unwrap_or_default();
-    let file: Value = json::read(text.trim_start_matches('\u{feff}')).unwrap_or_default();
-    let url = file["nodes"][server]["ssh"].as_str().and_then(|login| login.strip_prefix("ssh://"));
-    url.and_then(|url| url.rsplit_once(':')?.1.trim_end_matches('/').parse().ok()).unwrap_or(SSH_PORT)
 }

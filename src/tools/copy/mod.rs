@@ -2,21 +2,29 @@
 
 mod crypto;
 mod daemon;
+mod database;
 mod disk;
+mod docker;
 mod drain;
 mod fetch;
+mod folder;
 mod key;
-mod kinds;
 mod link;
 mod look_up;
+mod loss;
 mod program;
 mod promotion;
+pub mod proposal;
 pub mod readiness;
 mod record;
+mod rights;
+mod rules;
 mod serve;
 pub mod set_up;
 mod site;
 mod sshd;
+mod state;
+mod store;
 pub mod turns;
 
 use std::ffi::OsString;
@@ -32,6 +40,7 @@ use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
+use set_up::Caller;
 use site::Site;
 pub use site::saves_folder;
 
@@ -46,6 +55,7 @@ pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
     let result = match (StandbyJob::parse(&step.to_string_lossy()), step.to_str()) {
         (Some(StandbyJob::Copy), _) => load(&path).map(|config| copy_all(&config, &path)),
         (Some(StandbyJob::LookUp), _) => load(&path).map(|config| look_up::lines(&config)),
+        (Some(StandbyJob::Inspect), _) => load(&path).map(|config| inspect_all(&config, &path)),
         (None, Some(key::SERVE)) => load(&path).and_then(|config| serve::run(&config, &path)),
         (None, Some("remove")) => set_up::remove(),
         (None, _) => Err("there is no such step".into()),
@@ -110,7 +120,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
         match record::try_lock(&site) {
             Ok(None) => {}
             Ok(Some(_lock)) if turns::is_paused(&site) => {}
-            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, false, &|_| {})),
+            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, Caller::Daemon, &|_| {})),
             Err(why) => drop(site.daemon().report(CopyStep::Fail, &why)),
         }
     }
@@ -119,7 +129,23 @@ fn copy_all(config: &Config, path: &Path) -> String {
 
 fn catch_up(site: &Site<'_>, is_forced: bool) -> Result<(), String> {
     let _lock = record::lock(site)?;
-    set_up::follow_primary(site, is_forced, &|line| say(site, line))
+    let caller = if is_forced { Caller::ForcingOperator } else { Caller::Operator };
+    let lacks = set_up::follow_primary(site, caller, &|line| say(site, line))?;
+    if lacks.is_empty() { Ok(()) } else { Err(lacks.join("; also, ")) }
+}
+
+/// For the apps whose primary this server is: reports whether their data is there, and lets what it saved as a standby expire.
+fn inspect_all(config: &Config, path: &Path) -> String {
+    for site in Site::all(config, path).filter(|site| site.copying() == Copying::Made) {
+        if site.daemon().role().is_ok_and(|role| role.primary.as_deref() == Some(site.node())) {
+            let _ = loss::inspect(&site);
+            if let Ok(Some(_lock)) = record::try_lock(&site) {
+                let _ = std::fs::remove_dir_all(site.folder().join("dumps"));
+                store::Store::of(&site).review(&site);
+            }
+        }
+    }
+    String::new()
 }
 
 fn with_app(site: &Site<'_>, result: Result<(), String>) -> Result<(), String> {

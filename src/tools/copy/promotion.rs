@@ -6,8 +6,11 @@ use std::thread;
 
 use super::daemon::Daemon;
 use super::drain::Drained;
+use super::fetch::repair::{self, Threshold};
 use super::fetch::{self, Occasion};
 use super::link::{Link, Step};
+use super::loss;
+use super::record::Record;
 use super::site::{Say, Site};
 use crate::control::{CopyStep, Member, Role};
 use crate::safety::ranking::backup::Copying;
@@ -18,8 +21,8 @@ use crate::text::duration;
 
 /// Why the primary has not resigned.
 enum TakeOverError {
-    /// Its writes may not have ended. The copy itself works.
-    Drain(String),
+    /// Its writes may not have ended, or this server would lack something. The copy itself works.
+    Refused(String),
     Copy(String),
 }
 
@@ -48,8 +51,9 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
     let last_copy = match primary.filter(|_| site.copying() == Copying::Made) {
         Some(primary) => match take_over(site, primary, is_forced, say) {
             Ok(()) => Ok(()),
-            Err(TakeOverError::Drain(why)) if is_forced => Err(why),
-            Err(TakeOverError::Drain(why)) => {
+            Err(TakeOverError::Refused(why)) if is_forced => Err(why),
+            Err(TakeOverError::Refused(why)) => {
+                Record { refusal: Some(why.clone()), ..Record::read(site) }.write(site)?;
                 return Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)));
             }
             Err(TakeOverError::Copy(why)) => {
@@ -66,6 +70,10 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
 
     daemon.report(CopyStep::Promote, "")?;
     say(&format!("{me} is the primary now, and takes writes"));
+    if site.copying() == Copying::Made {
+        let _ = Record { refusal: None, ..Record::read(site) }.write(site);
+        let _ = loss::note_own_data(site);
+    }
     Ok(())
 }
 
@@ -102,7 +110,7 @@ pub fn describe_age(me: &str, role: &Role) -> String {
     let failure = if role.failure.is_empty() {
         String::new()
     } else {
-        format!("; the copy has failed: {}", role.failure)
+        format!("; the copy is incomplete: {}", role.failure)
     };
     format!("the data on {me} is {age} old, and lacks up to {missing} of writes{failure}")
 }
@@ -110,12 +118,15 @@ pub fn describe_age(me: &str, role: &Role) -> String {
 /// The first copy keeps the time without writes short, and shows that the last one can work.
 fn take_over(site: &Site<'_>, primary: &str, is_forced: bool, say: Say<'_>) -> Result<(), TakeOverError> {
     let link = Link::open(site, primary)?;
-    fetch::run(&link, Occasion::Routine, say)?;
+    let lacks = fetch::run(&link, Occasion::Routine, say)?;
+    if !lacks.is_empty() && !is_forced {
+        return Err(TakeOverError::Refused(lacks.join("; also, ")));
+    }
 
     while_frozen(site.daemon(), || {
-        let freeze = drain(&link, is_forced, say).map_err(TakeOverError::Drain)?;
+        let freeze = drain(&link, is_forced, say).map_err(TakeOverError::Refused)?;
         say(&format!("{primary} has stopped its writes"));
-        fetch::run(&link, Occasion::Last, say)?;
+        fetch::run(&link, Occasion::Routine, say)?;
         Ok(link.ask(Step::Resign { freeze })?)
     })
 }
@@ -165,10 +176,11 @@ fn go_on_without_primary(
         let fetched = match newer_standby(site, members) {
             Some(other) => Link::open(site, other)
                 .and_then(|link| fetch::run(&link, Occasion::FromStandby, say))
+                .map(drop)
                 .map_err(|why| {
                     format!("{other} has a newer copy, which cannot be fetched: {why}. Promote that server")
                 }),
-            None => fetch::finish_loads(site),
+            None => repair::run(site, Threshold::AnyLost),
         };
         fetched.or_else(|why| if is_forced { Ok(()) } else { Err(why) })?;
     }

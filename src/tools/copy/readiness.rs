@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
+use super::folder::survey::Folder;
 use super::key::{self, Key};
-use super::site::Site;
-use super::{kinds, program, promotion, record, sshd};
+use super::site::{Site, saves_folder};
+use super::store::{NOTICE, SaveKind, Store};
+use super::{database, disk, program, promotion, sshd};
 use crate::config::Config;
+use crate::config::data::Data;
 use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
 
@@ -46,11 +49,8 @@ pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<
             Some(role) => found.extend(of_copy(&site, role)),
             None => {}
         }
-        if let Some(save) = record::saves(&site).last().filter(|_| !is_staged) {
-            found.push(Finding::Note(format!(
-                "{} has data that a copy has replaced; delete it when you like",
-                save.display()
-            )));
+        if !is_staged {
+            found.extend(of_store(&site));
         }
         all.extend(found.into_iter().map(|finding| (site.app, finding)));
     }
@@ -79,7 +79,37 @@ fn obstacles(site: &Site<'_>, role: Option<&Role>, is_staged: bool) -> Vec<Strin
 
     let primary = role.and_then(|role| role.primary.as_deref()).or(site.policy.named_primary());
     let is_source = primary == Some(site.node());
-    found.extend(site.parts().into_iter().filter_map(|(_, data)| kinds::test(site, data, is_source).err()));
+    found.extend(site.parts().into_iter().filter_map(|(_, data)| test_entry(site, data, is_source).err()));
+    found
+}
+
+/// Fails unless this server could give the data, or else take it.
+fn test_entry(site: &Site<'_>, data: Data<'_>, is_source: bool) -> Result<(), String> {
+    match data {
+        Data::Folder(path) if is_source && !Path::new(path).exists() => Err(format!("{path} does not exist")),
+        Data::Folder(path) => Folder::open(site, path)?.test(),
+        _ => {
+            program::require("gzip", "gzip")?;
+            database::open(data)?.test(is_source)?;
+            disk::require_room(&site.folder(), 0)
+        }
+    }
+}
+
+/// Names each save that does not expire, and says how far the others go back.
+fn of_store(site: &Site<'_>) -> Vec<Finding> {
+    let (saves, mut found) = (Store::of(site).saves(), Vec::new());
+    if let Some(oldest) = saves.first().filter(|save| save.kind == SaveKind::Ordinary) {
+        let (folder, day) = (saves_folder(site.app), oldest.stamp.split('T').next().unwrap_or_default());
+        found.push(Finding::Ok(format!("{} has what copies have replaced since {day}", folder.display())));
+    }
+    for save in saves.iter().filter(|save| save.kind == SaveKind::Lasting) {
+        let (notice, path) = (save.path.join(NOTICE), save.path.display());
+        found.push(Finding::Note(match notice.exists() {
+            true => format!("this server has saved writes that the primary lacks; read {}", notice.display()),
+            false => format!("{path} has data that a copy has replaced; delete it when you like"),
+        }));
+    }
     found
 }
 

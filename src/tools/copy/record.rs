@@ -1,56 +1,123 @@
-//! What a standby has loaded, and what it has saved before. Both are in the app's folder.
+//! What a standby has loaded. The record is in the app's folder, and version 0.9 can read it too.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::database::Applied;
+use super::database::dump::Dump;
 use super::disk;
-use super::site::{Site, saves_folder};
-use crate::driver::os::clock::unix_now;
+use super::site::Site;
+use super::state::{self, Volume};
 use crate::encoding::json;
-use crate::text::rfc3339;
-
-/// A reboot is no change of direction, but the primary may have come back with an old volume. Each replaces the last, so a
-/// reboot after which the primary has less data gets a save with a date.
-pub const BEFORE_REBOOT: &str = "before-reboot";
-/// The end of that save's name.
-pub const AFTER_LOSS: &str = "-reboot";
-/// How many saves are kept with that ending, and how many without. So reboots never push out the save of a promotion.
-const SAVES_MAX: usize = 3;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
-    /// The term and the boot of the source of the last copy.
+    /// The term of the source of the last copy. Version 0.9 has it only here, and not for each entry.
     pub term: u64,
+    /// The boot ID of that source, likewise.
     pub boot: String,
-    /// The folder in `saved` that gets what is replaced, until a copy is complete.
-    pub saving: Option<String>,
     /// By the entries of `copy`.
     pub parts: BTreeMap<String, Loaded>,
+    /// Why the last promotion was refused. Each attempt stops the site's writes, so only the operator makes another.
+    pub refusal: Option<String>,
 }
 
+/// What this server has of one entry.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Loaded {
-    /// The source's. It is empty while a load is under way.
+    /// The digest on the source. It is empty while a copy of the entry is under way.
     pub digest: String,
-    /// These two describe the data here, after the copy.
+    /// The number of files or rows on the source.
+    #[serde(rename = "weight")]
+    pub item_count: u64,
+    /// The term of the primary that the data is from.
+    pub term: u64,
+    /// The serial of the copy that has brought it.
+    pub serial: u64,
+    /// The source's boot ID at the last copy.
+    pub boot: String,
+    /// The birth marks of the data here, after the copy. They show if other data has taken its place since.
+    pub own_births: Vec<String>,
+
+    /// The digest of a folder here, after the copy.
     pub own_digest: String,
-    pub weight: u64,
-    /// In Unix time.
-    pub at: u64,
+    /// The volumes of a folder here, after the copy. `None` in a record of version 0.9.
+    pub own_volumes: Option<Vec<Volume>>,
+    /// The volumes of a folder on the source. `None` unless that has told them.
+    pub volumes: Option<Vec<Volume>>,
+    /// Set if the last copy of a folder has deleted nothing, has left out a link, or has lacked an owner.
+    pub is_partial: bool,
+    /// Set once a container has been seen to write to a folder. It may be down at the next copy.
+    pub has_numeric_owners: bool,
+    /// The save that gets what is replaced in a folder, until a copy is complete.
+    pub saving: Option<Saving>,
+
+    /// What the loads have put into a database.
+    pub applied: Applied,
+    /// The owner of a SQLite file on the source, in case the file must be created again.
+    pub owner: String,
+    /// The permission bits of that file.
+    pub mode: u32,
+    /// When a dump of a database was last put into the store, in Unix time.
+    pub saved_at: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Saving {
+    /// The save's name in the store.
+    pub name: String,
+    /// Set if the folder had changed after the last copy that the new primary got.
+    pub has_lost_writes: bool,
+}
+
+/// What a promoted server had copied last, by the entries of `copy`.
+pub type Inheritance = BTreeMap<String, Inherited>;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Inherited {
+    pub term: u64,
+    pub serial: u64,
+    pub digest: String,
+    /// The digests of a database's pieces, by their names.
+    pub pieces: BTreeMap<String, String>,
+}
+
+impl Loaded {
+    /// The last dump in this folder. `None` if version 0.9 has made the last copy, because an index there is then out of date.
+    pub fn last_dump(&self, folder: &Path) -> Option<Dump> {
+        let is_from_0_9 =
+            !self.digest.is_empty() && self.applied == Applied::default() && self.item_count > 0;
+        Dump::open(folder).ok().filter(|_| !is_from_0_9)
+    }
+
+    /// Whether data with these birth marks has taken the place of what the last copy has left here.
+    pub fn is_displaced(&self, own_births: &[String]) -> bool {
+        !self.digest.is_empty() && !own_births.is_empty() && state::is_recreated(&self.own_births, own_births)
+    }
 }
 
 impl Record {
-    /// Without a readable record, the next copy saves what it replaces.
+    /// Without a readable record, the next copy saves all that it replaces.
     pub fn read(site: &Site<'_>) -> Self {
         let text = fs::read(site.folder().join("record.json")).unwrap_or_default();
-        json::read(&text).unwrap_or_default()
+        Self::parse(&text)
+    }
+
+    fn parse(text: &[u8]) -> Self {
+        let mut record: Self = json::read(text).unwrap_or_default();
+        for loaded in record.parts.values_mut().filter(|loaded| loaded.term == 0) {
+            loaded.term = record.term;
+            loaded.boot.clone_from(&record.boot);
+        }
+        record
     }
 
     pub fn write(&self, site: &Site<'_>) -> Result<(), String> {
@@ -60,53 +127,13 @@ impl Record {
         disk::replace(&site.folder().join("record.json"), &json::text(self))
     }
 
-    /// An unfinished save goes on, so a copy that keeps failing makes only one.
-    pub fn begin_save(&mut self, ending: &str) {
-        if self.saving.as_deref().is_none_or(|name| name == BEFORE_REBOOT) {
-            self.saving = Some(rfc3339(unix_now())[..19].replace(':', "-") + ending);
-        }
+    pub fn inheritance(self) -> Inheritance {
+        let inherited = |Loaded { term, serial, digest, applied, .. }| {
+            let pieces = applied.pieces.into_iter().map(|(name, outcome)| (name, outcome.source)).collect();
+            Inherited { term, serial, digest, pieces }
+        };
+        self.parts.into_iter().map(|(entry, loaded)| (entry, inherited(loaded))).collect()
     }
-}
-
-pub fn save_folder(site: &Site<'_>, name: &str) -> PathBuf {
-    saves_folder(site.app).join(name)
-}
-
-/// The saves with a date, the oldest first.
-pub fn saves(site: &Site<'_>) -> Vec<PathBuf> {
-    let entries = fs::read_dir(saves_folder(site.app)).into_iter().flatten().flatten();
-    let mut saves =
-        Vec::from_iter(entries.filter(|entry| entry.file_name() != BEFORE_REBOOT).map(|entry| entry.path()));
-    saves.sort();
-    saves
-}
-
-/// Returns the folder, unless nothing had to be saved.
-pub fn finish_save(site: &Site<'_>, name: &str) -> Option<PathBuf> {
-    let folder = save_folder(site, name);
-    for part in fs::read_dir(&folder).into_iter().flatten().flatten() {
-        let _ = fs::remove_dir(part.path());
-    }
-    let _ = fs::remove_dir(&folder);
-
-    if !folder.exists() {
-        return None;
-    }
-
-    if name != BEFORE_REBOOT {
-        for old in pushed_out(saves(site), &folder) {
-            let _ = fs::remove_dir_all(old);
-        }
-    }
-    Some(folder)
-}
-
-/// The `new` save stays, whatever the clock has said.
-fn pushed_out(mut saves: Vec<PathBuf>, new: &Path) -> Vec<PathBuf> {
-    let follows_loss = |save: &Path| save.to_string_lossy().ends_with(AFTER_LOSS);
-    saves.retain(|save| save != new && follows_loss(save) == follows_loss(new));
-    saves.truncate(saves.len().saturating_sub(SAVES_MAX - 1));
-    saves
 }
 
 /// One copy or promotion runs at a time. The lock ends with the file.
@@ -134,9 +161,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_save_pushes_out_only_the_oldest_of_its_own_kind() {
-        let saves = ["1", "2-reboot", "3-reboot", "4-reboot", "5-reboot", "6"].map(PathBuf::from);
-        assert_eq!(pushed_out(saves.to_vec(), "5-reboot".as_ref()), [Path::new("2-reboot")]);
-        assert!(pushed_out(saves.to_vec(), "6".as_ref()).is_empty());
+    fn the_record_of_version_0_9_is_read() {
+        let record = Record::parse(
+            br#"{"term":2,"boot":"b","saving":null,"parts":{"/srv":{"digest":"d","own_digest":"o","weight":7,"at":1}}}"#,
+        );
+        let Loaded { digest, own_digest, item_count, term, boot, .. } = &record.parts["/srv"];
+        assert_eq!((&**digest, &**own_digest, *item_count, *term, &**boot), ("d", "o", 7, 2, "b"));
     }
 }

@@ -6,12 +6,17 @@ use std::{env, fs, io};
 
 use serde_json::{Value, json};
 
+use super::database::dump::{INDEX, WHOLE};
 use super::disk::{self, Scratch};
+use super::folder::survey::Folder;
 use super::key::Key;
-use super::kinds::{self, DUMP};
 use super::link::{ASK, Manifest, Question, SEND, Step};
+use super::record::Record;
+use super::rules::DataAge;
 use super::site::Site;
-use super::{drain, program, record};
+use super::state::State;
+use super::store::Store;
+use super::{database, drain, loss, program, record};
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::control::CopyStep;
@@ -21,7 +26,9 @@ use crate::wire::base64;
 
 const QUESTION_MAX: u64 = 64 << 10;
 /// The short options of rsync's sender that only say what to compare and to keep.
-const HARMLESS_OPTIONS: &str = "logtprI";
+const HARMLESS_OPTIONS: &str = "logtprIAX";
+/// The only such long option.
+const NUMERIC_OWNERS: &str = "--numeric-ids";
 
 pub fn run(config: &Config, path: &Path) -> Result<String, String> {
     let keys = Key::all(config)?;
@@ -38,9 +45,9 @@ pub fn run(config: &Config, path: &Path) -> Result<String, String> {
             let result = question.and_then(|question| answer(&find(&question.app)?, &keys, question));
             Ok(format!("\n{}\n", json::text(&result)))
         }
-        [SEND, app, node, position, "--server", "--sender", options, ..] => {
+        [SEND, app, node, position, "--server", "--sender", options, ref others @ ..] => {
             let node = String::from_utf8(base64::decode(node).unwrap_or_default()).unwrap_or_default();
-            send(&find(app)?, &node, position, options)
+            send(&find(app)?, &node, position, options, others.contains(&NUMERIC_OWNERS))
         }
         _ => Err("this key only copies the site's data".into()),
     }
@@ -53,10 +60,11 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
         Step::Export { entries, .. } if entries != site.policy.copied() => {
             return Err("\"copy\" differs; install the same file on all servers".into());
         }
-        Step::Export { term, serial, asks_standby, .. } => {
+        Step::Export { term, serial, asks_standby, takes_pieces, .. } => {
             let _lock = if asks_standby { Some(record::lock(site)?) } else { None };
-            json!(export(site, &node, (!asks_standby).then_some((term, serial)))?)
+            json!(export(site, &node, (!asks_standby).then_some(DataAge { term, serial }), takes_pieces)?)
         }
+        Step::Inheritance => json!(Record::read(site).inheritance()),
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
         Step::Drain => json!(drain::run(site, false)?.freeze),
         Step::ForcedDrain => json!(drain::run(site, true)?),
@@ -64,39 +72,91 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
     })
 }
 
-/// `position` is the term and the serial of a standby that asks the primary.
-fn export(site: &Site<'_>, node: &str, position: Option<(u64, u64)>) -> Result<Manifest, String> {
+/// `standby` is the data of a standby that asks the primary. It is `None` if that asks another standby.
+fn export(
+    site: &Site<'_>,
+    node: &str,
+    standby: Option<DataAge>,
+    takes_pieces: bool,
+) -> Result<Manifest, String> {
     let members = site.daemon().members()?;
     if members.iter().all(|member| member.name != node) {
         return Err("the standby is no member here".into());
     }
-    let role = site.daemon().role()?;
+    let (role, store) = (site.daemon().role()?, Store::of(site));
 
     // Those of a server that has gone would stay for ever.
     let kept = Vec::from_iter(members.iter().map(|member| dumps_for(site, &member.name)));
-    for entry in fs::read_dir(site.folder().join("out")).into_iter().flatten().flatten() {
-        if !kept.contains(&entry.path()) {
-            let _ = fs::remove_dir_all(entry.path());
-        }
+    for folder in disk::children(&site.folder().join("out")).iter().filter(|folder| !kept.contains(folder)) {
+        let _ = fs::remove_dir_all(folder);
     }
 
     let dumps = Scratch::new(dumps_for(site, node))?;
     let mut parts = Vec::new();
-    for (index, (_, data)) in site.parts().into_iter().enumerate() {
-        parts.push(kinds::export(site, data, &dumps.0.join(index.to_string()))?);
+    for (position, (_, data)) in site.parts().into_iter().enumerate() {
+        let folder = dumps.0.join(position.to_string());
+        parts.push(export_part(site, data, &folder, &store, takes_pieces).unwrap_or_else(|why| {
+            let _ = fs::remove_dir_all(&folder);
+            State { trouble: Some(why), ..State::default() }
+        }));
     }
 
     // The serial comes last, so that no snapshot has it without all that is in the dumps.
-    let (term, serial, age_secs) = match position {
-        Some((term, serial)) => {
-            site.daemon().export(node, term, serial).map(|(term, serial)| (term, Some(serial), 0))?
+    let (term, serial, age_secs) = match standby {
+        Some(standby) => {
+            let DataAge { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
+            (term, Some(serial), 0)
         }
         None => (role.term, None, role.age_secs.ok_or("there is no copy here")?),
     };
+    // Version 0.9 would take such an entry for an empty one.
+    if let Some(why) = parts.iter().find_map(|part| part.trouble.clone()).filter(|_| !takes_pieces) {
+        return Err(why);
+    }
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().into();
 
     core::mem::forget(dumps); // `Step::End` removes them.
-    Ok(Manifest { term, serial, boot, age_secs, parts })
+    Ok(Manifest { term, serial, boot, age_secs, parts, has_pieces: takes_pieces })
+}
+
+/// Describes an entry, and puts a database's dump into `folder`.
+fn export_part(
+    site: &Site<'_>,
+    data: Data<'_>,
+    folder: &Path,
+    store: &Store,
+    takes_pieces: bool,
+) -> Result<State, String> {
+    if let Data::Folder(path) = data {
+        return Folder::open(site, path)?.describe();
+    }
+    let (database, make_room) = (database::open(data)?, |path: &_, bytes| store.make_room(path, bytes));
+    let dump = database::export(&*database, folder, &make_room)?;
+    let mut state = database::describe(&*database, &dump)?;
+    if !takes_pieces {
+        state.digest = database::join_for_0_9(&*database, &dump, &make_room)?;
+    }
+    Ok(state)
+}
+
+/// Has the daemon number the copy. It refuses if this server has lost the data that a standby has.
+fn number_copy(
+    site: &Site<'_>,
+    node: &str,
+    standby: DataAge,
+    own_term: u64,
+    parts: &[State],
+) -> Result<DataAge, String> {
+    let (daemon, is_lost) = (site.daemon(), loss::is_lost(site, own_term) == Ok(true));
+    if is_lost {
+        daemon.report(CopyStep::Emptied, "")?;
+    }
+    let (term, serial) = daemon.export(node, standby.term, standby.serial)?;
+    loss::note(site, DataAge { term, serial }, parts)?;
+    if is_lost {
+        daemon.report(CopyStep::Intact, "")?;
+    }
+    Ok(DataAge { term, serial })
 }
 
 fn dumps_for(site: &Site<'_>, node: &str) -> PathBuf {
@@ -104,13 +164,21 @@ fn dumps_for(site: &Site<'_>, node: &str) -> PathBuf {
 }
 
 /// Of the client's command line, only the harmless options and its list of capabilities count.
-fn send(site: &Site<'_>, node: &str, position: &str, options: &str) -> Result<String, String> {
+fn send(
+    site: &Site<'_>,
+    node: &str,
+    position: &str,
+    options: &str,
+    has_numeric_owners: bool,
+) -> Result<String, String> {
     let position: usize = position.parse().map_err(|_| "the position is no number")?;
     let (_, data) = *site.parts().get(position).ok_or("\"copy\" has no such entry")?;
-    let (folder, source) = match data {
-        Data::Folder(path) => (disk::resolve(path)?, "."),
-        _ => (dumps_for(site, node).join(position.to_string()), DUMP),
+    let folder = match data {
+        Data::Folder(path) => disk::resolve(path)?,
+        _ => dumps_for(site, node).join(position.to_string()),
     };
+    let is_one_file = !matches!(data, Data::Folder(_)) && !folder.join(INDEX).exists();
+    let source = if is_one_file { WHOLE } else { "." };
 
     let (letters, capabilities) = options.split_once('e').unwrap_or((options, ""));
     let mut options = String::from_iter(letters.chars().filter(|letter| HARMLESS_OPTIONS.contains(*letter)));
@@ -118,7 +186,8 @@ fn send(site: &Site<'_>, node: &str, position: &str, options: &str) -> Result<St
     options.extend(capabilities.chars().filter(|letter| letter.is_ascii_alphanumeric() || *letter == '.'));
 
     let mut rsync = program::command("rsync");
-    rsync.args(["--server", "--sender", &format!("-{options}"), ".", source]);
+    rsync.args(["--server", "--sender", &format!("-{options}")]);
+    rsync.args(has_numeric_owners.then_some(NUMERIC_OWNERS)).args([".", source]);
     let error = rsync.current_dir(folder).stdin(std::process::Stdio::inherit()).exec();
     Err(program::not_started(&rsync, &error))
 }

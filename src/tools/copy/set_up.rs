@@ -5,10 +5,13 @@ use std::path::Path;
 use std::time::Instant;
 use std::{fs, thread};
 
+use super::fetch::repair::{self, Threshold};
 use super::fetch::{self, Occasion};
 use super::key::{self, Key};
 use super::link::Link;
+use super::record::Record;
 use super::site::{FOLDER, Say, Site};
+use super::store::Store;
 use super::{program, promotion, record};
 use crate::config::Config;
 use crate::config::data::Data;
@@ -32,6 +35,15 @@ ProtectHome=no
 RestrictSUIDSGID=no
 CapabilityBoundingSet=CAP_FSETID
 ";
+
+/// Who has asked for a copy.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Caller {
+    Daemon,
+    Operator,
+    /// The operator, with `--force`.
+    ForcingOperator,
+}
 
 /// Lets the other servers copy from this one, or no longer. Every server may become the primary.
 pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&'static str>, String> {
@@ -59,8 +71,16 @@ pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
         let Some(role) = settled_role(&site) else { continue };
         if role.has_writes || role.is_called || role.primary.as_deref() == Some(site.node()) {
             let say = |line: &str| say(&format!("{}: {line}", site.app));
-            let result = record::lock(&site).and_then(|_lock| follow_primary(&site, false, &say));
-            faults.extend(result.err().map(|why| format!("the data of {} was not copied: {why}", site.app)));
+            let result = record::lock(&site).and_then(|_lock| follow_primary(&site, Caller::Operator, &say));
+            match result {
+                Ok(lacks) => lacks.iter().for_each(|lack| {
+                    say(&format!("WARNING: this standby could not take over fully: {lack}"))
+                }),
+                Err(why) if role.is_called => {
+                    faults.push(format!("{} was not promoted for {}: {why}", site.node(), site.app))
+                }
+                Err(why) => faults.push(format!("the data of {} was not copied: {why}", site.app)),
+            }
         }
     }
     rustix::process::umask(umask);
@@ -82,26 +102,39 @@ fn settled_role(site: &Site<'_>) -> Option<Role> {
     }
 }
 
-/// The caller has the lock. The daemon is told of a failure.
-pub(super) fn follow_primary(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
+/// The caller has the lock. The daemon is told of a failure. Returns what this standby would lack as the primary.
+pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> Result<Vec<String>, String> {
     let role = site.daemon().role()?;
     if role.primary.as_deref() == Some(site.node()) {
         say(&format!("{} is the primary", site.node()));
-        return Ok(());
+        return Ok(Vec::new());
     }
-    if role.is_called {
-        return promotion::run(site, false, say);
+    let record = Record::read(site);
+    let refusal = record.refusal.clone().filter(|_| role.is_called);
+    if refusal.is_none() && record.refusal.is_some() {
+        Record { refusal: None, ..record }.write(site)?;
+    }
+    if role.is_called && !(refusal.is_some() && caller == Caller::Daemon && role.has_writes) {
+        return promotion::run(site, false, say).map(|()| Vec::new());
     }
 
     let result = match (&site.parts()[..], &role.primary) {
-        ([(_, Data::Age(program))], _) => return report_age(site, program, say),
+        ([(_, Data::Age(program))], _) => return report_age(site, program, say).map(|()| Vec::new()),
         (_, None) => Err("no server is the primary; see `picored status`".into()),
         (_, Some(primary)) => {
-            let occasion = if is_forced { Occasion::Forced } else { Occasion::Routine };
+            let occasion =
+                if caller == Caller::ForcingOperator { Occasion::Forced } else { Occasion::Routine };
             Link::open(site, primary).and_then(|link| fetch::run(&link, occasion, say))
         }
     };
-    result.inspect_err(|why| drop(site.daemon().report(CopyStep::Fail, why)))
+    if let Err(why) = &result {
+        let _ = site.daemon().report(CopyStep::Fail, why);
+        Store::of(site).review(site);
+        if !role.has_writes {
+            let _ = repair::run(site, Threshold::HalfLost);
+        }
+    }
+    result
 }
 
 fn report_age(site: &Site<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
@@ -143,7 +176,9 @@ fn remove_work() {
         for name in ["dumps", "out", "tmp"] {
             let _ = fs::remove_dir_all(app.join(name));
         }
-        let _ = fs::remove_file(app.join("record.json"));
+        for name in ["record.json", "served.json"] {
+            let _ = fs::remove_file(app.join(name));
+        }
         let _ = fs::remove_dir(app.join("saved"));
         let _ = fs::remove_dir(app);
     }

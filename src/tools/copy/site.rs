@@ -49,9 +49,19 @@ impl<'a> Site<'a> {
         folder_of(self.app)
     }
 
+    /// Where this standby keeps the last dump of an entry.
+    pub fn dump_folder(&self, entry: &str) -> PathBuf {
+        self.folder().join("dumps").join(file_name(entry))
+    }
+
     pub fn daemon(&self) -> Daemon<'a> {
         Daemon { socket: Path::new(&*self.config.control), app: self.app }
     }
+}
+
+/// A name for an entry's files, such as `srv+uploads` or `sqlite+srv+site.db`.
+pub fn file_name(entry: &str) -> String {
+    Vec::from_iter(entry.split(['/', ':']).filter(|word| !word.is_empty())).join("+")
 }
 
 fn folder_of(app: &str) -> PathBuf {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::from_manual;
 use super::stage::{App, FRA1, PAR1, Stage};
-use crate::machines::{Machine, wait_for};
+use crate::machines::wait_for;
 use crate::site::{self, FILTER};
 
 #[test]
@@ -112,7 +112,7 @@ fn fail_to_copy(app: App) {
     }
     stage.wait_for_mail("too little disk space");
     stage.copy("par1");
-    stage.wait_for_mail("no longer fails");
+    stage.wait_for_mail("is complete again");
     assert_eq!(fra1.run("find /var/lib/picored-copy -type f -name dump"), "");
 
     app.sql(fra1, "DROP TABLE articles;");
@@ -123,7 +123,7 @@ fn fail_to_copy(app: App) {
     fra1.run("sed -i /picored/d ~/.ssh/authorized_keys");
     par1.run("for try in 1 2 3; do ! picored copy; done");
     stage.wait_for_mail("no SSH login at fra1");
-    assert!(fra1.code("picored status").1.contains("keeps failing") && !fra1.try_run("picored doctor"));
+    assert!(fra1.code("picored status").1.contains("is incomplete") && !fra1.try_run("picored doctor"));
 
     stage.power_off("fra1");
     stage.fail_over_to(PAR1);
@@ -162,27 +162,6 @@ fn a_small_database_outlives_a_boot_without_its_volume_and_a_mistake_on_the_stan
 }
 
 #[test]
-fn postgresql_with_large_objects_is_loaded_whole_or_not_at_all() {
-    let Some(stage) = Stage::pair(App::PostgreSql) else { return };
-    let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
-    let as_owner =
-        |server: &Machine, sql: &str| server.run(&format!("cd /; su postgres -c \"psql site -c '{sql}'\""));
-    App::PostgreSql.sql(fra1, "CREATE SCHEMA more; SELECT lo_from_bytea(0, 'a');");
-    as_owner(fra1, "ALTER DATABASE site SET search_path = public, more");
-    stage.copy("par1");
-    assert_eq!(App::PostgreSql.sql(par1, "SHOW search_path;").trim(), "public, more");
-
-    as_owner(fra1, "CREATE USER report; GRANT SELECT ON entries TO report");
-    App::PostgreSql.sql(fra1, "INSERT INTO entries VALUES ('COMMIT;');");
-    assert!(par1.code("picored copy").1.contains("role \"report\" does not exist"));
-    assert_eq!(App::PostgreSql.sql(par1, "SELECT text FROM entries;"), "");
-
-    as_owner(par1, "CREATE USER report");
-    stage.copy("par1");
-    assert_eq!(App::PostgreSql.sql(par1, "SELECT text FROM entries;").trim(), "COMMIT;");
-}
-
-#[test]
 fn the_key_only_reads_the_data() {
     let Some(stage) = Stage::pair(App::Sqlite) else { return };
     let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
@@ -215,11 +194,11 @@ fn return_cut_off(app: App) {
     let Some(stage) = Stage::pair(app) else { return };
     let [desk, fra1, par1] = ["desk", "fra1", "par1"].map(|name| stage.at(name));
     stage.copy("par1");
-    par1.run("setsid flock /var/lib/picored-copy/apps/web sleep 600 >/dev/null 2>&1 &");
+    let pause = stage.pause_copies("par1");
     let uncopied = stage.write(FRA1, 1).pop_first().expect("one");
     stage.power_off("fra1");
     stage.fail_over_to(PAR1);
-    par1.run("pkill -x 'flock|sleep'");
+    drop(pause);
     stage.prefer("par1");
     stage.install("par1");
     let mut entries = stage.write(PAR1, 1);

@@ -2,7 +2,7 @@
 
 use super::stage::{App, Stage};
 use crate::machines::{Machine, which};
-use crate::support::skip_even_in_ci;
+use crate::support::skip;
 
 /// The folder that `install` writes its answers to, and that `uninstall --purge` looks for.
 const SETUP_FOLDER: &str = "picored-setup";
@@ -10,7 +10,7 @@ const SETUP_FOLDER: &str = "picored-setup";
 #[test]
 fn no_command_uses_a_path_relative_to_the_current_folder() {
     if which("strace").is_none() {
-        return skip_even_in_ci("strace is not installed");
+        return skip("strace is not installed");
     }
     let Some(stage) = Stage::pair(App::Sqlite) else { return };
     let par1 = stage.at("par1");

@@ -1,14 +1,19 @@
 //! A primary whose data picored copies, as `etc/docs/standby.md` describes it, with real applications and databases.
 
+mod applications;
 mod bad_days;
 mod costs;
 mod current_folder;
+mod lacks;
 mod pasted;
 mod promotions;
+mod random;
 mod releases;
 mod second_site;
 mod sshd;
 mod stage;
+mod store;
+mod upgrade;
 mod uploads;
 
 use std::time::Duration;

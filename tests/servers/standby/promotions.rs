@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::from_manual;
-use super::stage::{App, Entries, FRA1, PAR1, Stage};
+use super::stage::{App, Entries, FRA1, PAR1, Stage, Visitor};
 use crate::machines::wait_for;
 use crate::site::{self, THREE};
 
@@ -34,7 +34,7 @@ fn there_and_back(app: App) {
     assert_eq!(["fra1", "par1"].map(|name| guard(&stage, name)), [0, 1]);
 
     stage.prefer("par1");
-    entries.extend(while_visitors_write(&stage, || {
+    entries.extend(while_visitors_write(&stage.visitor(), || {
         let (code, said) = stage.install("par1");
         assert!(code == 0 && said.contains("par1 is the primary"));
         assert_eq!(stage.install("fra1").0, 0);
@@ -43,7 +43,7 @@ fn there_and_back(app: App) {
     assert_eq!(["fra1", "par1"].map(|name| guard(&stage, name)), [1, 0]);
 
     stage.prefer("fra1");
-    entries.extend(while_visitors_write(&stage, || drop(site::deploy(stage.at("desk"), ""))));
+    entries.extend(while_visitors_write(&stage.visitor(), || drop(site::deploy(stage.at("desk"), ""))));
     assert_has_all(&stage, "fra1", &entries);
     if app == App::WordPress {
         let counted = app.sql(stage.at("fra1"), "SELECT COUNT(*) FROM `order`");
@@ -57,13 +57,13 @@ fn there_and_back(app: App) {
 }
 
 /// Returns the acknowledged entries. Each upload takes 8 s, so one is always under way.
-fn while_visitors_write(stage: &Stage, work: impl FnOnce()) -> Entries {
-    stage.at("desk").run("head -c 80000 /dev/zero >/tmp/upload");
+pub fn while_visitors_write(visitor: &Visitor<'_>, work: impl FnOnce()) -> Entries {
+    visitor.desk.run("head -c 80000 /dev/zero >/tmp/upload");
     let is_over = AtomicBool::new(false);
     let visit = |address: &str, options: &str| {
         let mut entries = Entries::new();
         while !is_over.load(Ordering::Relaxed) {
-            entries.extend(stage.post(address, options));
+            entries.extend(visitor.post(address, options));
         }
         entries
     };
@@ -105,8 +105,7 @@ fn of_three_the_promoted_one_gets_the_newest_copy_and_the_other_follows_it() {
     let mut entries = stage.write(FRA1, 1);
     stage.copy("par1");
 
-    // The lock holds par1's own copies up.
-    stage.at("par1").run("setsid flock /var/lib/picored-copy/apps/web sleep 600 >/dev/null 2>&1 &");
+    let pause = stage.pause_copies("par1");
     let copied_at = stage.at("par1").run("date +%s");
     entries.extend(stage.write(FRA1, 1));
     wait_for("the next second", || (stage.at("par1").run("date +%s") != copied_at).then_some(()));
@@ -115,7 +114,7 @@ fn of_three_the_promoted_one_gets_the_newest_copy_and_the_other_follows_it() {
     wait_for("fra1 to fail", || {
         stage.at("par1").code("picored status").1.contains("fra1 failed").then_some(())
     });
-    stage.at("par1").run("pkill -x 'flock|sleep'");
+    drop(pause);
 
     stage.prefer("par1");
     assert!(stage.install("par1").1.contains("lacks up to"));

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use super::stage::{FRA1, PAR1};
 use crate::bare;
 use crate::machines::{Machine, Net, wait_for};
-use crate::support::skip_even_in_ci;
+use crate::support::skip;
 
 const DEBIAN: &str = "/usr/sbin/sshd";
 /// OpenSSH 10.4 and later print their settings in mixed case.
-const NEWEST: &str = "/opt/newest/bin/sshd";
+const NEWEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/newest/bin/sshd");
 const KEYS: &str = "/root/.ssh/authorized_keys";
 
 /// Lines of sshd_config that refuse par1, the verdict of `doctor`, and a word of its text.
@@ -65,7 +65,7 @@ fn debians_sshd_refuses_what_doctor_names_and_the_remedy_opens_no_shell() {
 #[test]
 fn the_newest_sshd_refuses_what_doctor_names_and_the_remedy_opens_no_shell() {
     if !Path::new(NEWEST).exists() {
-        return skip_even_in_ci(&format!("{NEWEST} is not installed"));
+        return skip(&format!("{NEWEST} is not installed"));
     }
     compare_with_logins(NEWEST);
 }
@@ -156,7 +156,8 @@ impl Pair {
         let (fra1, par1) = (pair.fra1(), pair.net.at("par1"));
         fra1.show(&bare::program()?, "/root/picored");
         if sshd == NEWEST {
-            fra1.show("/opt/newest".as_ref(), "/opt/newest");
+            let home = NEWEST.trim_end_matches("/bin/sshd");
+            fra1.show(home.as_ref(), home);
         }
         fra1.run(
             "ssh-keygen -q -A; mkdir -pm 755 /var/empty /srv/data; usermod -p '*' root; rmdir /run/sshd",

@@ -1,6 +1,7 @@
 //! Servers with an application and its database. Only fra1 has data before picored is installed.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -13,10 +14,13 @@ use crate::{bare, site, wordpress};
 
 pub const FRA1: &str = "203.0.113.10";
 pub const PAR1: &str = "198.51.100.7";
-const AS_SITE_USER: &str = "setpriv --reuid www-data --regid www-data --clear-groups";
+pub const SAVES: &str = "/var/lib/picored-copy/apps/web/saved";
+pub const AS_SITE_USER: &str = "setpriv --reuid www-data --regid www-data --clear-groups";
 const MARIADB: &str = "--no-defaults --user=root --datadir=/srv/db --innodb-log-file-size=8M";
+const MYSQL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/mysql");
+const MYSQLD: &str = "--no-defaults --user=root --datadir=/srv/db --mysqlx=off --performance-schema=off --innodb-use-native-aio=off";
 /// A comment and an upload, as WordPress itself stores them.
-const BOOK_PHP: &str = "<?php
+pub const BOOK_PHP: &str = "<?php
 require __DIR__ . '/wp-load.php';
 if ($_SERVER['REQUEST_METHOD'] == 'POST' && isset($_GET['name'])) {
     file_put_contents(WP_CONTENT_DIR . '/uploads/' . $_GET['name'], $_GET['name']);
@@ -29,6 +33,9 @@ echo implode(' ', $wpdb->get_col(\"SELECT comment_content FROM wp_comments WHERE
 pub enum App {
     Sqlite,
     WordPress,
+    /// The guest book, with its rows in this database.
+    MariaDb,
+    MySql,
     PostgreSql,
 }
 
@@ -37,7 +44,54 @@ pub type Entries = BTreeSet<String>;
 pub struct Stage {
     pub net: Net,
     pub app: App,
-    last_entry: AtomicU32,
+}
+
+pub struct Pause<'a>(&'a Machine);
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.0.code("pkill -xf 'sleep 600'");
+    }
+}
+
+/// Writes entries into the guest book, and reads them.
+pub struct Visitor<'a> {
+    pub desk: &'a Machine,
+}
+
+impl<'a> Visitor<'a> {
+    pub fn new(desk: &'a Machine) -> Self {
+        Self { desk }
+    }
+
+    /// Returns the entry if the site has acknowledged it.
+    pub fn post(&self, address: &str, options: &str) -> Option<String> {
+        static LAST_ENTRY: AtomicU32 = AtomicU32::new(0);
+        let name = format!("entry-{:05}", LAST_ENTRY.fetch_add(1, Ordering::Relaxed));
+        self.ask(address, options, &name).contains(&name).then_some(name)
+    }
+
+    pub fn write(&self, address: &str, count: usize) -> Entries {
+        (0..count).map(|_| wait_for("a write", || self.post(address, "-d a"))).collect()
+    }
+
+    pub fn read(&self, address: &str) -> Entries {
+        self.ask(address, "", "").split_whitespace().map(String::from).collect()
+    }
+
+    fn ask(&self, address: &str, options: &str, name: &str) -> String {
+        let url = format!("https://www.example.com/book.php?name={name}");
+        self.desk.code(&format!("curl -skm 60 --connect-to ::{address}: {options} '{url}'")).1
+    }
+}
+
+/// Copies on a former primary, which may not have heard of the promotion yet.
+pub fn copy_as_standby(server: &Machine) {
+    wait_for("a copy", || {
+        let (code, said) = server.code("picored copy");
+        print!("{said}");
+        (code == 0 && !said.contains("is the primary")).then_some(())
+    });
 }
 
 impl App {
@@ -45,6 +99,8 @@ impl App {
         match self {
             Self::Sqlite => "/srv/data,sqlite:/srv/data/site.db",
             Self::WordPress => "/srv/www/wp-content,mariadb:wp",
+            Self::MariaDb => "/srv/data,mariadb:site",
+            Self::MySql => "/srv/data,mysql:site",
             Self::PostgreSql => "/srv/data,postgresql:site",
         }
     }
@@ -59,17 +115,44 @@ impl App {
         server.run(&match self {
             Self::Sqlite => "sqlite3 -bail -cmd '.timeout 30000' /srv/data/site.db </tmp/sql".into(),
             Self::WordPress => "mariadb -N wp </tmp/sql".into(),
+            Self::MariaDb => "mariadb -N --default-character-set=utf8mb4 --comments site </tmp/sql".into(),
+            Self::MySql => "mysql -N --default-character-set=utf8mb4 --comments site </tmp/sql".into(),
             Self::PostgreSql => format!("{AS_SITE_USER} env -i psql -XqAt -v ON_ERROR_STOP=1 site </tmp/sql"),
         })
+    }
+
+    /// The same as the database server's administrator.
+    pub fn sql_as_admin(self, server: &Machine, statements: &str) -> String {
+        if self != Self::PostgreSql {
+            return self.sql(server, statements);
+        }
+        server.write("/tmp/sql", statements);
+        server.run("cd /; su postgres -c 'psql -XqAt -v ON_ERROR_STOP=1 site' </tmp/sql")
+    }
+
+    /// The argument of `book.py` and `reader.py`.
+    pub fn driver(self) -> &'static str {
+        match self {
+            Self::Sqlite => "sqlite",
+            Self::WordPress | Self::MariaDb | Self::MySql => "mariadb",
+            Self::PostgreSql => "postgresql",
+        }
     }
 }
 
 impl Stage {
     /// `servers` has the form of /etc/hosts.
     pub fn new(app: App, servers: &str) -> Option<Self> {
+        Self::with_program(app, servers, &bare::program()?)
+    }
+
+    pub fn with_program(app: App, servers: &str, program: &Path) -> Option<Self> {
         Net::new(&["sqlite3", "rsync", "curl", "mariadbd", "pg_createcluster"])?;
         wordpress::is_available()?;
-        let stage = Self { net: site::with_bind(servers, "")?, app, last_entry: AtomicU32::new(0) };
+        if app == App::MySql {
+            Net::new(&[&format!("{MYSQL}/bin/mysqld")])?;
+        }
+        let stage = Self { net: site::with_bind(servers, "")?, app };
 
         let named = Vec::from_iter(servers.lines().filter_map(|line| line.split_once(' ')));
         let nodes = Vec::from_iter(named.iter().map(|(address, name)| format!("{name}={address}")));
@@ -81,7 +164,7 @@ impl Stage {
             let server = stage.at(name);
             server.run("mkdir -p /srv; mount -t tmpfs -o mode=755,size=4g disk /srv; umount /usr/bin/curl");
             server.run("mount -t tmpfs -o mode=755,size=4g disk /var/lib; mkdir /var/lib/nginx");
-            server.show(&bare::program()?, "/root/picored");
+            server.show(program, "/root/picored");
             stage.set_up_site(name);
         }
         stage.at("dns").run(&format!(
@@ -111,7 +194,8 @@ impl Stage {
         let server = self.at(name);
         server.run("mkdir -p /srv/data/uploads; chown -R www-data: /srv/data");
         server.write("/book.py", include_str!("book.py"));
-        server.run("chmod 644 /book.py");
+        server.write("/connection.py", include_str!("connection.py"));
+        server.run("chmod 644 /book.py /connection.py");
 
         match self.app {
             App::Sqlite => {}
@@ -123,6 +207,21 @@ impl Stage {
                 server.run(&format!("chmod -R a+rX /srv/www; mariadb-install-db {MARIADB} --force"));
                 self.start_database(server);
                 server.run("mariadb -e \"CREATE DATABASE wp; GRANT ALL ON wp.* TO wp@'127.0.0.1' IDENTIFIED BY 'secret'\"");
+            }
+            App::MariaDb | App::MySql => {
+                if self.app == App::MariaDb {
+                    server.run(&format!(
+                        "mkdir -p /run/mysqld; mariadb-install-db {MARIADB} --force --skip-test-db"
+                    ));
+                } else {
+                    server.show(MYSQL.as_ref(), "/srv/mysql");
+                    server.run(&format!(
+                        "mount --bind /dev/null /usr/bin/mariadb; rm -r /etc/mysql; ln -s /srv/mysql/bin/mysql* /usr/local/bin
+                         mysqld {MYSQLD} --initialize-insecure"
+                    ));
+                }
+                self.start_database(server);
+                server.run("mysql -e \"CREATE DATABASE site; CREATE USER site@'127.0.0.1' IDENTIFIED BY 'secret'; GRANT ALL ON site.* TO site@'127.0.0.1'\"");
             }
             App::PostgreSql => {
                 server.run("rm -rf /etc/postgresql/*; pg_createcluster -d /srv/db $(ls /usr/lib/postgresql | tail -n 1) main -- --no-sync");
@@ -150,17 +249,22 @@ impl Stage {
                  CREATE VIEW entries AS SELECT comment_content AS text FROM wp_comments WHERE comment_content LIKE 'entry-%';
                  CREATE TRIGGER tally AFTER INSERT ON wp_comments FOR EACH ROW INSERT INTO `order` VALUES (0);"
             }
+            App::MariaDb | App::MySql => "CREATE TABLE entries (text text, id INT AUTO_INCREMENT PRIMARY KEY);",
             App::PostgreSql => "CREATE TABLE entries (text text, id serial PRIMARY KEY); CREATE SCHEMA shop; CREATE EXTENSION pg_trgm SCHEMA shop;",
         });
     }
 
-    fn start_database(&self, server: &Machine) {
+    pub fn start_database(&self, server: &Machine) {
         match self.app {
             App::Sqlite => {}
-            App::WordPress => {
-                server
-                    .run(&format!("setsid mariadbd {MARIADB} --skip-name-resolve >/var/log/mariadb 2>&1 &"));
-                wait_for("MariaDB", || server.try_run("mariadb -e 'SELECT 1'").then_some(()));
+            App::WordPress | App::MariaDb | App::MySql => {
+                let command = if self.app == App::MySql {
+                    format!("mysqld {MYSQLD}")
+                } else {
+                    format!("mariadbd {MARIADB}")
+                };
+                server.run(&format!("setsid {command} --skip-name-resolve >/var/log/mariadb 2>&1 &"));
+                wait_for("the database", || server.try_run("mysql -e 'SELECT 1'").then_some(()));
             }
             App::PostgreSql => {
                 _ = server.run("mount -t tmpfs shm /dev/shm; pg_ctlcluster $(ls /etc/postgresql) main start")
@@ -174,11 +278,16 @@ impl Stage {
             server.run("chmod 666 /run/php/php-fpm.sock");
             return;
         }
-        let kind = if self.app == App::Sqlite { "sqlite" } else { "postgresql" };
+        let kind = self.app.driver();
         server.run(&format!(
             "setsid {AS_SITE_USER} env -i PATH=/usr/bin python3 /book.py {kind} >/dev/null 2>&1 &"
         ));
         wait_for("the application", || server.try_run("ss -Hltn | grep -q :3000").then_some(()));
+    }
+
+    pub fn restart_application(&self, name: &str) {
+        self.at(name).run("pkill -x python3; while pgrep -x python3; do sleep 0.1; done");
+        self.start_application(self.at(name));
     }
 
     fn serve(&self, server: &Machine, line: &str) {
@@ -225,9 +334,16 @@ impl Stage {
         self.at(name).run("picored copy")
     }
 
-    /// For a former primary, which may not have heard of the promotion yet.
+    /// Holds the standby's copies up, until the result is dropped.
+    pub fn pause_copies(&self, name: &str) -> Pause<'_> {
+        let server = self.at(name);
+        server.run("rm -f /tmp/paused; setsid flock /var/lib/picored-copy/apps/web sh -c 'touch /tmp/paused; exec sleep 600' >/dev/null 2>&1 &");
+        wait_for("the lock", || server.try_run("test -e /tmp/paused").then_some(()));
+        Pause(server)
+    }
+
     pub fn copy_as_standby(&self, name: &str) {
-        wait_for("a copy", || (!self.copy(name).contains("is the primary")).then_some(()));
+        copy_as_standby(self.at(name));
     }
 
     pub fn wait_until_well(&self, name: &str) {
@@ -241,25 +357,27 @@ impl Stage {
         assert!(is_well.is_ok(), "{status}");
     }
 
+    /// All that fra1 and par1 have mailed.
+    pub fn mails(&self) -> String {
+        ["fra1", "par1"].map(|name| self.at(name).code("cat /var/mail/root").1.replace("=\n", "")).concat()
+    }
+
     pub fn wait_for_mail(&self, words: &str) {
-        let has_it =
-            |name: &&str| self.at(name).code("cat /var/mail/root").1.replace("=\n", "").contains(words);
-        wait_up_to(Duration::from_secs(150), words, || ["fra1", "par1"].iter().any(has_it).then_some(()));
+        wait_up_to(Duration::from_secs(150), words, || self.mails().contains(words).then_some(()));
     }
 
     // Visitors.
 
-    /// Returns the entry if the site has acknowledged it.
+    pub fn visitor(&self) -> Visitor<'_> {
+        Visitor::new(self.at("desk"))
+    }
+
     pub fn post(&self, address: &str, options: &str) -> Option<String> {
-        let name = format!("entry-{:04}", self.last_entry.fetch_add(1, Ordering::Relaxed));
-        let url = format!("https://www.example.com/book.php?name={name}");
-        let said =
-            self.at("desk").code(&format!("curl -skm 60 --connect-to ::{address}: {options} '{url}'")).1;
-        said.contains(&name).then_some(name)
+        self.visitor().post(address, options)
     }
 
     pub fn write(&self, address: &str, count: usize) -> Entries {
-        (0..count).map(|_| wait_for("a write", || self.post(address, "-d a"))).collect()
+        self.visitor().write(address, count)
     }
 
     /// Those that have both their row and their file.
@@ -269,11 +387,18 @@ impl Stage {
         &rows & &words(self.at(name).run(&format!("ls {}", self.app.uploads())))
     }
 
-    /// Whether a save has both the row and the file.
+    /// Whether a save with lost writes has both the row and the file.
     pub fn has_saved(&self, name: &str, entry: &str) -> bool {
-        let found =
-            self.at(name).code(&format!("grep -rl {entry} /var/lib/picored-copy/apps/web/saved/2*")).1;
-        found.lines().count() == 2
+        let search = format!(
+            "for file in $(find $(dirname {SAVES}/*/LOST-WRITES.txt) -type f); do gzip -cdf $file | grep -ac {entry}; done"
+        );
+        self.at(name)
+            .code(&search)
+            .1
+            .lines()
+            .filter(|count| count.parse().is_ok_and(|count: u32| count > 0))
+            .count()
+            == 2
     }
 
     // Faults.

@@ -10,7 +10,7 @@ use crate::docker::{make_standby, moved_in};
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
 use crate::site;
 
-const ENTRY: &str = "entry-upload";
+pub const ENTRY: &str = "entry-upload";
 const PROMOTE: &str = "picored promote web";
 /// Caddy buffers the upload, because the guest book serves one request at a time.
 const CADDYFILE: &str = "www.example.com {
@@ -27,7 +27,7 @@ const CADDYFILE: &str = "www.example.com {
 ";
 
 #[derive(Clone, Copy)]
-enum Http {
+pub enum Http {
     One,
     Two,
     Three,
@@ -146,7 +146,7 @@ fn a_web_server_that_cannot_be_found_stops_a_promotion_but_not_the_next() {
 }
 
 /// The upload goes on until the promotion has ended, or has clearly waited for it.
-fn promote_during_upload(net: &Net, http: Http) {
+pub fn promote_during_upload(net: &Net, http: Http) {
     let desk = net.at("desk");
     wait_for("fra1 to take writes", || (status_of_write(desk) == "200").then_some(()));
     let upload = Upload::begin(desk, http);

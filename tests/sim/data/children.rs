@@ -16,6 +16,62 @@ pub struct Data {
     pub saved: BTreeSet<u32>,
     /// That of the last copy.
     pub term: u64,
+    /// It counts up when the database is created anew.
+    pub birth: u32,
+    /// What the primary had at the last copy that it gave.
+    pub served: Option<Served>,
+    /// The birth of the source's database at the last copy.
+    pub source_birth: u32,
+    /// The writes on a volume that is not mounted. It has either the whole database, or only the uploads.
+    pub unmounted: BTreeSet<u32>,
+    pub lacks_uploads: bool,
+    /// Set if a standby has mounted other data than it has copied. Its next copy then saves that.
+    is_replaced: bool,
+    /// Set once a save has writes that the primary lacks.
+    pub has_lost_writes: bool,
+}
+
+#[derive(Clone, Copy)]
+pub struct Served {
+    term: u64,
+    birth: u32,
+    count: usize,
+}
+
+impl Data {
+    /// The application finds no database, and creates one.
+    pub fn unmount_database(&mut self) {
+        self.unmounted.append(&mut self.writes);
+        self.birth += 1;
+    }
+
+    /// Each fifth write is an upload.
+    pub fn unmount_uploads(&mut self) {
+        self.unmounted.extend(self.writes.iter().filter(|write| write.is_multiple_of(5)));
+        self.writes.retain(|write| !write.is_multiple_of(5));
+        self.lacks_uploads = true;
+    }
+
+    /// The operator keeps what was written meanwhile.
+    pub fn mount(&mut self) {
+        self.is_replaced |= !self.unmounted.is_empty() && !self.is_original();
+        self.writes.append(&mut self.unmounted);
+        self.lacks_uploads = false;
+    }
+
+    /// Whether it is a primary's data, and no copy.
+    pub fn is_original(&self) -> bool {
+        self.served.is_some_and(|served| served.term > self.term)
+    }
+
+    pub fn is_lost(&self, term: u64) -> bool {
+        let is_recreated = |served: &Served| served.term == term && served.birth != self.birth;
+        self.served.filter(is_recreated).is_some_and(|served| served.count > 2 * self.writes.len())
+    }
+
+    fn note_served(&mut self, term: u64) {
+        self.served = Some(Served { term, birth: self.birth, count: self.writes.len() });
+    }
 }
 
 /// A step that could not be taken.
@@ -26,6 +82,7 @@ impl World {
     pub fn start_standby_job(&mut self, index: usize, job: StandbyJob) {
         match job {
             StandbyJob::Copy => self.nodes[index].is_copy_due = true,
+            StandbyJob::Inspect => self.nodes[index].is_inspection_due = true,
             StandbyJob::LookUp => {
                 let servers = if self.hides_dns { Vec::new() } else { self.records("web") };
                 self.later(
@@ -40,6 +97,10 @@ impl World {
 
     pub fn run_due_copies(&mut self) {
         for index in 0..self.nodes.len() {
+            if std::mem::take(&mut self.nodes[index].is_inspection_due) && self.nodes[index].is_awake() {
+                let _ = self.inspect(index);
+                self.later(index, 1, 2, Input::Standby(StandbyJob::Inspect, String::new()));
+            }
             if std::mem::take(&mut self.nodes[index].is_copy_due) && self.nodes[index].is_awake() {
                 let _ = self.follow_primary(index);
                 self.later(index, 1, 2, Input::Standby(StandbyJob::Copy, String::new()));
@@ -49,6 +110,13 @@ impl World {
 
     pub fn role(&mut self, index: usize) -> Step<Value> {
         self.step_on(index, "ask", "", 0, 0)
+    }
+
+    /// Returns whether the data is lost.
+    fn inspect(&mut self, index: usize) -> Step<bool> {
+        let term = self.role(index)?["term"].as_u64().expect("a number");
+        let is_lost = self.nodes[index].data.is_lost(term);
+        self.step_on(index, if is_lost { "emptied" } else { "intact" }, "", 0, 0).map(|_| is_lost)
     }
 
     fn follow_primary(&mut self, index: usize) -> Step<()> {
@@ -69,27 +137,50 @@ impl World {
             (self.nodes[index].name.clone(), |field: &str| role[field].as_u64().expect("a number"));
         self.reach_by_ssh(index, primary)?;
 
-        let dump = self.nodes[primary].data.writes.clone();
+        let Data { writes: mut dump, birth, lacks_uploads, .. } = self.nodes[primary].data.clone();
+        let was_lost = self.inspect(primary)?;
         let reply = self.step_on(primary, "export", &name, own("term"), own("serial"))?;
         let (term, serial) =
             reply["message"].as_str().and_then(|text| text.split_once(' ')).expect("two numbers");
         let (term, serial) = (term.parse().expect("a term"), serial.parse().map_err(|_| "not saved")?);
 
+        self.nodes[primary].data.note_served(term);
+        if was_lost {
+            self.inspect(primary)?;
+        }
+
+        let data = &self.nodes[index].data;
+        let (is_change_of_direction, is_recreated) =
+            (data.term != term || data.is_replaced, data.source_birth != birth);
+        let is_held = lacks_uploads && !is_change_of_direction;
+        if is_held {
+            dump.extend(data.writes.iter().filter(|write| write.is_multiple_of(5)));
+        }
+
         if dump != self.nodes[index].data.writes || term != own("term") {
             self.step_on(index, "begin", "", term, serial)?;
             let replaced = &self.nodes[index].data.writes - &dump;
-            let is_change_of_direction = self.nodes[index].data.term != term;
             assert!(
-                is_change_of_direction || replaced.is_empty(),
+                is_change_of_direction || (is_recreated && !was_lost) || replaced.is_empty(),
                 "{}",
                 self.blame(&format!("older data replaces the writes {replaced:?} on {name}"))
             );
 
             let data = &mut self.nodes[index].data;
+            data.has_lost_writes |= !replaced.is_empty();
             data.saved.extend(replaced);
-            (data.writes, data.term) = (dump, term);
+            data.is_replaced = false;
+            (data.writes, data.term, data.source_birth) = (dump, term, birth);
         }
-        self.step_on(index, "done", "", 0, 0).map(drop)
+
+        let notice = if self.nodes[index].data.has_lost_writes { "read LOST-WRITES.txt" } else { "" };
+        self.step_on(index, "lost-writes", notice, 0, 0)?;
+        if is_held {
+            self.step_on(index, "lacks", "the volume is missing", 0, 0)?;
+        } else {
+            self.step_on(index, "done", "", 0, 0)?;
+        }
+        Ok(())
     }
 
     /// `picored promote`.
@@ -109,11 +200,17 @@ impl World {
         }
 
         self.has_promoted_blindly |= !is_planned;
-        self.step_on(index, "promote", "", 0, 0).map(drop)
+        self.step_on(index, "promote", "", 0, 0)?;
+        let term = self.role(index)?["term"].as_u64().expect("a number");
+        self.nodes[index].data.note_served(term);
+        Ok(())
     }
 
     fn take_over(&mut self, index: usize, primary: usize) -> Step<()> {
         self.fetch(index, primary)?;
+        if self.nodes[primary].data.lacks_uploads {
+            return Err("it would lack something".into());
+        }
         self.step_on(index, "freeze", "", 0, 0)?;
         let result = self.copy_last(index, primary);
         self.step_on(index, "thaw", "", 0, 0).and(result)

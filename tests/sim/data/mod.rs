@@ -108,7 +108,10 @@ fn a_plain_reboot_needs_nobody_and_the_alert_has_the_age_of_the_copy() {
 
         world.crash("n1", Down::Machine);
         world.live_for(mins(20));
-        assert_eq!((world.mails_with("the copy of the data on n"), world.mails_with("is failing")), (1, 0));
+        assert_eq!(
+            (world.mails_with("the copy of the data on n"), world.mails_with("is incomplete")),
+            (1, 0)
+        );
 
         world.start("n1");
         world.live_for(mins(3));
@@ -146,6 +149,47 @@ fn a_restored_or_reinstalled_primary_waits_for_either_command() {
 }
 
 #[test]
+fn an_empty_primary_waits_for_its_volume_or_a_promotion() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 2 + seed as usize % 2);
+        world.crash("n1", Down::Machine);
+        world.live_for(secs([5, 120][seed as usize / 2 % 2]));
+        world.node_mut("n1").data.unmount_database();
+        world.start("n1");
+        world.live_for(mins(30));
+        assert!(world.records("web") != ["n1"] && world.node("n1").data.writes.is_empty());
+        assert_eq!(world.mails_with("run `picored promote web` on n"), 1);
+
+        if seed % 8 < 4 {
+            world.node_mut("n1").data.mount();
+        } else {
+            world.promote(1, false).expect("the alert's command works");
+        }
+        world.live_for(mins(3));
+        assert!(world.writes_go_to(if seed % 8 < 4 { "n1" } else { "n2" }));
+        assert!(world.nodes.iter().all(|node| node.data.writes.contains(&1)));
+    });
+}
+
+#[test]
+fn lost_writes_are_one_alert_however_long_they_wait() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 2);
+        world.visit_for(secs(5));
+        world.crash("n1", Down::Machine);
+        world.live_for(mins(2));
+        world.prefer("n2", "n2");
+        world.live_for(mins(1));
+        world.start("n1");
+        world.live_for(mins(5));
+        world.crash("n1", Down::Machine);
+        world.start("n1");
+        world.live_for(mins(25 * 60));
+        assert_eq!(world.mails_with("n1 has writes that the site has lost (read LOST-WRITES.txt)"), 1);
+    });
+}
+
+#[test]
 fn a_reinstalled_server_with_the_old_file_stays_a_standby() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed, 2);
@@ -170,7 +214,7 @@ fn a_copy_that_keeps_failing_is_one_alert_and_blocks_a_promotion() {
             world.node_mut("n2").copy_fails = fails;
             world.live_for(mins(40));
             assert_eq!(world.outside.mails.len(), mails);
-            assert_eq!(world.status_of("n1").contains("keeps failing: no SSH login"), fails);
+            assert_eq!(world.status_of("n1").contains("is incomplete: no SSH login"), fails);
         }
 
         world.crash("n1", Down::Machine);

@@ -1,4 +1,4 @@
-//! Draws crashes, snapshots, reinstalls, cuts, failing copies and promotions. The operator follows the alerts.
+//! Draws crashes, snapshots, reinstalls, missing volumes, cuts, failing copies and promotions. The operator follows the alerts.
 //!
 //! `children.rs` judges each copy and each planned promotion, and [`judge`] the end.
 
@@ -25,7 +25,9 @@ fn data() {
 
 #[test]
 fn seeds_that_once_failed() {
-    [12_227_321, 12_227_328, 12_227_475, 12_227_486, 12_227_647].into_iter().for_each(play);
+    [5_081, 5_180, 5_209, 12_227_321, 12_227_328, 12_227_475, 12_227_486, 12_227_647]
+        .into_iter()
+        .for_each(play);
 }
 
 fn play(seed: u64) {
@@ -68,9 +70,16 @@ impl Story {
     fn start(&mut self, world: &mut World, name: &str, loses_disks: bool) {
         let before = everywhere(world);
         let snapshot = self.snapshots.iter().rfind(|(of, _)| of == name);
-        match (world.rng.below(3), snapshot) {
+        let index = world.index(name);
+        world.nodes[index].data.mount();
+        match (world.rng.below(5), snapshot) {
             (0, Some((_, snapshot))) if loses_disks => world.restore(name, snapshot),
             (1, _) if loses_disks => world.reinstall(name),
+            (2, _) if loses_disks && world.nodes[index].data.is_original() => boot_empty(world, index),
+            (3, _) if loses_disks && world.nodes[index].data.is_original() => {
+                world.nodes[index].data.unmount_uploads();
+                world.start(name);
+            }
             _ => return world.start(name),
         }
         self.has_loss = true;
@@ -78,14 +87,46 @@ impl Story {
     }
 }
 
+/// It must take no write while it can hear a standby that has the data.
+fn boot_empty(world: &mut World, index: usize) {
+    let (name, last_write) = (world.nodes[index].name.clone(), world.last_write);
+    world.nodes[index].data.unmount_database();
+    world.start(&name);
+
+    let has_data = |other: usize| {
+        let is_heard = world.nodes[other].is_awake()
+            && !world.net.is_cut(index, other)
+            && !world.net.is_cut(other, index);
+        other != index && is_heard && world.nodes[index].data.is_lost(world.nodes[other].data.term)
+    };
+    if (0..world.nodes.len()).any(has_data) {
+        for _ in 0..120 {
+            world.live_for(secs(1));
+            let is_empty = !world.nodes[index].data.writes.iter().any(|write| *write <= last_write);
+            let takes_writes = is_empty && world.writer_for_visitors() == Some(index);
+            assert!(!takes_writes, "{}", world.blame("an empty primary takes writes"));
+        }
+    }
+}
+
 fn everywhere(world: &World) -> BTreeSet<u32> {
-    world.nodes.iter().flat_map(|node| node.data.writes.union(&node.data.saved)).copied().collect()
+    world
+        .nodes
+        .iter()
+        .flat_map(|node| [&node.data.writes, &node.data.saved, &node.data.unmounted])
+        .flatten()
+        .copied()
+        .collect()
 }
 
 fn repair(world: &mut World) {
     world.heal();
     for name in world.names() {
-        world.node_mut(&name).copy_fails = false;
+        let node = world.node_mut(&name);
+        node.copy_fails = false;
+        if node.data.lacks_uploads {
+            node.data.mount();
+        }
         world.set_health(&name, "web", Health::Up);
     }
     world.start_all();
@@ -116,6 +157,11 @@ fn judge(world: &mut World, story: &Story) {
             "{}",
             world.blame(&format!("{} is not current", node.name))
         );
+    }
+
+    for node in world.nodes.iter().filter(|node| node.data.has_lost_writes) {
+        let told = world.mails_with(&format!("{} has writes that the site has lost", node.name));
+        assert!(told > 0, "{}", world.blame(&format!("nobody is told of the lost writes on {}", node.name)));
     }
 
     let written = BTreeSet::from_iter(1..=world.last_write);

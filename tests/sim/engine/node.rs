@@ -196,6 +196,7 @@ pub struct Node {
     pub data: crate::data::children::Data,
     /// Its daemon has started the child that copies the data.
     pub is_copy_due: bool,
+    pub is_inspection_due: bool,
     pub copy_fails: bool,
     /// Its web server does not pass the CA's requests on.
     pub lacks_relay: bool,
@@ -323,6 +324,7 @@ impl Node {
             has_broken_line: false,
             data: Default::default(),
             is_copy_due: false,
+            is_inspection_due: false,
             copy_fails: false,
             lacks_relay: false,
             is_new: false,
@@ -443,6 +445,7 @@ impl Node {
         self.inbox.clear();
         self.attempts.clear();
         self.is_copy_due = false;
+        self.is_inspection_due = false;
         for (id, running) in std::mem::take(&mut self.runs) {
             self.orphans.insert((self.life, id), running);
         }

@@ -23,7 +23,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 21] = [
+const TOPICS: [(&str, &str); 22] = [
+    ("writes-recovered", "writes-lost"),
     ("data-copy-recovered", "data-copy-failing"),
     ("primary-recovered", "primary-failing"),
     ("renewal-recovered", "renewal-failing"),

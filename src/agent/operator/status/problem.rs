@@ -280,7 +280,7 @@ impl fmt::Display for Problem<'_> {
                 ),
             },
             Self::CopyFailure { app, node, cause } => {
-                write!(f, "{app}: copying the data to {node} keeps failing: {}", visible(cause))
+                write!(f, "{app}: the copy on {node} is incomplete: {}", visible(cause))
             }
             Self::OtherPrimary { app, named, primary } => write!(
                 f,

@@ -126,7 +126,10 @@ impl Message<'_> {
             EventKind::RenewalFailing => format!("certificates would fail to renew on {node}{because}"),
             EventKind::StandbyWritable => format!("the standby {node} may accept writes{because}"),
             EventKind::DataCopyFailing => {
-                format!("copying the data to {node} {is} failing{so_far}{because}")
+                format!("the copy on {node} {is} incomplete{so_far}{}", detail.aside(event.why()))
+            }
+            EventKind::WritesLost => {
+                format!("{node} has writes that the site has lost{}", detail.aside(event.why()))
             }
             EventKind::PrimaryFailing => "no server accepts writes until you promote one".into(),
             EventKind::NameFailing => {
@@ -154,7 +157,8 @@ impl Message<'_> {
             EventKind::CopyRecovered => format!("{node} no longer serves a different copy{after}"),
             EventKind::HandOverRecovered => format!("the hand-over alarm on {node} is over"),
             EventKind::StandbyRecovered => format!("the standby alarm on {node} is over"),
-            EventKind::DataCopyRecovered => format!("copying the data to {node} no longer fails{after}"),
+            EventKind::DataCopyRecovered => format!("the copy on {node} is complete again{after}"),
+            EventKind::WritesRecovered => format!("the lost writes on {node} have been dealt with"),
             EventKind::PrimaryRecovered => format!("{node} no longer waits for a promotion{after}"),
             EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
             EventKind::RenewalRecovered => format!("certificates can renew on {node} again{after}"),

@@ -13,7 +13,7 @@ use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
-use crate::tools::copy::readiness;
+use crate::tools::copy::{proposal, readiness};
 use crate::tools::lookup;
 use crate::tools::page::Page;
 use crate::tools::release::visit::site::{TIMEOUT, health_pages};
@@ -190,7 +190,7 @@ impl Interview<'_> {
             "\nThe standbys copy the primary's data every minute. List its folders and databases, with spaces between them:",
         );
         say("  /var/www/site/wp-content  sqlite:/srv/site.db  mariadb:NAME  postgresql:NAME");
-        let answer = ask(r#"Data to copy, or "none""#, "")?;
+        let answer = ask(r#"Data to copy, or "none""#, &propose_data())?;
         let is_none = answer.is_empty() || answer.eq_ignore_ascii_case(NONE);
         self.options.copy = if is_none { Vec::new() } else { list(&answer).map(String::from).collect() };
         if is_none {
@@ -313,6 +313,17 @@ fn check_site(config: &Config) -> Result<(), String> {
     }
     say(&format!("  ok    {text}"));
     Ok(())
+}
+
+/// With several databases, nothing tells which is this site's, and a copy would overwrite another site's on the standby.
+fn propose_data() -> String {
+    let found = proposal::find();
+    let entries = [&found.folders[..], &found.databases].concat().join(" ");
+    if found.folders.len() <= 1 && found.databases.len() <= 1 {
+        return entries;
+    }
+    say(&format!("The containers here have this data: {entries}"));
+    String::new()
 }
 
 fn test_data(config: &Config) -> Result<(), String> {

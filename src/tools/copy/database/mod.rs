@@ -1,0 +1,74 @@
+//! The kinds of databases. Each is sent as a [`Dump`], and a load changes only what differs from that.
+
+mod applied;
+pub mod dump;
+mod interface;
+mod mariadb;
+mod postgresql;
+mod sqlite;
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+use super::disk::{self, MakeRoom};
+use super::state::State;
+use crate::config::data::Data;
+pub use applied::Applied;
+use dump::{Dump, DumpWriter, WHOLE};
+pub use interface::{Database, Load, WholeReader};
+pub use sqlite::ENDINGS as SQLITE_ENDINGS;
+
+/// Connects to the database of an entry.
+pub fn open(data: Data<'_>) -> Result<Box<dyn Database>, String> {
+    Ok(match data {
+        Data::Sqlite(path) => Box::new(sqlite::Sqlite::open(path)?),
+        Data::MariaDb(name) => Box::new(mariadb::MariaDb::open(name)?),
+        Data::PostgreSql(name) => Box::new(postgresql::PostgreSql::open(name)?),
+        Data::Folder(path) | Data::Age(path) => return Err(format!("{path} is no database")),
+    })
+}
+
+/// Dumps the database into an empty folder.
+pub fn export(database: &dyn Database, folder: &Path, make_room: MakeRoom<'_>) -> Result<Dump, String> {
+    fs::create_dir_all(folder).map_err(disk::error(folder))?;
+    let mut writer = DumpWriter::new(folder, make_room);
+    database.export(&mut writer)?;
+    writer.finish()
+}
+
+/// Makes a dump in a folder that has only the single file which version 0.9 sends.
+pub fn convert(database: &dyn Database, folder: &Path, make_room: MakeRoom<'_>) -> Result<Dump, String> {
+    let mut writer = DumpWriter::new(folder, make_room);
+    database.convert(&mut writer)?;
+    writer.finish()
+}
+
+pub fn describe(database: &dyn Database, dump: &Dump) -> Result<State, String> {
+    Ok(State {
+        digest: dump.digest(),
+        bytes: dump.index.bytes(),
+        item_count: dump.index.row_count(),
+        births: dump.index.births.clone(),
+        ..database.describe()?
+    })
+}
+
+/// Turns a dump into the single file that version 0.9 expects. Returns the digest of that.
+pub fn join_for_0_9(database: &dyn Database, dump: &Dump, make_room: MakeRoom<'_>) -> Result<String, String> {
+    let path = dump.path(WHOLE);
+    if !path.exists() {
+        make_room(&path, dump.index.bytes())?;
+        let write = || -> io::Result<()> {
+            let mut file = BufWriter::new(File::create(&path)?);
+            database.write_whole(dump, WholeReader::Version0_9, &mut file)?;
+            file.flush()
+        };
+        write().map_err(disk::error(&path))?;
+    }
+
+    for other in disk::children(&dump.folder).iter().filter(|other| **other != path) {
+        let _ = fs::remove_file(other);
+    }
+    dump::digest_of(&path)
+}

@@ -1,0 +1,72 @@
+//! Follows the quotes in the SQL that pg_dump writes, so that the text of a function or a comment is never taken for its structure.
+
+/// Where the text so far has ended.
+#[derive(Clone, Default, PartialEq)]
+pub enum Quoting {
+    #[default]
+    Outside,
+    /// In a string or a name, which this byte ends. pg_dump doubles a quote inside, which ends one and begins the next.
+    Until(u8),
+    /// In a string that this tag ends, such as `$_$`.
+    Dollar(Vec<u8>),
+}
+
+impl Quoting {
+    /// Goes through more text, and calls `outside` with the position of each byte that is in no quotes.
+    pub fn advance(&mut self, text: &[u8], outside: &mut dyn FnMut(usize)) {
+        let mut at = 0;
+        while at < text.len() {
+            let rest = &text[at..];
+            let mut length = 1;
+
+            match self {
+                Self::Until(end) if rest[0] == *end => *self = Self::Outside,
+                Self::Dollar(tag) if rest.starts_with(tag) => {
+                    length = tag.len();
+                    *self = Self::Outside;
+                }
+                Self::Until(_) | Self::Dollar(_) => {}
+                Self::Outside if matches!(rest[0], b'\'' | b'"') => *self = Self::Until(rest[0]),
+                Self::Outside => match dollar_tag(rest) {
+                    Some(tag) => {
+                        length = tag.len();
+                        *self = Self::Dollar(tag.into());
+                    }
+                    None => outside(at),
+                },
+            }
+            at += length;
+        }
+    }
+}
+
+/// The tag that the text begins with. `$1` is a parameter, and pg_dump quotes each name with a dollar sign.
+fn dollar_tag(text: &[u8]) -> Option<&[u8]> {
+    let name = text.strip_prefix(b"$")?;
+    let length = name.iter().take_while(|byte| byte.is_ascii_alphabetic() || **byte == b'_').count();
+    (name.get(length) == Some(&b'$')).then(|| &text[..length + 2])
+}
+
+/// Splits the text at each `separator` that is in no quotes.
+pub fn split<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
+    let (mut parts, mut start) = (Vec::new(), 0);
+    Quoting::Outside.advance(text.as_bytes(), &mut |at| {
+        if at >= start && text.as_bytes()[at..].starts_with(separator.as_bytes()) {
+            parts.push(&text[start..at]);
+            start = at + separator.len();
+        }
+    });
+    parts.push(&text[start..]);
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_separator_in_quotes_does_not_count() {
+        let text = "a 'b; ''c;'; \"d;\" $_$ e; $$ ; $_$ $1; f";
+        assert_eq!(split(text, ";"), ["a 'b; ''c;'", " \"d;\" $_$ e; $$ ; $_$ $1", " f"]);
+    }
+}

@@ -1,0 +1,164 @@
+//! One copy, on the standby. Trouble with one entry of `copy` holds back only that entry.
+//!
+//! Whenever it is killed, each database has the data of this copy or of the last.
+
+mod context;
+mod download;
+mod files;
+pub mod repair;
+mod rows;
+
+use std::fs;
+use std::time::Instant;
+
+use super::database::{self, Database};
+use super::disk;
+use super::link::{Link, Manifest, Step};
+use super::loss::Served;
+use super::record::Record;
+use super::site::Say;
+use super::state::State;
+use super::store::{NOTICE, SaveKind, Store};
+use crate::config::data::Data;
+use crate::control::CopyStep;
+pub use context::Occasion;
+use context::{Context, Part, PartReport};
+
+/// What has become of all entries.
+#[derive(Default)]
+struct Tally<'a> {
+    changed: Vec<&'a str>,
+    failures: Vec<String>,
+    lacks: Vec<String>,
+}
+
+/// Returns what this server would lack as the primary, each with its remedy. It fails if an entry was not copied.
+pub fn run(link: &Link<'_>, occasion: Occasion, say: Say<'_>) -> Result<Vec<String>, String> {
+    let (site, began) = (link.site, Instant::now());
+    let role = site.daemon().role()?;
+    let manifest: Manifest = link.ask(Step::Export {
+        entries: site.policy.copied().into(),
+        term: role.term,
+        serial: role.serial,
+        asks_standby: occasion == Occasion::FromStandby,
+        takes_pieces: true,
+    })?;
+
+    let store = Store::of(site);
+    let mut context = begin(link, &manifest, occasion, &store, role.term)?;
+    let Tally { changed, failures, lacks } = copy_parts(&mut context);
+    let finished = finish(context);
+    store.review(site);
+
+    if !changed.is_empty() {
+        say(&format!("copied {} from {}", changed.join(", "), link.server));
+    } else if failures.is_empty() {
+        say(&format!("the data here is up to date with {}", link.server));
+    }
+    let saves = [SaveKind::LastState, SaveKind::Lasting].map(|kind| store.path(&store.name(kind)));
+    for save in saves.iter().filter(|save| save.exists()) {
+        say(&format!("saved what that has replaced in {}", save.display()));
+        if save.join(NOTICE).exists() {
+            say(&format!("{} lacks some of those writes; read {NOTICE} there", link.server));
+        }
+    }
+    if !failures.is_empty() {
+        return Err([failures, lacks].concat().join("; also, "));
+    }
+    finished?;
+
+    site.daemon().report_copy(manifest.age_secs + began.elapsed().as_secs(), &lacks)?;
+    Ok(lacks)
+}
+
+/// `own_term` is that of the data which this server has had so far, or 0.
+fn begin<'a>(
+    link: &'a Link<'a>,
+    manifest: &'a Manifest,
+    occasion: Occasion,
+    store: &'a Store,
+    own_term: u64,
+) -> Result<Context<'a>, String> {
+    let (site, parts) = (link.site, link.site.parts());
+    let (mut record, served) = (Record::read(site), Served::read(site).age());
+    record.parts.retain(|entry, _| parts.iter().any(|(listed, _)| listed == entry));
+
+    // The daemon has the new term from the first attempt on, and the files keep the old one until each entry is saved.
+    let mut terms = record.parts.values().map(|loaded| loaded.term).chain([own_term, served.term]);
+    let has_turned = terms.any(|term| term > 0 && term != manifest.term);
+
+    // From here on, this server may have data that an older primary lacks.
+    let has = |entry: &str, state: &State| {
+        record.parts.get(entry).is_some_and(|loaded| loaded.digest == state.digest)
+    };
+    let is_new = own_term != manifest.term
+        || !parts.iter().zip(&manifest.parts).all(|((entry, _), state)| has(entry, state));
+    if let Some(serial) = manifest.serial.filter(|_| is_new) {
+        site.daemon().step(CopyStep::Begin, manifest.term, serial)?;
+    }
+
+    let new_entries =
+        parts.iter().map(|(entry, _)| *entry).filter(|entry| !record.parts.contains_key(*entry)).collect();
+    Ok(Context { link, site, manifest, occasion, store, served, has_turned, new_entries, record })
+}
+
+/// The databases are loaded last, so that no row refers to a file that is not here yet.
+fn copy_parts<'a>(context: &mut Context<'a>) -> Tally<'a> {
+    let mut tally = Tally::default();
+    let mut fetched: Vec<(Part<'a>, Box<dyn Database>)> = Vec::new();
+
+    for (position, ((entry, data), source)) in
+        context.site.parts().into_iter().zip(&context.manifest.parts).enumerate()
+    {
+        let part = Part { position, entry, source };
+        if let Some(why) = &source.trouble {
+            tally.failures.push(format!("on {}: {why}", context.link.server));
+        } else if let Data::Folder(path) = data {
+            tally.add(entry, files::copy(context, &part, path));
+        } else {
+            match database::open(data)
+                .and_then(|database| rows::fetch(context, &part, &*database).map(|()| database))
+            {
+                Ok(database) => fetched.push((part, database)),
+                Err(why) => tally.failures.push(why),
+            }
+        }
+    }
+    let _ = context.link.ask::<bool>(Step::End);
+
+    for (part, database) in fetched {
+        tally.lacks.extend(rows::version_lack(context, &part, &*database));
+        tally.add(part.entry, rows::load(context, &part, &*database));
+    }
+    tally
+}
+
+/// Removes what is no longer needed.
+fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(), String> {
+    let kept = Vec::from_iter(record.parts.keys().map(|entry| site.dump_folder(entry)));
+    for folder in disk::children(&site.folder().join("dumps")).iter().filter(|folder| !kept.contains(folder))
+    {
+        let _ = fs::remove_dir_all(folder);
+    }
+
+    let mut terms = record.parts.values().map(|loaded| loaded.term);
+    if terms.len() == manifest.parts.len() && terms.all(|term| term == manifest.term) {
+        Served::remove(site);
+        // Version 0.9 takes these for the source of all entries.
+        record.term = manifest.term;
+        record.boot.clone_from(&manifest.boot);
+    }
+    record.write(site)
+}
+
+impl<'a> Tally<'a> {
+    fn add(&mut self, entry: &'a str, result: Result<PartReport, String>) {
+        match result {
+            Ok(PartReport { has_changed, lacks }) => {
+                self.changed.extend(has_changed.then_some(entry));
+                self.lacks.extend(lacks);
+            }
+            Err(why) => self.failures.push(why),
+        }
+    }
+}

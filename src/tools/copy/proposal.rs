@@ -1,0 +1,47 @@
+//! Finds the data in this server's containers, for the question of `install`.
+
+use std::path::Path;
+
+use super::database;
+use super::docker::Container;
+use crate::config::data::Data;
+
+/// For each kind of entry, the variables in which the official images take the database's name. The first that is set counts.
+const NAME_VARIABLES: [(&str, [&str; 2]); 2] =
+    [("mariadb", ["MARIADB_DATABASE", "MYSQL_DATABASE"]), ("postgresql", ["POSTGRES_DB", "POSTGRES_USER"])];
+/// Where the official image of WordPress has its uploads, plugins and themes.
+const WORDPRESS_CONTENT: &str = "/var/www/html/wp-content";
+
+/// Entries for `copy`.
+#[derive(Default)]
+pub struct Proposal {
+    pub folders: Vec<String>,
+    pub databases: Vec<String>,
+}
+
+pub fn find() -> Proposal {
+    let mut proposal = Proposal::default();
+    for container in Container::running() {
+        let content = container.on_host(Path::new(WORDPRESS_CONTENT)).filter(|folder| folder.is_dir());
+        proposal.folders.extend(content.map(|folder| folder.display().to_string()));
+        proposal.databases.extend(database_in(&container));
+    }
+    // The web server's container may have the same volume.
+    proposal.folders.sort();
+    proposal.folders.dedup();
+    proposal
+}
+
+/// An application's container often has the same variables, so the database must answer there.
+fn database_in(container: &Container) -> Option<String> {
+    let is_usable = |entry: &String| {
+        let database = Data::parse(entry).and_then(|data| database::open(data).ok());
+        database.is_some_and(|database| database.births().is_ok())
+    };
+    let entry = |(kind, variables): (&str, [&str; 2])| {
+        let named = variables.into_iter().find_map(|variable| container.variable(variable));
+        let default = container.variable("PGDATA").filter(|_| kind == "postgresql").map(|_| "postgres");
+        Some(format!("{kind}:{}@{}", named.or(default)?, container.name()))
+    };
+    NAME_VARIABLES.into_iter().filter_map(entry).find(is_usable)
+}

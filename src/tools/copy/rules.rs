@@ -1,0 +1,115 @@
+//! What a change of the data means: whether it has shrunk, gone back in time, or left writes behind. It does no I/O.
+
+use super::database::dump::{Counter, Index};
+use super::record::Inherited;
+use super::state::{self, SHRINK_MARGIN};
+
+/// A database may lose this many rows on any day, however few are left. Those of sessions come and go.
+pub const ROUTINE_ROWS: u64 = 200;
+
+/// How a new dump relates to the one before it.
+#[derive(Debug, PartialEq)]
+pub enum Direction {
+    Forward,
+    /// A table was emptied or dropped, or the database was created anew. That is often meant, and may be a restore.
+    Doubtful,
+    /// The database is as it was at an earlier time.
+    Back,
+}
+
+/// Which data a server has.
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
+pub struct DataAge {
+    pub term: u64,
+    pub serial: u64,
+}
+
+/// Whether over half of the files or rows are gone, and more than `margin`. That is more often an accident than the operator's wish.
+pub fn has_shrunk(before: u64, now: u64, margin: u64) -> bool {
+    before > 2 * now + margin
+}
+
+pub fn direction(old: &Index, new: &Index) -> Direction {
+    let is_recreated = state::is_recreated(&old.births, &new.births);
+    let mut is_doubtful = is_recreated || old.lasting_rows().any(|piece| new.piece(&piece.name).is_none());
+
+    for (name, before) in &old.counters {
+        let now = new.counters.get(name);
+        if now.is_some_and(|now| !is_below(now, before)) {
+            continue;
+        }
+        // A table that was emptied counts from the start, and has another first row.
+        let has_same_start =
+            now.is_some_and(|now| now.first_row.is_some() && now.first_row == before.first_row);
+        if has_same_start || (is_recreated && now.is_some()) {
+            return Direction::Back;
+        }
+        is_doubtful = true;
+    }
+
+    if is_recreated && new.row_count() < old.row_count() {
+        Direction::Back
+    } else if is_doubtful {
+        Direction::Doubtful
+    } else {
+        Direction::Forward
+    }
+}
+
+fn is_below(now: &Counter, before: &Counter) -> bool {
+    let margin = if now.reuses_numbers { SHRINK_MARGIN } else { 0 };
+    now.value.saturating_add(margin) < before.value
+}
+
+/// Whether the new primary got all that a server with data of this age has, as when that was restored from a snapshot.
+pub fn is_superseded(own: DataAge, inherited: &Inherited) -> bool {
+    own.term == inherited.term && own.serial < inherited.serial
+}
+
+/// The tables here that have changed since the last copy that the new primary got.
+pub fn tables_with_later_writes<'a>(own: &'a Index, inherited: &Inherited) -> Vec<&'a str> {
+    let changed = own.lasting_rows().filter(|piece| inherited.pieces.get(&piece.name) != Some(&piece.digest));
+    changed.map(|piece| &*piece.name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::copy::database::dump::Piece;
+
+    /// A database with one table.
+    fn index(birth: &str, rows: u64, counter: Option<u64>, first_row: &str) -> Index {
+        let first_row = (rows > 0).then(|| first_row.into());
+        let counter = counter.map(|value| ("t".into(), Counter { value, first_row, reuses_numbers: false }));
+        let pieces = vec![Piece { name: "t".into(), rows, ..Piece::default() }];
+        Index { pieces, counters: counter.into_iter().collect(), births: vec![birth.into()] }
+    }
+
+    #[test]
+    fn only_a_restore_goes_back() {
+        let old = index("a", 330, Some(331), "first");
+        for (change, new, expected) in [
+            ("new rows", index("a", 340, Some(341), "first"), Direction::Forward),
+            ("deleted rows", index("a", 200, Some(331), "other"), Direction::Forward),
+            ("TRUNCATE", index("a", 0, None, ""), Direction::Doubtful),
+            ("TRUNCATE, and new rows", index("a", 3, Some(4), "other"), Direction::Doubtful),
+            ("a fresh dump", index("b", 330, Some(331), "first"), Direction::Doubtful),
+            ("an old volume", index("a", 300, Some(301), "first"), Direction::Back),
+            ("an old dump", index("b", 335, Some(301), "other"), Direction::Back),
+        ] {
+            assert_eq!(direction(&old, &new), expected, "{change}");
+        }
+        assert_eq!(direction(&index("a", 330, None, ""), &index("b", 300, None, "")), Direction::Back);
+    }
+
+    #[test]
+    fn a_few_deleted_rows_lower_a_row_id_without_going_back() {
+        let with_row_ids = |rows| {
+            let mut index = index("a", rows, Some(rows), "first");
+            index.counters.values_mut().for_each(|counter| counter.reuses_numbers = true);
+            index
+        };
+        assert_eq!(direction(&with_row_ids(330), &with_row_ids(325)), Direction::Forward);
+        assert_eq!(direction(&with_row_ids(330), &with_row_ids(300)), Direction::Back);
+    }
+}

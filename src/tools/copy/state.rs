@@ -1,0 +1,72 @@
+//! What a server tells a standby about one entry of `copy`. Version 0.9 has only the first five fields.
+
+use serde::{Deserialize, Serialize};
+
+/// Data that has lost no more than this many files or rows has not shrunk, however little is left.
+pub const SHRINK_MARGIN: u64 = 10;
+/// How many birth marks describe an entry.
+pub const BIRTHS_MAX: usize = 16;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct State {
+    /// A hash that changes with the data.
+    pub digest: String,
+    pub bytes: u64,
+    /// The number of files or rows.
+    #[serde(rename = "weight")]
+    pub item_count: u64,
+    /// `USER:GROUP` of a SQLite file.
+    pub owner: String,
+    /// The permission bits of a SQLite file.
+    pub mode: u32,
+
+    /// Why the entry cannot be read. The other fields are then empty.
+    pub trouble: Option<String>,
+    /// Marks of the oldest tables, or of a folder's oldest children. Data that was created anew has none of its earlier marks.
+    pub births: Vec<String>,
+    /// The database server and its release series, such as `PostgreSQL 15`.
+    pub version: Option<String>,
+    pub rights: Rights,
+    /// The mounted file systems that a folder is on, or has inside it.
+    pub volumes: Vec<Volume>,
+    /// The links in a folder whose targets no entry of `copy` has.
+    pub outward_links: Vec<OutwardLink>,
+}
+
+/// Who may use a folder or a SQLite file.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rights {
+    /// Set if a container writes there. Its owners are then numbers, whatever the host calls them.
+    pub is_in_container: bool,
+    /// The names of the owners, without root.
+    pub users: Vec<String>,
+    pub groups: Vec<String>,
+    /// The owners who can write there.
+    pub writers: Vec<String>,
+    pub has_acls: bool,
+    /// Set if a file has an extended attribute in the namespace `user`.
+    pub has_attributes: bool,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Volume {
+    pub mount_point: String,
+    /// Tells it from another volume at the same place.
+    pub birth: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct OutwardLink {
+    /// The link's path within the folder.
+    pub path: String,
+    /// Where it leads. `None` if that does not exist.
+    pub target: Option<String>,
+    pub leads_to_folder: bool,
+}
+
+/// Whether data with the marks `now` was created after the data with the marks `before`, and has taken its place.
+pub fn is_recreated(before: &[String], now: &[String]) -> bool {
+    !before.is_empty() && before.iter().all(|mark| !now.contains(mark))
+}
