@@ -216,12 +216,6 @@ fn wordpress_in_containers() -> Option<docker::Stage> {
         server.run("chmod 644 /wordpress/*; sh /images");
 
         compose(server, "up -d");
-        wait_up_to(Duration::from_secs(120), "WordPress", || {
-            let (code, said) =
-                server.code("docker exec site-app-1 cmp /wp-config.php /var/www/html/wp-config.php && docker exec site-app-1 php -d display_errors=1 /var/www/html/migrate.php");
-            print!("{said}");
-            (code == 0).then_some(())
-        });
         wait_for_page(server);
     }
     Some(stage)
@@ -254,5 +248,5 @@ fn sql(server: &Machine, statement: &str) -> String {
 
 fn wait_for_page(server: &Machine) {
     let curl = "curl -skf -A picored --connect-to ::127.0.0.1: https://www.example.com/ | grep -q wp-content";
-    wait_for("WordPress's home page", || server.try_run(curl).then_some(()));
+    wait_up_to(Duration::from_secs(180), "WordPress's home page", || server.try_run(curl).then_some(()));
 }

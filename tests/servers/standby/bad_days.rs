@@ -100,8 +100,8 @@ fn fail_to_copy(app: App) {
             < 100_000
     );
 
-    stage.write(FRA1, 1);
     for (server, disk) in [(par1, "/srv"), (par1, "/var/lib"), (fra1, "/var/lib")] {
+        stage.write(FRA1, 1);
         let used: u64 =
             server.run(&format!("df -k --output=used {disk} | tail -n 1")).trim().parse().expect("a size");
         server.run(&format!("mount -o remount,size={}k {disk}", used + 5_000));

@@ -100,7 +100,10 @@ fn an_endless_upload_over_http3_stops_a_promotion_unless_it_is_forced() {
 
     let said = par1.run(&format!("{PROMOTE} --force"));
     let (_, after_wait) = said.split_once("a write may be lost on fra1").unwrap_or_else(|| panic!("{said}"));
-    assert!(after_wait.contains("from fra1") && after_wait.contains("par1 is the primary now"), "{said}");
+    assert!(
+        after_wait.contains("up to date with fra1") && after_wait.contains("par1 is the primary now"),
+        "{said}"
+    );
     assert!(stage.stored("par1").is_superset(&entries));
     assert!(!said.contains("lacks up to"), "fra1 has not resigned: {said}");
 }

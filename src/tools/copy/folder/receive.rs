@@ -45,7 +45,7 @@ impl Receipt<'_> {
 
         let has_room =
             || [Some(&**root), self.save].into_iter().flatten().try_for_each(|path| make_room(path, 0));
-        let output = run_while(rsync.arg(root.join("")), &has_room);
+        let output = has_room().and_then(|()| run_while(rsync.arg(root.join("")), &has_room));
         if let Some(save) = self.save {
             drop_what_is_still_there(save, root);
         }

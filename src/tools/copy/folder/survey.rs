@@ -49,13 +49,14 @@ impl Folder {
         let mut folder = Self { root: disk::resolve(path)?, excluded: Vec::new(), listed: Vec::new() };
         for (_, data) in site.parts() {
             let (Data::Folder(path) | Data::Sqlite(path)) = data else { continue };
-            let Ok(real) = disk::resolve(path) else { continue };
-            if matches!(data, Data::Sqlite(_)) && real.starts_with(&folder.root) {
-                folder.excluded.extend(
-                    SQLITE_ENDINGS.map(|ending| PathBuf::from(format!("{}{ending}", real.display()))),
-                );
+            let real = disk::resolve(path).ok();
+            if matches!(data, Data::Sqlite(_)) {
+                // A link that may not be followed must not turn the database into an ordinary file.
+                let (parent, name) = path.rsplit_once('/').unwrap_or_default();
+                folder
+                    .exclude_database(real.clone().or_else(|| Some(disk::resolve(parent).ok()?.join(name))));
             }
-            folder.listed.push(real);
+            folder.listed.extend(real);
         }
         Ok(folder)
     }
@@ -100,6 +101,13 @@ impl Folder {
             }
         })?;
         advice.map_or(Ok(()), Err)
+    }
+
+    fn exclude_database(&mut self, file: Option<PathBuf>) {
+        if let Some(file) = file.filter(|file| file.starts_with(&self.root)) {
+            self.excluded
+                .extend(SQLITE_ENDINGS.map(|ending| PathBuf::from(format!("{}{ending}", file.display()))));
+        }
     }
 
     fn tally(&self) -> Result<Tally, String> {
