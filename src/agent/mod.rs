@@ -59,7 +59,7 @@ use outputs::state::Saved;
 use outputs::tags;
 
 /// The agent's validated configuration.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Config {
     pub membership: membership::Config,
     pub apps: Vec<AppConfig>,

@@ -18,6 +18,7 @@ pub mod keys;
 mod lists;
 mod metadata;
 mod nodes;
+mod packed;
 pub mod profile;
 pub mod reload;
 mod report;
@@ -43,6 +44,7 @@ use core::net::{IpAddr, SocketAddr};
 use serde_json::Value;
 
 use crate::agent;
+use crate::encoding::packed::reads_back;
 use crate::history::Page;
 use file::Spot;
 use nodes::{Node, Nodes};
@@ -91,7 +93,7 @@ impl fmt::Display for Problem {
 }
 
 /// A checked configuration.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Config {
     /// The addresses to try in order. The default is dual stack, then 0.0.0.0.
     pub bind: Vec<SocketAddr>,
@@ -114,7 +116,7 @@ pub struct Config {
 }
 
 /// An entry of `nodes`.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Server {
     pub name: Box<str>,
     /// Where the others reach it.
@@ -171,7 +173,10 @@ impl Config {
         examples::note(&mut report, &value);
         sites::expand(&mut report, &mut value);
         let config = read(&mut report, &value, default_node, &secrets_allowed, read_secret);
-        report.finish(text, config)
+        let config = report.finish(text, config)?;
+
+        debug_assert!(reads_back(&config), "the daemon would get another configuration from its child");
+        Ok(config)
     }
 }
 

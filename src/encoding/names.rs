@@ -37,6 +37,16 @@ macro_rules! names {
             }
         }
 
+        impl $crate::encoding::packed::Pack for $enum {
+            fn pack(&self, packer: &mut $crate::encoding::packed::Packer) {
+                packer.number(*self as u64);
+            }
+
+            fn unpack(unpacker: &mut $crate::encoding::packed::Unpacker<'_>) -> Self {
+                unpacker.one_of(&Self::ALL)
+            }
+        }
+
         impl core::fmt::Display for $enum {
             fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
                 f.write_str(self.as_str())

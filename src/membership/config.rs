@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::wire::crypt::KeyRing;
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Config {
     /// This node's name.
     pub node: Rc<str>,

@@ -12,6 +12,7 @@ use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Absences, Config, Event, Member, Membership, State, Target};
 use crate::encoding::json::{Each, objects};
 use crate::encoding::names::names;
+use crate::encoding::packed::packed;
 use crate::limits;
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
@@ -83,6 +84,15 @@ struct Forgotten {
     incarnation: u32,
     /// Unix time.
     until: u64,
+}
+
+packed! {
+    struct Saved { incarnation, at, members, forgotten, lost_address }
+    struct SavedMember {
+        name, addr, mapped, incarnation, state, said_goodbye, hearsay, of_file, since, returned, absences, tags,
+        long_tags, vsn,
+    }
+    struct Forgotten { name, addr, incarnation, until }
 }
 
 /// Serializes like a [`Saved`], without copying the member table first.

@@ -5,12 +5,18 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::encoding::packed::packed;
+
 /// An address and the node that it belongs to. A fallback address has an empty node name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "(IpAddr, Rc<str>)", into = "(IpAddr, Rc<str>)")]
 pub struct Address {
     pub addr: IpAddr,
     pub node: Rc<str>,
+}
+
+packed! {
+    struct Address { addr, node }
 }
 
 /// A shared set. The published and the desired set are usually the same allocation.

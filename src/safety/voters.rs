@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use crate::collections::sorted_set;
 use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
 
@@ -145,6 +146,10 @@ objects! {
         pub voters: Option<Names>,
         pub seen: Names,
     }
+}
+
+packed! {
+    struct Saved { voters, seen }
 }
 
 #[derive(Debug, Default)]

@@ -9,6 +9,7 @@ use aes_gcm::aes::Aes192;
 use aes_gcm::{Aes128Gcm, Aes256Gcm, AesGcm};
 
 use super::Error;
+use crate::encoding::packed::{Pack, Packer, Unpacker, packed};
 use crate::limits::KEYS_MAX;
 
 type Aes192Gcm = AesGcm<Aes192, U12>;
@@ -97,6 +98,19 @@ impl PartialEq for Key {
 
 impl Eq for Key {}
 
+impl Pack for Key {
+    fn pack(&self, packer: &mut Packer) {
+        packer.bytes(&self.bytes);
+    }
+
+    fn unpack(unpacker: &mut Unpacker<'_>) -> Self {
+        Self::new(unpacker.bytes()).unwrap_or_else(|| {
+            unpacker.fail();
+            Self::new(&[0; 16]).expect("AES-128 has keys of 16 bytes")
+        })
+    }
+}
+
 /// Why a key change was refused. `serf keys` shows the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyError {
@@ -125,6 +139,10 @@ impl fmt::Display for KeyError {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRing {
     pub keys: Vec<Key>,
+}
+
+packed! {
+    struct KeyRing { keys }
 }
 
 impl KeyRing {

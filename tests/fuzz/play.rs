@@ -8,6 +8,7 @@ use picored::agent::state::Saved;
 use picored::agent::{self, Action, Agent};
 use picored::check::attempt::{Exit, Outcome};
 use picored::config::{self, Config};
+use picored::encoding::packed;
 use picored::membership::{self, SendError, StreamEvent};
 use picored::rng::Seed;
 use picored::time::Instant;
@@ -182,7 +183,8 @@ impl Play {
                 assert!(!line.chars().any(char::is_control), "{line:?}");
             }
             Action::Persist { text } => {
-                Saved::parse(&text).unwrap_or_else(|error| panic!("it stored {text}: {error}"));
+                let saved = Saved::parse(&text).unwrap_or_else(|error| panic!("it stored {text}: {error}"));
+                assert!(packed::reads_back(&saved), "{text}");
                 self.stored = text;
                 self.agent.handle_persisted(now, Ok(()));
             }

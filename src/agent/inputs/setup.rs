@@ -6,6 +6,7 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::delivery::EventKind;
+use crate::encoding::packed::packed;
 use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::text::alike;
@@ -22,6 +23,10 @@ pub struct Setup {
     servers: u16,
     /// In the order of [`PARTS`]. A part that the file lacks has 0.
     hashes: [u16; 3],
+}
+
+packed! {
+    struct Setup { servers, hashes }
 }
 
 /// The servers whose set-up is not that of most others.

@@ -13,6 +13,7 @@ use crate::check::AppState;
 use crate::control::{FOR_MAX_SECS, Lapse};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
+use crate::encoding::packed::packed;
 use crate::limits::OVERRIDES_MAX;
 use crate::safety::ranking::tags::KeptPlace;
 use crate::tags::{Entry, Name};
@@ -353,5 +354,14 @@ objects! {
         is_release: bool,
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         is_needed: bool,
+    }
+}
+
+packed! {
+    struct Saved { entries, lease, places, places_until }
+    struct SavedLease { run, app, until, lapse }
+    struct SavedOverride {
+        node, app, state, until, for_secs, at, by, reason, turn, was_down, failed, has_command, is_release,
+        is_needed,
     }
 }

@@ -17,6 +17,7 @@ use crate::check::{AppState, Strain};
 use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
+use crate::encoding::packed::packed;
 use crate::limits::APPS_MAX;
 use crate::membership::{Listed, PacketLoss};
 use crate::safety::copies::{CopyState, LEARNING_TIME, Lead, OwnCopy};
@@ -99,6 +100,14 @@ objects! {
         /// See `inputs/admission.rs`.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub is_newcomer: bool,
+    }
+}
+
+packed! {
+    struct Saved {
+        v, node, keys, membership, delivery, safety, overrides, check_results, boot, acts_since, started_apps,
+        out_since, last_failures, terms, roles, strains, packet_loss, own_addresses, release, copies, leads,
+        is_newcomer,
     }
 }
 

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::event_kind::EventKind;
 use crate::check::AppState;
 use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, NAME_MAX, REASON_MAX};
 use crate::membership::Member;
 use crate::safety::ranking::Instance;
@@ -70,6 +71,11 @@ objects! {
         #[serde(skip_serializing_if = "Option::is_none")]
         outage: Option<Outage>,
     }
+}
+
+packed! {
+    struct Outage { why, key, since, ended, is_reminder, is_planned, fault, was_cut }
+    struct SavedEvent { kind, app, node, addrs, state, incarnation, at, attempts, outage }
 }
 
 impl Occurrence {

@@ -14,6 +14,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, SavedEvent};
 use crate::delivery::inputs::world::World;
 use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
 use crate::limits::{NAME_MAX, SENT_ALERTS_MAX, SENT_RECOVERIES_MAX};
 
 #[derive(Default)]
@@ -42,6 +43,10 @@ objects! {
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         awaits_set: bool,
     }
+}
+
+packed! {
+    struct SavedAlert { event, by, run, awaits_set }
 }
 
 impl AlertLog {

@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::inputs::tag::{NUMBER_MAX, set_hash};
 use crate::encoding::json::objects;
+use crate::encoding::packed::{Pack, Packer, Unpacker, packed};
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
 use crate::safety::addresses::{Address, Addresses, difference, has_node, union};
 
@@ -46,6 +47,21 @@ objects! {
         pub text: Box<str>,
         /// The last line of the last successful run that had something to change.
         pub changed: Box<str>,
+    }
+}
+
+packed! {
+    struct Record { runs, known_below, published, generation, doubtful, certain }
+    struct RunEntry { number, hash }
+}
+
+impl Pack for SortedMap<Rc<str>, RunEntry> {
+    fn pack(&self, packer: &mut Packer) {
+        Vec::from_iter(self.iter().map(|(node, run)| (node.clone(), *run))).pack(packer);
+    }
+
+    fn unpack(unpacker: &mut Unpacker<'_>) -> Self {
+        Vec::unpack(unpacker).into()
     }
 }
 

@@ -15,6 +15,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::occurrence::one_line;
 use crate::encoding::hash::{Fnv, gist};
 use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
 use crate::time::Instant;
 
 /// Nodes that start or reload together spread their first dry runs over this time.
@@ -65,6 +66,10 @@ objects! {
         /// The handler's words, once the failure counts.
         pub failure: Option<Box<str>>,
     }
+}
+
+packed! {
+    struct SavedRetest { settings, passed, failure }
 }
 
 impl Retest {

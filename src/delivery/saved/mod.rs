@@ -9,6 +9,7 @@ use super::records::alert_log::SavedAlert;
 use super::records::record::Record;
 use super::runs::retest::SavedRetest;
 use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
 use crate::safety::addresses::Address;
 
 objects! {
@@ -61,6 +62,13 @@ objects! {
         pub runs: Option<Record>,
         pub words: Vec<SavedAlert>,
     }
+}
+
+packed! {
+    struct Saved { handlers, outages, grouped_outages }
+    struct SavedHandler { name, kind, jobs, queue, retest }
+    struct SavedJob { app, record, running_since, settings, repeat, dns_differs }
+    struct SavedQueue { number, greatest, delivered, running_since, events, runs, words }
 }
 
 impl Saved {

@@ -11,6 +11,7 @@ use super::ranking::backup::Copying;
 use super::ranking::position::{self, Position, Stage};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
+use crate::encoding::packed::packed;
 use crate::membership::{Knowledge, Member, Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
@@ -60,6 +61,12 @@ objects! {
         /// The standby has refused a test write.
         pub is_proven: bool,
         pub data_check: DataCheck,
+    }
+}
+
+packed! {
+    struct SavedRole {
+        named, is_called, successor, term, serial, copied_at, served, is_waiting, is_proven, data_check,
     }
 }
 

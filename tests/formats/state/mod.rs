@@ -15,6 +15,7 @@ use picored::agent::{Action, Agent};
 use picored::check::attempt::{Exit, Outcome, Target};
 use picored::config::Config;
 use picored::delivery::Run;
+use picored::encoding::packed;
 use picored::rng::Seed;
 use picored::time::Instant;
 use serde_json::{Value, json};
@@ -24,6 +25,13 @@ const IDLE2: &str = include_str!("format2.json");
 const RUNNING: &str = include_str!("format1-running.json");
 /// When the later file was written, as Unix time.
 const DATE: Duration = Duration::from_secs(1_798_192_066);
+
+#[test]
+fn a_child_can_hand_each_file_to_the_daemon() {
+    for text in [IDLE, IDLE2, RUNNING] {
+        assert!(packed::reads_back(&Saved::parse(text).unwrap()));
+    }
+}
 
 #[test]
 fn members_keep_their_addresses_states_and_tags() {
