@@ -1,25 +1,26 @@
 //! Starts the daemon: loads the configuration, opens its files and sockets, and hands over to the driver's loop.
 
+use core::mem::take;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
 use crate::agent::state::Saved;
-use crate::agent::{Agent, LogEvent};
-use crate::check::attempt;
+use crate::agent::{self, Agent, LogEvent};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
+use crate::driver::disk::files::LoadError;
 use crate::driver::disk::lock::{self, Lock, StateLock};
 use crate::driver::disk::statefile::{Found, StateFile};
 use crate::driver::disk::{files, keyfile};
 use crate::driver::log::{self, Level, logwriter};
 use crate::driver::os::console::{complain, fail};
 use crate::driver::os::{clock, exit};
+use crate::driver::parsers::Parsers;
 use crate::driver::{
-    Driver, End, Ended, Failure, Opened, Poller, Reader, Reloader, Sources, children, program,
+    ConfigFile, Driver, End, Ended, Failure, Opened, Poller, Reader, Reloader, Sources, children, program,
 };
 use crate::membership::Target;
 use crate::rng::Seed;
@@ -28,15 +29,18 @@ use crate::rng::Seed;
 pub const DETACHED: &str = "__daemon";
 
 /// Runs the daemon and returns the exit code. `socket` is the value of `--socket`.
-pub fn run(config_path: &Path, socket: Option<&Path>) -> u8 {
-    let (Ok(code) | Err(code)) = serve(config_path, socket);
+pub fn run(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> u8 {
+    let (Ok(code) | Err(code)) = serve(config_path, socket, parsers);
     code
 }
 
-/// On failure, prints the problems and returns the exit code.
-pub fn load_config(config_path: &Path, socket: Option<&Path>) -> Result<Config, u8> {
-    let config = files::load(config_path)
-        .map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
+/// Returns the configuration for a start. If it was not loaded, prints the problems and returns the exit code.
+pub fn accept_config(
+    loaded: Result<Config, LoadError>,
+    config_path: &Path,
+    socket: Option<&Path>,
+) -> Result<Config, u8> {
+    let config = loaded.map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
     // Only a start warns, or cron would send a mail every minute.
     if socket.is_some_and(|socket| socket != Path::new(&*config.control)) {
         complain(&format!(
@@ -49,24 +53,25 @@ pub fn load_config(config_path: &Path, socket: Option<&Path>) -> Result<Config, 
 }
 
 /// Detaches from cron's session and runs the daemon.
-pub fn run_detached(config_path: &Path) -> u8 {
+pub fn run_detached(config_path: &Path, parsers: Parsers) -> u8 {
     // Fails only if we lead a session already.
     let _ = rustix::process::setsid();
     let _ = rustix::process::chdir("/");
-    run(config_path, None)
+    run(config_path, None, parsers)
 }
 
 /// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.
-fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
+fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<u8, u8> {
     // Exceeding a file size limit should fail the write, not kill the process. The handler outlives `Signals`.
     drop(Signals::new([Signal::XFSZ.as_raw()]));
     let program = program::path();
     program::name_process(&program);
     children::reap_inherited();
+    let config_file = ConfigFile { path: config_path, parsers };
     let mut poller = None;
     let (ended, lock) = loop {
         let host_name = files::host_name();
-        let mut config = load_config(config_path, socket)?;
+        let mut config = accept_config(parsers.load_config(config_path), config_path, socket)?;
         let logs_to_file = config.log.file.is_some();
         let not_started = |Failure { code, text }| {
             log::error(LogEvent::NotStarted, &text);
@@ -74,15 +79,15 @@ fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
             if logs_to_file { fail(code, &text) } else { code }
         };
         let (lock, mut state) = open_files(&mut config)?;
-        let saved = read_state(&mut state).map_err(not_started)?;
+        let saved = read_state(&mut state, parsers).map_err(not_started)?;
         let join = known_peers(&config, saved.as_ref());
         let current = poller.map_or_else(Poller::new, Ok).map_err(not_started)?;
-        match Sources::open(current, config_path, &config, host_name, &join).map_err(not_started)? {
+        match Sources::open(current, config_file, &config, host_name, &join).map_err(not_started)? {
             Opened::StartOver(kept) => poller = Some(kept),
             Opened::Ended(ended) => break (ended, lock),
             Opened::Ready(sources, advertise) => {
                 config.agent.membership.advertise = advertise;
-                break (drive(config_path, config, saved, state, *sources).map_err(not_started)?, lock);
+                break (drive(config_file, config, saved, state, *sources).map_err(not_started)?, lock);
             }
         }
     };
@@ -151,11 +156,11 @@ fn lock_state(path: &Path) -> Result<StateLock, u8> {
     }
 }
 
-fn read_state(state: &mut StateFile) -> Result<Option<Saved>, Failure> {
+fn read_state(state: &mut StateFile, parsers: Parsers) -> Result<Option<Saved>, Failure> {
     if let Some(text) = state.problem() {
         return Err(Failure { code: exit::CONFIGURATION, text });
     }
-    let Found { saved, warnings } = state.read();
+    let Found { saved, warnings } = state.read(&|text| parsers.parse_state(text));
     let event = if state.is_unread() { LogEvent::StateUnread } else { LogEvent::StateDamaged };
     for warning in warnings {
         log::warn(event, &warning);
@@ -173,18 +178,19 @@ fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
 /// Runs the daemon. Inlined, its large frame would lie under the parser's, and a page of the stack is never given back.
 #[inline(never)]
 fn drive(
-    path: &Path,
-    config: Config,
+    ConfigFile { path, parsers }: ConfigFile<'_>,
+    mut config: Config,
     saved: Option<Saved>,
     state: StateFile,
     sources: Sources,
 ) -> Result<Ended, Failure> {
-    let agent = new_agent(&config, saved)?;
-    let reader = Reader { reload: reloader(path.into(), config), path: path.into() };
+    let agent = new_agent(&mut config, saved)?;
+    let reader = Reader { reload: reloader(config), path: path.into(), parsers };
     Ok(Driver::new(sources, agent, state, reader).run())
 }
 
-fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
+/// Moves the apps and handlers out of `config`. Only the agent keeps them between two reloads, to save their memory.
+fn new_agent(config: &mut Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     // For a configured address, this warning is already among the configuration's notes.
     if config.advertise.is_none()
         && let Some(text) = config::private_default(&config.agent, config.agent.membership.advertise.ip())
@@ -193,31 +199,14 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     }
     let seed = seed()
         .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
-    let mut copy = config.agent.clone();
-    // `make_mut` copies the shared parts too, which would otherwise keep the parser's pages resident.
-    for app in &mut copy.apps {
-        if let Some(verify) = &mut app.policy.verify {
-            Rc::make_mut(verify);
-        }
-        for check in &mut app.check.checks {
-            if let attempt::Target::Http(http) = &mut check.target {
-                Rc::make_mut(http);
-            }
-        }
-    }
-    Ok(Agent::with_state(copy, seed, clock::now(), clock::unix_now(), saved))
+    let (apps, handlers) = (take(&mut config.agent.apps), take(&mut config.agent.handlers));
+    let settings = agent::Config { apps, handlers, ..config.agent.clone() };
+    Ok(Agent::with_state(settings, seed, clock::now(), clock::unix_now(), saved))
 }
 
-/// Returns the function that compares a reloaded file with the running configuration. Only the agent keeps the apps
-/// and handlers between two reloads, to save their memory.
-fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
-    (running.agent.apps, running.agent.handlers) = Default::default();
-    Box::new(move |mut disk, agent| {
-        let new = files::load_from(&config_path, &mut disk)
-            .map_err(|failure| failure.text(", nothing was changed"))?;
-        // Check everything first, so that a failed reload changes nothing.
-        log::try_file(new.log.file.as_deref(), "", &mut disk)
-            .map_err(|why| format!("{}: log.file: {why}; nothing was changed", config_path.display()))?;
+/// Returns the function that compares a reloaded file with the running configuration.
+fn reloader(mut running: Config) -> Reloader {
+    Box::new(move |new, agent| {
         let log = (new.log != running.log).then(|| new.log.clone());
         running.agent.apps = agent.app_configs();
         running.agent.handlers = agent.delivery().configs().cloned().collect();
@@ -226,7 +215,7 @@ fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
         if let Some(log) = log {
             log::switch_to(&log);
         }
-        Ok(Box::new(reload))
+        Box::new(reload)
     })
 }
 

@@ -1,8 +1,8 @@
-//! The ways into all code that the daemon never runs.
+//! The ways into all code that the daemon never runs, and into the parsers that it runs only if no child can.
 //!
-//! The static build gives each of these functions a segment of its own, with everything that the daemon cannot reach
-//! except through it. That code therefore takes none of the daemon's memory. `scripts/dev/link` finds the functions by
-//! their names, so they must not be inlined.
+//! The static build gives `child`, `parsers`, `tool` and `dns_handler` a segment each, with everything that the daemon
+//! cannot reach except through them. That code therefore takes none of the daemon's memory. `scripts/dev/link` finds the
+//! functions by their names, so they must not be inlined.
 
 use std::env::ArgsOs;
 use std::path::PathBuf;
@@ -11,19 +11,22 @@ use super::arguments::{self, Action, Invocation};
 use super::usage;
 use crate::check::version::READ_FILE;
 use crate::daemon;
-use crate::driver::children::{AUDIT, COPY, HAND_OVER, RESOLVE, STORE};
+use crate::driver::children::{AUDIT, COPY, HAND_OVER, PARSE, RESOLVE, STORE};
 use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
+use crate::driver::parsers::Parsers;
 use crate::tools::copy;
 use crate::tools::dispatch;
 use crate::tools::release::visit;
 use crate::tools::setup::install::Sources;
 use crate::tools::setup::{check_config, doctor, last_run, phases, records};
 use crate::tools::web::{hand_over, includes, renewals, servers};
-use crate::tools::workers::{audit, exec, resolve, store, version};
+use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 
 /// See `src/shipped.rs`.
 pub type Shipped = fn() -> &'static str;
+
+pub const PARSERS: Parsers = Parsers { config: parsers::config, state: parsers::state };
 
 /// What every check and every handler begins with.
 pub enum Child {
@@ -40,6 +43,7 @@ pub enum Tool {
 /// The commands that the daemon, `install` and `scripts/deploy` run. They need no parsing of options.
 #[derive(Clone, Copy)]
 pub enum Internal {
+    Parse,
     Resolve,
     Audit,
     HandOver,
@@ -69,6 +73,25 @@ pub fn child(child: Child) -> u8 {
     }
 }
 
+mod parsers {
+    use std::path::Path;
+
+    use crate::agent::state::Saved;
+    use crate::config::Config;
+    use crate::driver::disk::Disk;
+    use crate::driver::disk::files::{self, LoadError};
+
+    #[inline(never)]
+    pub fn config(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
+        files::load_from(path, disk)
+    }
+
+    #[inline(never)]
+    pub fn state(text: &str) -> Result<Saved, String> {
+        Saved::parse(text)
+    }
+}
+
 #[inline(never)]
 pub fn tool(tool: Tool) -> u8 {
     match tool {
@@ -84,7 +107,7 @@ fn perform(Invocation { action, options }: Invocation, shipped: Shipped) -> u8 {
     match action {
         Action::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
         Action::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
-        Action::Daemon => daemon::run(&options.config, options.socket.as_deref()),
+        Action::Daemon => daemon::run(&options.config, options.socket.as_deref(), PARSERS),
         Action::Command(command) => dispatch::run(*command, &options, Sources(shipped())),
     }
 }
@@ -97,6 +120,7 @@ pub fn dns_handler() -> u8 {
 impl Internal {
     pub fn named(word: &str) -> Option<Self> {
         Some(match word {
+            PARSE => Self::Parse,
             RESOLVE => Self::Resolve,
             AUDIT => Self::Audit,
             HAND_OVER => Self::HandOver,
@@ -118,6 +142,7 @@ impl Internal {
 
     fn run(self, mut args: ArgsOs) -> u8 {
         match self {
+            Self::Parse => parse::run(args),
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
             Self::HandOver => hand_over::run(args),

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use crate::daemon;
 use crate::driver::children::EXEC;
 use crate::driver::disk::files::DNS_PROGRAM;
-use apart::{Child, Internal, Shipped, Tool};
+use apart::{Child, Internal, PARSERS, Shipped, Tool};
 
 /// `shipped` returns the files that `install` brings.
 pub fn main(shipped: Shipped) -> ExitCode {
@@ -33,10 +33,10 @@ pub fn main(shipped: Shipped) -> ExitCode {
     let first = first.to_str().unwrap_or_default();
     ExitCode::from(match (first, Internal::named(first)) {
         (EXEC, _) => apart::child(Child::Trampoline(args)),
-        (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args)),
+        (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args), PARSERS),
         (_, Some(command)) => apart::tool(Tool::Internal(command, args)),
         (_, None) => match arguments::of_daemon(lexopt::Parser::from_env()) {
-            Some((config, socket)) => daemon::run(&config, socket.as_deref()),
+            Some((config, socket)) => daemon::run(&config, socket.as_deref(), PARSERS),
             None => apart::tool(Tool::CommandLine(shipped)),
         },
     })

@@ -40,6 +40,9 @@ use crate::wire::crypt::KeyRing;
 pub const EXEC: &str = "__exec";
 /// The internal command that resolves a host name: `__resolve HOST`.
 pub const RESOLVE: &str = "__resolve";
+/// The internal command that parses a file at start-up: `__parse config FILE`, or `__parse state LENGTH` with the text on
+/// stdin.
+pub const PARSE: &str = "__parse";
 /// The internal command that compares DNS with the published sets: `__audit CONFIG`.
 pub const AUDIT: &str = "__audit";
 /// The internal command that tests the hand-over or writes its marks: `__hand-over STEP CONFIG`.
@@ -55,6 +58,8 @@ const HEAD_MAX: usize = 1024;
 /// How long the start-up waits for a disk. Starting without the state loses the operator's overrides, but a long wait
 /// makes the peers declare this node failed.
 const HANGS_AFTER: Duration = Duration::from_secs(15);
+/// How long the start-up waits for a child that it has killed. A hung disk can keep the child alive.
+const KILL_MAX: Duration = Duration::from_secs(1);
 /// Room for the configuration, each handler's secrets, the key file and /etc/passwd.
 const ANSWERS_MAX: usize = (HANDLERS_MAX + 3) * CONFIG_FILE_MAX;
 /// Limits the output read in one turn, so that a child that prints endlessly cannot delay the loop.
@@ -154,8 +159,16 @@ impl<'a> Job<'a> {
         Self::internal(&[&RESOLVE, &host], String::new())
     }
 
-    pub fn read(config: &Path, open_log: &str) -> Self {
-        Self::internal(&[&STORE, &READ, &config, &open_log], String::new())
+    pub fn parse_config(path: &Path) -> Self {
+        Self::internal(&[&PARSE, &CONFIG, &path], String::new())
+    }
+
+    pub fn parse_state(text: &str) -> Self {
+        Self::internal(&[&PARSE, &STATE, &text.len().to_string()], text.into())
+    }
+
+    pub fn read(config: &Path, open_log: &str, trampoline: &Path, build: &str) -> Self {
+        Self::internal(&[&STORE, &READ, &config, &open_log, &trampoline, &build], String::new())
     }
 
     pub fn secrets(path: &str) -> Self {
@@ -192,7 +205,13 @@ impl<'a> Job<'a> {
     }
 }
 
-/// `__store read FILE OPEN_LOG` reads the configuration and prints a recording ([`super::disk`]).
+/// The subcommand of [`PARSE`] for the configuration.
+pub const CONFIG: &str = "config";
+/// The subcommand of [`PARSE`] for the state file.
+pub const STATE: &str = "state";
+
+/// `__store read FILE OPEN_LOG PROGRAM BUILD` loads the configuration for a reload. It prints the packed result if
+/// `PROGRAM` is still the daemon's build, and otherwise a recording ([`super::disk`]), which other builds can read too.
 pub const READ: &str = "read";
 /// `__store try log|state FILE` opens the file, to find out whether its disk hangs.
 pub const TRY: &str = "try";
@@ -225,6 +244,20 @@ pub fn find_hung_disks<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
         files.map(|(what, path)| store_command(&trampoline(), TRY).arg(what).arg(path).spawn().ok());
     wait_until(HANGS_AFTER, &mut || !children.iter_mut().flatten().any(is_running));
     children.map(|mut child| child.as_mut().is_some_and(is_running))
+}
+
+/// Returns what the child prints, or `None` if it cannot be started or does not end within `limit`. This blocks, so it is
+/// for start-up only.
+pub(super) fn output_of(job: Job<'_>, limit: Duration) -> Option<Vec<u8>> {
+    // Outside the loop, the purpose decides only how much output is kept.
+    let mut child = Child::spawn(&trampoline(), job, Purpose::Disk(DiskJob::ReadConfig)).ok()?;
+    if child.wait(limit) {
+        return Some(child.output().to_vec());
+    }
+
+    child.signal(Signal::Kill);
+    child.wait(KILL_MAX);
+    None
 }
 
 /// Builds a subcommand of [`STORE`] for a child that has no slot in the loop.
@@ -310,14 +343,29 @@ impl Child {
 
     /// Writes and reads without blocking. Output beyond one turn's budget raises another event.
     pub fn handle_ready(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) {
-        // An error means that the child has closed its stdin, which is fine.
-        self.input.take_if(|input| input.bytes.write_to(&mut input.pipe).unwrap_or(true));
+        self.write();
         if self.read(scratch, READ_PER_TURN)
             && let Some(output) = &mut self.output
         {
             // Cannot fail for a descriptor that is registered.
             let _ = registry.reregister(output, token, Interest::READABLE);
         }
+    }
+
+    /// Feeds and reads the child until it exits or `limit` has passed. Returns whether it has exited.
+    fn wait(&mut self, limit: Duration) -> bool {
+        let mut scratch = [0; 1024];
+        wait_until(limit, &mut || {
+            self.write();
+            self.read(&mut scratch, READ_PER_TURN);
+            self.reap(&mut scratch).is_some()
+        })
+    }
+
+    /// Closes the pipe after the last byte.
+    fn write(&mut self) {
+        // An error means that the child has closed its stdin, which is fine.
+        self.input.take_if(|input| input.bytes.write_to(&mut input.pipe).unwrap_or(true));
     }
 
     /// Closes the pipe at its end. Returns whether the budget is used up.

@@ -12,6 +12,7 @@ pub mod disk;
 pub mod log;
 pub mod net;
 pub mod os;
+pub mod parsers;
 pub mod program;
 mod sources;
 pub mod tasks;
@@ -29,12 +30,12 @@ use signal_hook_mio::v1_0::Signals;
 use crate::agent::reload::Reload;
 use crate::agent::{Action, Agent, ClientId, LogEvent};
 use crate::check::https::Trusted;
+use crate::config::Config;
 use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
 use crate::membership::Action::{Resolve, StreamClose, StreamOpen, StreamSend};
 use crate::time::{Instant, earliest};
 use children::Child;
-use disk::Disk;
 use disk::paths::{HISTORY, beside};
 use disk::statefile::StateFile;
 use log::Level;
@@ -43,8 +44,9 @@ use net::{Sockets, advertise};
 use os::clock;
 use os::notify::Notify;
 use os::slots::{self, CONTROL, LISTENER, SIGNALS, Slots, UDP};
+use parsers::Parsers;
 use program::Program;
-pub use sources::{Failure, Opened, Poller, Sources};
+pub use sources::{ConfigFile, Failure, Opened, Poller, Sources};
 use tasks::attempts::Attempt;
 use tasks::control::{Client, Control};
 use tasks::loading::{Loading, ReadRequest};
@@ -63,13 +65,14 @@ const READ_SIZE: usize = 8 * 1024;
 const EVENTS_PER_TURN: usize = 64;
 
 /// See [`Reader::reload`].
-pub type Reloader = Box<dyn FnMut(Disk, &Agent) -> Result<Box<Reload>, String>>;
+pub type Reloader = Box<dyn FnMut(Config, &Agent) -> Box<Reload>>;
 
 /// What the driver needs to reload the configuration.
 pub struct Reader {
-    /// Parses the files that a child has read, applies the log settings, and returns the changes for the agent.
+    /// Takes the configuration that a child has loaded, applies its log settings, and returns the changes for the agent.
     pub reload: Reloader,
     pub path: PathBuf,
+    pub parsers: Parsers,
 }
 
 /// The agent and its descriptors.
@@ -83,6 +86,8 @@ pub struct Driver {
     slots: Slots<Slot>,
     /// The program that children are started through.
     trampoline: PathBuf,
+    /// The result of [`parsers::build_of`] at the start, or empty.
+    build: String,
     state: StateFile,
     storing: Storing,
     reader: Reader,
@@ -138,6 +143,7 @@ pub struct Ended {
 impl Driver {
     pub fn new(sources: Sources, agent: Agent, state: StateFile, reader: Reader) -> Self {
         let Sources { poll, signals, sockets, control, notify, found } = sources;
+        let trampoline = children::trampoline();
         Self {
             agent,
             poll,
@@ -146,7 +152,8 @@ impl Driver {
             sockets,
             control,
             slots: Slots::new(),
-            trampoline: children::trampoline(),
+            build: parsers::build_of(&trampoline).unwrap_or_default(),
+            trampoline,
             state,
             storing: Storing::default(),
             reader,

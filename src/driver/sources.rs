@@ -17,6 +17,7 @@ use super::os::clock;
 use super::os::exit;
 use super::os::notify::Notify;
 use super::os::slots::{CONTROL, LISTENER, SIGNALS, UDP};
+use super::parsers::Parsers;
 use super::program::Program;
 use super::tasks::control::{Client, Control};
 use super::{End, Ended};
@@ -70,6 +71,20 @@ impl Poller {
     }
 }
 
+/// The file that must be valid before the daemon accepts a reload or a restart during start-up.
+#[derive(Clone, Copy)]
+pub struct ConfigFile<'a> {
+    pub path: &'a Path,
+    pub parsers: Parsers,
+}
+
+impl ConfigFile<'_> {
+    fn check(self) -> Result<(), String> {
+        let checked = self.parsers.load_config(self.path).map(drop).map_err(|failure| failure.text(""));
+        checked.inspect_err(|error| log::warn(LogEvent::ReloadFailed, &error))
+    }
+}
+
 /// The result of [`Sources::open`].
 pub enum Opened {
     /// Holds the address to advertise.
@@ -87,12 +102,12 @@ impl Sources {
     /// `host_name` is the name that the machine had when `config` was loaded.
     pub fn open(
         poller: Poller,
-        config_path: &Path,
+        config_file: ConfigFile<'_>,
         config: &Config,
         host_name: Option<String>,
         join: &[Target],
     ) -> Result<Opened, Failure> {
-        let mut waiting = Waiting::new(poller, config_path, Path::new(&*config.control))?;
+        let mut waiting = Waiting::new(poller, config_file, Path::new(&*config.control))?;
         let mut sockets = match waiting.wait_for(|| bind_once(&config.bind))? {
             Continue(sockets) => sockets,
             Break(interrupt) => return Ok(waiting.end(interrupt)),
@@ -174,7 +189,7 @@ struct Waiting<'a> {
     clients: Vec<Client>,
     /// systemd's watchdog keeps running across a restart, so it must be fed here too.
     notify: Notify,
-    config_path: &'a Path,
+    config_file: ConfigFile<'a>,
 }
 
 /// A request that ends the wait. If several arrive together, the greatest wins.
@@ -186,11 +201,11 @@ enum Interrupt {
 }
 
 impl<'a> Waiting<'a> {
-    fn new(poller: Poller, config_path: &'a Path, socket: &Path) -> Result<Self, Failure> {
+    fn new(poller: Poller, config_file: ConfigFile<'a>, socket: &Path) -> Result<Self, Failure> {
         let mut control = Control::bind(socket).map_err(|error| control_failure(socket, &error))?;
         (poller.poll.registry().register(&mut control.listener, CONTROL, Interest::READABLE))
             .map_err(|error| Failure::system("cannot listen", &error))?;
-        Ok(Self { poller, control, clients: Vec::new(), notify: Notify::from_env(clock::now()), config_path })
+        Ok(Self { poller, control, clients: Vec::new(), notify: Notify::from_env(clock::now()), config_file })
     }
 
     fn end(mut self, interrupt: Interrupt) -> Opened {
@@ -261,7 +276,7 @@ impl<'a> Waiting<'a> {
     fn handle_signals(&mut self) -> Option<Interrupt> {
         let interrupt = |signal| match Signal::from_named_raw(signal)? {
             Signal::TERM | Signal::INT => Some(Interrupt::Stop),
-            Signal::HUP if check_config(self.config_path).is_ok() => Some(Interrupt::Reload),
+            Signal::HUP if self.config_file.check().is_ok() => Some(Interrupt::Reload),
             _ => None,
         };
         self.poller.signals.pending().filter_map(interrupt).max()
@@ -285,7 +300,7 @@ impl<'a> Waiting<'a> {
         self.clients.retain_mut(|client| {
             while let Ok(line) = client.next_line(&mut scratch) {
                 let Some(line) = line else { return true };
-                let reply = match answer(&line, self.config_path, why) {
+                let reply = match answer(&line, self.config_file, why) {
                     Ok((wanted, reply)) => {
                         interrupt = interrupt.max(Some(wanted));
                         reply
@@ -303,25 +318,20 @@ impl<'a> Waiting<'a> {
 }
 
 /// Accepts `stop`, `restart` and `reload`. Any other request is refused with the reason for the wait.
-fn answer(request: &[u8], config_path: &Path, why: &str) -> Result<(Interrupt, String), String> {
+fn answer(request: &[u8], config_file: ConfigFile<'_>, why: &str) -> Result<(Interrupt, String), String> {
     match Request::parse(request) {
         Ok(Request::Stop) => Ok((Interrupt::Stop, reply_line(&Done { message: "stopping".into() }))),
         Ok(Request::Restart) => {
-            check_config(config_path)?;
+            config_file.check()?;
             Ok((Interrupt::Restart, reply_line(&Done { message: "restarting".into() })))
         }
         Ok(Request::Reload) => {
-            check_config(config_path)?;
+            config_file.check()?;
             let changed = vec!["everything (picored was still starting, and starts over)".to_owned()];
             Ok((Interrupt::Reload, reply_line(&Reloaded { changed, ..Reloaded::default() })))
         }
         _ => Err(format!("picored has not started yet: {why}; it tries again every {} s", RETRY.as_secs())),
     }
-}
-
-fn check_config(path: &Path) -> Result<(), String> {
-    let checked = files::load(path).map(drop).map_err(|failure| failure.text(""));
-    checked.inspect_err(|error| log::warn(LogEvent::ReloadFailed, &error))
 }
 
 fn control_failure(path: &Path, error: &io::Error) -> Failure {

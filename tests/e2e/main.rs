@@ -20,6 +20,7 @@ mod leaks;
 mod logs;
 mod long_tags;
 mod operator_commands;
+mod parsers;
 mod peers;
 mod reporting;
 mod serf_scripts;

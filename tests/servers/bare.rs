@@ -54,7 +54,8 @@ fn the_other_programs_are_names_of_the_same_file() {
     }
 }
 
-/// TLS, the commands and the DNS providers are in the three segments of code that follow the daemon's own.
+/// TLS, the parsers, the commands, the DNS providers and the shipped files are in the five segments of code that follow
+/// the daemon's own.
 #[test]
 fn after_https_checks_and_a_failover_the_daemon_has_mapped_no_code_but_its_own() {
     let Some(program) = program() else { return };
@@ -76,11 +77,23 @@ fn after_https_checks_and_a_failover_the_daemon_has_mapped_no_code_but_its_own()
     wait_for_event("dns for web succeeded");
     server.run("picored status -v; picored why; picored reload && nginx -s stop");
     wait_for_event("web is down");
+    assert_only_own_code_is_mapped(server);
 
+    // Now there is a state file to parse.
+    server.run("picored restart");
+    assert_only_own_code_is_mapped(server);
+
+    server.run("picored stop; echo damaged >/var/lib/picored/state.json; picored run --cron");
+    server.run("test -f /var/lib/picored/state.json.damaged");
+    assert_only_own_code_is_mapped(server);
+}
+
+#[track_caller]
+fn assert_only_own_code_is_mapped(server: &Machine) {
     let script = "awk '/^[0-9a-f]+-/ { is_code = / r-xp .*picored/ } is_code && /^Rss:/ { print $2 }'";
     let resident_kib = server.run(&format!("{script} /proc/{}/smaps", server.daemon()));
     let segments = Vec::from_iter(resident_kib.lines());
-    assert!(matches!(segments[..], [own, "0", "0", "0", "0"] if own != "0"), "{segments:?}");
+    assert!(matches!(segments[..], [own, "0", "0", "0", "0", "0"] if own != "0"), "{segments:?}");
 }
 
 pub fn assert_no_local_path(bytes: &[u8]) {

@@ -16,6 +16,7 @@ use crate::config::{Config, Problem, Server, fold};
 use crate::delivery::runs::run::DNS_PROGRAM_VARIABLE;
 use crate::driver::net::advertise;
 use crate::driver::os::console::without_number;
+use crate::encoding::packed::packed;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
 
@@ -46,6 +47,10 @@ pub enum LoadErrorKind {
     Unreadable(String),
     /// All problems in the file's content.
     Problems(Vec<Problem>),
+}
+
+packed! {
+    enum LoadErrorKind { Unreadable(why), Problems(problems) }
 }
 
 impl LoadError {

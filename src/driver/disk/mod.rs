@@ -1,7 +1,7 @@
 //! Records and replays file reads, so that the loop never waits for a disk.
 //!
-//! A child loads the configuration and records the result of each read. The loop then runs the same code on the
-//! recording.
+//! A child reads a handler's secrets and records the result, and the loop replays it. A reload works the same way if the
+//! child cannot hand over the parsed configuration (`driver/parsers.rs`).
 
 pub mod files;
 pub mod keyfile;
@@ -29,11 +29,8 @@ const BAD: u8 = b'-';
 
 impl Disk {
     /// Replays what a child has recorded.
-    pub(super) fn of(result: Result<(&Exit, &[u8]), String>) -> Result<Self, String> {
-        match result? {
-            (Exit::Code(0), output) => Ok(Self::Replay(output.to_vec(), 0)),
-            (exit, _) => Err(format!("the process that reads it ended too early ({exit:?})")),
-        }
+    pub(super) fn replay(recording: &[u8]) -> Self {
+        Self::Replay(recording.to_vec(), 0)
     }
 
     pub fn ask(&mut self, question: impl FnOnce() -> Answer) -> Answer {
@@ -54,6 +51,14 @@ impl Disk {
                 next(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
             }
         }
+    }
+}
+
+/// Returns the output of a child that has read a file, unless the child has failed.
+pub(super) fn whole_output<'a>(result: Result<(&Exit, &'a [u8]), String>) -> Result<&'a [u8], String> {
+    match result? {
+        (Exit::Code(0), output) => Ok(output),
+        (exit, _) => Err(format!("the process that reads it ended too early ({exit:?})")),
     }
 }
 

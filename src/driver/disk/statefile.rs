@@ -55,6 +55,9 @@ pub struct Found {
     pub warnings: Vec<String>,
 }
 
+/// Does the work of [`Saved::parse`], possibly in another process.
+type Parse<'a> = &'a dyn Fn(&str) -> Result<Saved, String>;
+
 enum ReadError {
     /// The content is invalid.
     Damaged(String),
@@ -102,7 +105,7 @@ impl StateFile {
     /// Reads the state, falling back to `NAME.previous`. A damaged file is renamed to `NAME.damaged`. An unreadable
     /// file stays until the first write keeps it as `NAME.unread`. If the path is a link, these files are beside its
     /// target.
-    pub fn read(&mut self) -> Found {
+    pub fn read(&mut self, parse: Parse<'_>) -> Found {
         let mut found = Found::default();
         if self.unread {
             return found;
@@ -127,15 +130,15 @@ impl StateFile {
             ));
             return found;
         }
-        self.read_current(&path, &mut found);
+        self.read_current(&path, parse, &mut found);
         if found.saved.is_none() {
-            self.read_previous(&beside(&path, "previous"), &mut found);
+            self.read_previous(&beside(&path, "previous"), parse, &mut found);
         }
         found
     }
 
-    fn read_current(&mut self, path: &Path, found: &mut Found) {
-        match self.read_one(path) {
+    fn read_current(&mut self, path: &Path, parse: Parse<'_>, found: &mut Found) {
+        match self.read_one(path, parse) {
             Ok(saved) => found.saved = saved,
             Err(ReadError::Damaged(why)) => {
                 let damaged = beside(path, "damaged");
@@ -157,8 +160,8 @@ impl StateFile {
         }
     }
 
-    fn read_previous(&self, previous: &Path, found: &mut Found) {
-        match self.read_one(previous) {
+    fn read_previous(&self, previous: &Path, parse: Parse<'_>, found: &mut Found) {
+        match self.read_one(previous, parse) {
             Ok(Some(saved)) => {
                 found.saved = Some(saved);
                 found.warnings.push(format!("the previous state is used instead, {}", previous.display()));
@@ -171,12 +174,12 @@ impl StateFile {
         }
     }
 
-    fn read_one(&self, path: &Path) -> Result<Option<Saved>, ReadError> {
+    fn read_one(&self, path: &Path, parse: Parse<'_>) -> Result<Option<Saved>, ReadError> {
         let mut reads = 0;
         loop {
             reads += 1;
             match (self.disk.read)(path) {
-                Ok(text) => return Saved::parse(&text).map(Some).map_err(ReadError::Damaged),
+                Ok(text) => return parse(&text).map(Some).map_err(ReadError::Damaged),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
                 // The file is too long or is not UTF-8.
                 Err(error) if error.raw_os_error().is_none() => {
@@ -322,7 +325,7 @@ mod tests {
     }
 
     fn read(path: &Path) -> Found {
-        StateFile::new(path.to_owned()).read()
+        StateFile::new(path.to_owned()).read(&Saved::parse)
     }
 
     fn write(path: &Path, text: &str) -> Result<Option<String>, String> {
@@ -422,7 +425,7 @@ mod tests {
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink() && !disk.exists());
         // The disk is mounted later, and its state is kept.
         let mut early = StateFile::new(link.clone());
-        let found = early.read();
+        let found = early.read(&Saved::parse);
         assert_eq!((node(&found), found.warnings.len()), (None, 1), "{:?}", found.warnings);
         assert!(
             found.warnings[0].contains("the link points into a missing directory"),
@@ -459,7 +462,7 @@ mod tests {
         };
         let mut file = StateFile::new(path.clone());
         file.disk = Disk { read, pause: Duration::ZERO, ..DISK };
-        let found = file.read();
+        let found = file.read(&Saved::parse);
         assert_eq!((node(&found), found.warnings.len()), (Some("b"), 0), "{:?}", found.warnings);
         fs::remove_dir_all(&folder).unwrap();
     }
@@ -476,7 +479,7 @@ mod tests {
         };
         let mut file = StateFile::new(path.clone());
         file.disk = Disk { read, pause: Duration::ZERO, ..DISK };
-        let found = file.read();
+        let found = file.read(&Saved::parse);
         assert_eq!((node(&found), found.warnings.len()), (Some("a"), 2), "{:?}", found.warnings);
         assert!(found.warnings[0].contains("cannot be read"), "{:?}", found.warnings);
         assert_eq!(fs::read_to_string(&path).unwrap(), state("b"));

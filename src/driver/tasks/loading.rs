@@ -4,8 +4,10 @@ use std::collections::VecDeque;
 
 use super::disk_jobs::DiskResult;
 use crate::agent::ClientId;
+use crate::agent::reload::Reload;
 use crate::driver::children::{DiskJob, Job, stored};
-use crate::driver::disk::{Disk, files};
+use crate::driver::disk::whole_output;
+use crate::driver::parsers::NewConfig;
 use crate::driver::{Driver, log};
 use crate::membership::QueryId;
 use crate::time::Instant;
@@ -50,37 +52,51 @@ impl Driver {
             return;
         }
         self.loading.asked = core::mem::take(&mut self.loading.next);
-        let job = Job::read(&self.reader.path, &log::opened().unwrap_or_default());
+        let open_log = log::opened().unwrap_or_default();
+        let job = Job::read(&self.reader.path, &open_log, &self.trampoline, &self.build);
         if let Err(why) = self.start_disk_job(now, DiskJob::ReadConfig, job) {
             self.config_read(now, Err(why));
         }
     }
 
     pub fn config_read(&mut self, now: Instant, result: DiskResult<'_>) {
-        let disk = Disk::of(result);
+        let output = whole_output(result);
         for request in core::mem::take(&mut self.loading.asked) {
-            self.answer_read(now, request, disk.clone());
+            self.answer_read(now, request, output.clone());
         }
         self.drain(now);
         self.start_reader(now);
     }
 
-    fn answer_read(&mut self, now: Instant, request: ReadRequest, disk: Result<Disk, String>) {
+    fn answer_read(&mut self, now: Instant, request: ReadRequest, output: Result<&[u8], String>) {
         match request {
             ReadRequest::Reload(client) => {
                 let follows = |why| format!("{why}; nothing was changed");
-                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &self.agent));
+                let result = output.map_err(follows).and_then(|output| self.changes_in(output));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
             }
             ReadRequest::Restart => {
-                let result = disk.and_then(|mut disk| {
-                    let loaded = files::load_from(&self.reader.path, &mut disk);
+                let result = output.and_then(|output| {
+                    let loaded = self.reader.parsers.new_config(&self.reader.path, output);
                     loaded.map(drop).map_err(|failure| failure.text(""))
                 });
                 self.restart_for_address(now, result);
             }
         }
+    }
+
+    /// Checks everything first, so that a failed reload changes nothing.
+    fn changes_in(&mut self, output: &[u8]) -> Result<Box<Reload>, String> {
+        let path = &self.reader.path;
+        let loaded = self.reader.parsers.new_config(path, output);
+        let NewConfig { config, log_problem } =
+            loaded.map_err(|failure| failure.text(", nothing was changed"))?;
+        if let Some(why) = log_problem {
+            return Err(format!("{}: log.file: {why}; nothing was changed", path.display()));
+        }
+
+        Ok((self.reader.reload)(config, &self.agent))
     }
 
     pub fn write_keys(&mut self, now: Instant, id: QueryId, path: Box<str>, keys: KeyRing, known: KeyRing) {

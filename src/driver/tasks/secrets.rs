@@ -8,7 +8,7 @@ use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::driver::Driver;
 use crate::driver::children::{DiskJob, Job, OutputFilter};
-use crate::driver::disk::Disk;
+use crate::driver::disk::{Disk, whole_output};
 use crate::driver::log::{self, Level};
 use crate::time::Instant;
 
@@ -66,7 +66,7 @@ impl Driver {
 
     pub fn secrets_read(&mut self, now: Instant, handler: &str, result: DiskResult<'_>) {
         let path = self.secrets_path(handler).unwrap_or_default();
-        let disk = Disk::of(result).map_err(|why| format!("{path}: {why}"));
+        let disk = whole_output(result).map(Disk::replay).map_err(|why| format!("{path}: {why}"));
         let text = disk.and_then(|mut disk| disk.ask(|| Err(String::new())));
         let variables = text.map(|text| env_file::read(&text)).and_then(|found| match found.wrong.first() {
             None => Ok(found.variables),

@@ -244,9 +244,12 @@ pub mod tests {
 
     use super::*;
     use crate::agent::Agent;
+    use crate::agent::state::Saved;
     use crate::config::Config;
+    use crate::driver::disk::files;
     use crate::driver::disk::statefile::StateFile;
     use crate::driver::os::notify::Notify;
+    use crate::driver::parsers::Parsers;
     use crate::driver::tasks::control::Control;
     use crate::driver::{Reader, Sources};
     use crate::rng::Seed;
@@ -308,7 +311,8 @@ pub mod tests {
         let sources = Sources { poll: Poll::new().unwrap(), signals, sockets, control, notify, found: None };
         let seed = Seed { rng: 1, nonce: [1; 12] };
         let agent = Agent::new(config.agent, seed, Instant::ZERO);
-        let reader = Reader { reload: Box::new(|_, _| Err("no file".into())), path: PathBuf::new() };
+        let parsers = Parsers { config: files::load_from, state: Saved::parse };
+        let reader = Reader { reload: Box::new(|_, _| unreachable!()), path: PathBuf::new(), parsers };
         Driver {
             trampoline: PathBuf::new(),
             ..Driver::new(sources, agent, StateFile::new(PathBuf::new()), reader)

@@ -14,6 +14,7 @@ use rustix::process::Pid;
 use super::client::{self, DaemonPaths};
 use super::stuck_daemon::{ANSWER_MAX, PROMPT_MAX, answers, end_hanging, hanging, silent, still_holds};
 use crate::daemon;
+use crate::driver::disk::files;
 use crate::driver::disk::lock::{self, Lock};
 use crate::driver::os::console::{complain, fail};
 use crate::driver::os::{exit, notify};
@@ -51,7 +52,7 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     } else if answers(&named, ANSWER_MAX) {
         return Ok(exit::DONE); // a daemon runs without this lock: its state was removed or moved
     }
-    let config = daemon::load_config(config_path, socket).inspect_err(|_| {
+    let config = daemon::accept_config(files::load(config_path), config_path, socket).inspect_err(|_| {
         if let Some(pid) = hung {
             complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
         }

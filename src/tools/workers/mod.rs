@@ -3,6 +3,7 @@
 pub mod audit;
 pub mod exec;
 mod history;
+pub mod parse;
 pub mod resolve;
 pub mod status_page;
 pub mod store;

@@ -13,11 +13,12 @@ use crate::driver::children::{KEYS, READ, SECRETS, TRY};
 use crate::driver::disk::paths::HISTORY;
 use crate::driver::disk::statefile::StateFile;
 use crate::driver::disk::{Disk, files, keyfile, lock};
-use crate::driver::log;
 use crate::driver::log::logfile::{LogFile, is_pipe};
 use crate::driver::log::logwriter::{self, LOG};
 use crate::driver::os::console::print;
+use crate::driver::parsers::{NewConfig, build_of};
 use crate::driver::tasks::control::{SOCKET, remove_file};
+use crate::encoding::packed;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 
 /// Performs a file operation for the daemon, whose event loop must not block on a disk.
@@ -57,22 +58,30 @@ fn try_file(mut args: impl Iterator<Item = OsString>) {
     }
 }
 
-/// Loads the configuration and prints the result of each disk access. The arguments are `FILE LOG`.
+/// Loads the configuration for a reload. See [`READ`] for the arguments.
 fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let mut word = || args.next().unwrap_or_default();
+    let (path, open_log) = (PathBuf::from(word()), word());
+    let (program, daemon_build) = (PathBuf::from(word()), word());
+
     let mut disk = Disk::Noted(Vec::new());
-    let path = PathBuf::from(args.next().unwrap_or_default());
-    if let Ok(config) = files::load_from(&path, &mut disk) {
-        let opened = args.next().unwrap_or_default();
-        let _ = log::try_file(config.log.file.as_deref(), &opened.to_string_lossy(), &mut disk);
-    }
-    print_notes(disk)
+    let loaded = files::load_from(&path, &mut disk)
+        .map(|config| NewConfig::try_log(config, &open_log.to_string_lossy(), &mut disk))
+        .map_err(|error| error.kind);
+
+    let is_same_build = build_of(&program).is_some_and(|build| *build == *daemon_build);
+    if is_same_build { print_bytes(&packed::write(&loaded)) } else { print_notes(disk) }
 }
 
 fn print_notes(disk: Disk) -> u8 {
     match disk {
-        Disk::Noted(notes) if io::stdout().write_all(&notes).is_ok() => 0,
+        Disk::Noted(notes) => print_bytes(&notes),
         _ => 1,
     }
+}
+
+fn print_bytes(bytes: &[u8]) -> u8 {
+    u8::from(io::stdout().write_all(bytes).is_err())
 }
 
 /// Writes the key file `FILE`. Standard input holds the new keys, a NUL and the expected old keys.

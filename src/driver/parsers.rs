@@ -1,0 +1,89 @@
+//! Has a child parse the configuration and the state file, so that the parsers take none of the daemon's memory.
+//!
+//! The child prints the result in a private form (`encoding/packed.rs`). Without that result the daemon runs the parser
+//! itself, which costs only memory.
+
+use core::time::Duration;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::children::{Job, output_of};
+use super::disk::Disk;
+use super::disk::files::{LoadError, LoadErrorKind};
+use super::log;
+use crate::agent::VERSION;
+use crate::agent::state::Saved;
+use crate::config::Config;
+use crate::encoding::packed::{self, Pack, packed};
+
+/// How long the start-up waits for a child. The parsing takes milliseconds.
+const PARSING_MAX: Duration = Duration::from_secs(5);
+
+/// The parsers for the daemon's own process. They come from `cli/apart.rs`, because a direct call would make their code
+/// resident in every daemon.
+#[derive(Clone, Copy)]
+pub struct Parsers {
+    pub config: fn(&Path, &mut Disk) -> Result<Config, LoadError>,
+    pub state: fn(&str) -> Result<Saved, String>,
+}
+
+/// The configuration as a reload has found it.
+pub struct NewConfig {
+    pub config: Config,
+    /// Why the daemon could not switch to its log file.
+    pub log_problem: Option<String>,
+}
+
+packed! {
+    struct NewConfig { config, log_problem }
+}
+
+impl Parsers {
+    /// Loads the configuration. This blocks, so it is for start-up only.
+    ///
+    /// Only the daemon's own attempt can refuse the file, because a child may fail where the daemon does not. For
+    /// example, it has another `/dev/stdin`.
+    pub fn load_config(self, path: &Path) -> Result<Config, LoadError> {
+        match ask_child::<Config>(Job::parse_config(path)) {
+            Some(config) => Ok(config),
+            None => (self.config)(path, &mut Disk::Direct),
+        }
+    }
+
+    /// Parses the text of a state file. This blocks, so it is for start-up only.
+    pub fn parse_state(self, text: &str) -> Result<Saved, String> {
+        ask_child::<Result<Saved, String>>(Job::parse_state(text)).unwrap_or_else(|| (self.state)(text))
+    }
+
+    /// Reads the output of [`Job::read`], without touching the disk.
+    pub fn new_config(self, path: &Path, output: &[u8]) -> Result<NewConfig, LoadError> {
+        if let Some(loaded) = packed::read::<Result<NewConfig, LoadErrorKind>>(output) {
+            return loaded.map_err(|kind| LoadError { path: path.into(), kind });
+        }
+
+        // The child may be another build of picored, so it has printed a recording.
+        let mut recording = Disk::replay(output);
+        let config = (self.config)(path, &mut recording)?;
+        Ok(NewConfig::try_log(config, "", &mut recording))
+    }
+}
+
+impl NewConfig {
+    /// Tries the configuration's log file, unless that is `open_log`.
+    pub fn try_log(config: Config, open_log: &str, disk: &mut Disk) -> Self {
+        let log_problem = log::try_file(config.log.file.as_deref(), open_log, disk).err();
+        Self { config, log_problem }
+    }
+}
+
+/// Returns a text that changes when the program at `trampoline` is replaced. Without /proc, or under qemu-user, a child is
+/// started from the file on disk, and so may be another build than the daemon.
+pub fn build_of(trampoline: &Path) -> Option<String> {
+    let file = trampoline.metadata().ok()?;
+    Some(format!("{VERSION} {} {}", file.ino(), file.mtime()))
+}
+
+/// Returns `None` if the child cannot be started, hangs, or does not print a whole value.
+fn ask_child<T: Pack>(job: Job<'_>) -> Option<T> {
+    packed::read(&output_of(job, PARSING_MAX)?)
+}

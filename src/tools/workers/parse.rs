@@ -1,0 +1,39 @@
+//! `picored __parse …` parses a file for a daemon that is starting (`driver/parsers.rs`).
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::path::Path;
+
+use crate::agent::state::Saved;
+use crate::driver::children::{CONFIG, STATE};
+use crate::driver::disk::files;
+use crate::driver::os::exit;
+use crate::encoding::packed;
+
+/// Prints the packed result. After a failure it prints nothing, and the daemon runs the parser itself.
+pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let output = match args.next().unwrap_or_default().to_str() {
+        Some(CONFIG) => config(Path::new(&args.next().unwrap_or_default())),
+        Some(STATE) => state(&args.next().unwrap_or_default()),
+        _ => None,
+    };
+
+    match output {
+        Some(output) if io::stdout().write_all(&output).is_ok() => exit::DONE,
+        _ => exit::SYSTEM,
+    }
+}
+
+fn config(path: &Path) -> Option<Vec<u8>> {
+    Some(packed::write(&files::load(path).ok()?))
+}
+
+fn state(length: &OsStr) -> Option<Vec<u8>> {
+    let text = io::read_to_string(io::stdin()).ok()?;
+    // A part of the text would look damaged, and the daemon would set a good file aside.
+    if *text.len().to_string() != *length {
+        return None;
+    }
+
+    Some(packed::write(&Saved::parse(&text)))
+}
