@@ -259,9 +259,9 @@ fn contents(app: App, server: &Machine) -> String {
             "cd /; su postgres -c 'pg_dump --create site; pg_dumpall --roles-only' | grep -v '^.[un]*restrict\\|ARRAY\\['",
         ),
         _ => {
-            // A view whose table has gone cannot be created on the standby.
-            let broken = app.sql(server, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'site' AND table_comment LIKE '%invalid%'");
-            let ignored = String::from_iter(broken.lines().map(|view| format!(" --ignore-table=site.{view}")));
+            // A view whose table has gone cannot be created on the standby. MariaDB notices it only when asked for `create_time`.
+            let broken = app.sql(server, "SELECT table_name, create_time FROM information_schema.tables WHERE table_schema = 'site' AND table_comment LIKE '%invalid%'");
+            let ignored = String::from_iter(broken.lines().filter_map(|row| row.split_once('\t')).map(|(view, _)| format!(" --ignore-table=site.{view}")));
             let history = if app == App::MariaDb { "--dump-history" } else { "" };
             let floats = app.sql(server, "SELECT CONCAT('SELECT ratio + 0e0 FROM ', table_name, ';') FROM information_schema.columns WHERE column_name = 'ratio' AND table_schema = 'site'");
             let rights = "SELECT * FROM information_schema.table_privileges WHERE table_schema = 'site';
@@ -271,7 +271,7 @@ fn contents(app: App, server: &Machine) -> String {
                 SELECT trigger_name, action_order FROM information_schema.triggers WHERE trigger_schema = 'site';";
             let dump = format!("mysqldump {history} --databases site --routines --events --hex-blob --skip-comments --skip-extended-insert --single-transaction {ignored}");
             // A routine notes the database's character set at its creation, and a table that has left Aria shows an option that it ignores.
-            server.run(&format!("{dump} | grep -av '^ALTER DATABASE' | sed 's/ PAGE_CHECKSUM=1//'")) + &app.sql(server, &format!("{floats}{rights}"))
+            server.run(&format!("{dump} >/tmp/dump && cat /tmp/dump | grep -av '^ALTER DATABASE' | sed 's/ PAGE_CHECKSUM=1//'")) + &app.sql(server, &format!("{floats}{rights}"))
         }
     }
 }
