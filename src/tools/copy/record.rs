@@ -54,6 +54,8 @@ pub struct Loaded {
     pub volumes: Option<Vec<Volume>>,
     /// Set if the last copy of a folder has deleted nothing, has left out a link, or has lacked an owner.
     pub is_partial: bool,
+    /// Set while a volume of a folder is missing on the source.
+    pub lacks_volume: bool,
     /// Set once a container has been seen to write to a folder. It may be down at the next copy.
     pub has_numeric_owners: bool,
     /// The save that gets what is replaced in a folder, until a copy is complete.
@@ -67,6 +69,8 @@ pub struct Loaded {
     pub mode: u32,
     /// When a dump of a database was last put into the store, in Unix time.
     pub saved_at: Option<u64>,
+    /// The tables whose doubtful change has lately caused such a dump, and when.
+    pub doubted_at: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! What a change of the data means: whether it has shrunk, gone back in time, or left writes behind. It does no I/O.
 
-use super::database::dump::{Counter, Index};
+use super::database::dump::{Counter, Index, Piece};
 use super::record::Inherited;
 use super::state::{self, SHRINK_MARGIN};
 
@@ -11,8 +11,8 @@ pub const ROUTINE_ROWS: u64 = 200;
 #[derive(Debug, PartialEq)]
 pub enum Direction {
     Forward,
-    /// A table was emptied or dropped, or the database was created anew. That is often meant, and may be a restore.
-    Doubtful,
+    /// These tables were emptied, dropped or created anew. That is often meant, and may be a restore.
+    Doubtful(Vec<String>),
     /// The database is as it was at an earlier time.
     Back,
 }
@@ -31,7 +31,11 @@ pub fn has_shrunk(before: u64, now: u64, margin: u64) -> bool {
 
 pub fn direction(old: &Index, new: &Index) -> Direction {
     let is_recreated = state::is_recreated(&old.births, &new.births);
-    let mut is_doubtful = is_recreated || old.lasting_rows().any(|piece| new.piece(&piece.name).is_none());
+    let is_replaced = |Piece { name, digest, .. }: &&Piece| {
+        let is_reborn = is_recreated || old.table_births.get(name) != new.table_births.get(name);
+        new.piece(name).is_none_or(|piece| is_reborn && piece.digest != *digest)
+    };
+    let mut doubted = Vec::from_iter(old.lasting_rows().filter(is_replaced).map(|piece| piece.name.clone()));
 
     for (name, before) in &old.counters {
         let now = new.counters.get(name);
@@ -44,15 +48,15 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
         if has_same_start || (is_recreated && now.is_some()) {
             return Direction::Back;
         }
-        is_doubtful = true;
+        doubted.push(name.clone());
     }
 
     if is_recreated && new.row_count() < old.row_count() {
         Direction::Back
-    } else if is_doubtful {
-        Direction::Doubtful
-    } else {
+    } else if doubted.is_empty() {
         Direction::Forward
+    } else {
+        Direction::Doubtful(doubted)
     }
 }
 
@@ -75,25 +79,33 @@ pub fn tables_with_later_writes<'a>(own: &'a Index, inherited: &Inherited) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::copy::database::dump::Piece;
 
     /// A database with one table.
     fn index(birth: &str, rows: u64, counter: Option<u64>, first_row: &str) -> Index {
         let first_row = (rows > 0).then(|| first_row.into());
         let counter = counter.map(|value| ("t".into(), Counter { value, first_row, reuses_numbers: false }));
-        let pieces = vec![Piece { name: "t".into(), rows, ..Piece::default() }];
-        Index { pieces, counters: counter.into_iter().collect(), births: vec![birth.into()] }
+        let pieces = vec![Piece { name: "t".into(), rows, digest: rows.to_string(), ..Piece::default() }];
+        Index {
+            pieces,
+            counters: counter.into_iter().collect(),
+            births: vec![birth.into()],
+            ..Index::default()
+        }
     }
 
     #[test]
     fn only_a_restore_goes_back() {
         let old = index("a", 330, Some(331), "first");
+        let doubtful = || Direction::Doubtful(vec!["t".into()]);
+        let reborn = |index| Index { table_births: [("t".into(), "later".into())].into(), ..index };
         for (change, new, expected) in [
             ("new rows", index("a", 340, Some(341), "first"), Direction::Forward),
             ("deleted rows", index("a", 200, Some(331), "other"), Direction::Forward),
-            ("TRUNCATE", index("a", 0, None, ""), Direction::Doubtful),
-            ("TRUNCATE, and new rows", index("a", 3, Some(4), "other"), Direction::Doubtful),
-            ("a fresh dump", index("b", 330, Some(331), "first"), Direction::Doubtful),
+            ("TRUNCATE", index("a", 0, None, ""), doubtful()),
+            ("TRUNCATE, and new rows", index("a", 3, Some(4), "other"), doubtful()),
+            ("a fresh dump", index("b", 330, Some(331), "first"), Direction::Forward),
+            ("an old dump, and more new rows", index("b", 331, Some(332), "first"), doubtful()),
+            ("an old dump of one table", reborn(index("a", 300, Some(331), "first")), doubtful()),
             ("an old volume", index("a", 300, Some(301), "first"), Direction::Back),
             ("an old dump", index("b", 335, Some(301), "other"), Direction::Back),
         ] {

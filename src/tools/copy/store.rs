@@ -149,17 +149,27 @@ impl Store {
             return;
         }
         let mut total = usage(&self.folder);
-        for save in self.dispensable() {
+        let mut saves = Vec::from_iter(self.dispensable().into_iter().map(|save| (usage(&save.path), save)));
+        // A save that would not fit even alone must not push the others out.
+        saves.sort_by_key(|(own, _)| 2 * own.bytes <= space.free_bytes + total.bytes);
+        for (freed, save) in saves {
             if Space::at(&self.folder).is_ok_and(|space| fits(total, &space)) {
                 return;
             }
-            let freed = usage(&save.path);
             total = Usage {
                 bytes: total.bytes.saturating_sub(freed.bytes),
                 inodes: total.inodes.saturating_sub(freed.inodes),
             };
             self.remove(&save.path);
         }
+    }
+
+    /// Whether the store could keep so many bytes of files that are deleted in a folder.
+    pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
+        let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
+        // On one disk, the files only move.
+        let needed = if source.device == space.device { bytes } else { 2 * bytes };
+        needed <= space.free_bytes || !self.has_retention()
     }
 
     /// Makes sure that so many bytes can be written at a path. Saves give way, but only if that helps.

@@ -55,6 +55,10 @@ fn the_sites_user_must_be_able_to_write_on_the_standby() {
     assert_lacks(&stage, "www-data cannot write to /srv/data here");
     par1.run("chmod 755 /srv");
 
+    par1.run("mount -o remount,size=16m /srv");
+    assert_lacks(&stage, "too little disk space at /srv/data");
+    par1.run("mount -o remount,size=1g /srv");
+
     fra1.run("useradd -u 4001 editor; install -o editor /dev/null /srv/data/page");
     assert_lacks(&stage, "the user editor owns files in /srv/data, but is missing here");
     par1.run("useradd --system editor");
@@ -71,7 +75,10 @@ fn mariadb_brings_its_users_many_tables_and_large_rows() {
         "SET GLOBAL max_allowed_packet = 64 * 1024 * 1024; CREATE TABLE changes (at DATETIME); CREATE TABLE files (content LONGBLOB);
          CREATE USER owner@localhost IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO owner@localhost;
          CREATE DEFINER = owner@localhost TRIGGER noted AFTER INSERT ON entries FOR EACH ROW INSERT INTO changes VALUES (NOW());
-         CREATE TABLE gone (a INT); CREATE VIEW broken AS SELECT a FROM gone; DROP TABLE gone;",
+         CREATE TABLE gone (a INT); CREATE VIEW broken AS SELECT a FROM gone; DROP TABLE gone;
+         CREATE ROLE writers; CREATE ROLE editors; GRANT ALL ON site.* TO writers; GRANT writers TO editors;
+         CREATE USER editor@localhost IDENTIFIED BY 'secret'; GRANT editors TO editor@localhost; SET DEFAULT ROLE editors FOR editor@localhost;
+         CREATE USER importer@localhost IDENTIFIED BY 'secret'; GRANT SELECT, INSERT ON *.* TO importer@localhost;",
     );
     app.sql(fra1, "INSERT INTO files VALUES (REPEAT(CONCAT(RANDOM_BYTES(999), 0x00), 20000));");
     app.sql(fra1, &many_tables());
@@ -83,6 +90,9 @@ fn mariadb_brings_its_users_many_tables_and_large_rows() {
         !par1.try_run("mariadb -uowner -psecret -e 'DO 0'"),
         "an administrator's password stays on his server"
     );
+
+    par1.run("for user in editor importer; do mariadb -u$user -psecret site -e 'SELECT * FROM entries' || exit; done");
+    assert!(!par1.try_run("mariadb -uimporter -psecret -e 'SELECT * FROM mysql.user'"));
 
     // A reader who keeps a transaction open neither holds the load up, nor sees its rows.
     app.sql(fra1, "UPDATE table_1 SET id = 7;");
@@ -135,6 +145,10 @@ fn postgresql_brings_its_roles_many_tables_and_a_publication() {
     assert_lacks(&stage, "the role \"boss\" is no SUPERUSER here");
     assert_eq!(app.sql(par1, "SELECT pg_has_role('report', 'readers', 'member');"), "f\n");
     app.sql_as_admin(par1, "ALTER ROLE boss SUPERUSER;");
+
+    app.sql_as_admin(fra1, "ALTER ROLE report SET search_path = public;");
+    assert_lacks(&stage, "run `ALTER ROLE \"report\" SET search_path TO 'public'`");
+    app.sql_as_admin(par1, "ALTER ROLE report SET search_path TO 'public';");
     stage.copy("par1");
 }
 

@@ -151,6 +151,52 @@ fn the_store_gives_way_and_a_copy_never_fills_a_disk() {
     assert_eq!(par1.run(&format!("ls /srv/data/uploads/new | wc -l; cat {SAVES}/2020*/*")), "30\nold\n");
 }
 
+#[test]
+fn a_deletion_that_the_store_cannot_keep_is_held_back_and_pushes_no_day_out() {
+    let Some(stage) = Stage::pair(App::Sqlite) else { return };
+    let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
+    fra1.run("cd /srv/data; mkdir films; for n in 1 2 3; do head -c 40000000 /dev/zero >films/$n; done; echo old >page");
+    stage.copy("par1");
+    fra1.run("rm /srv/data/page");
+    stage.copy("par1");
+    par1.run("mount -o remount,size=200m /var/lib");
+
+    fra1.run("rm -r /srv/data/films");
+    let (code, said) = par1.code("picored copy");
+    assert!(code == 1 && said.contains("has shrunk by 1") && said.contains("no room to save"), "{said}");
+    assert_eq!(par1.run("ls /srv/data/films"), "1\n2\n3\n");
+
+    par1.run("picored copy web --force; test ! -e /srv/data/films");
+    assert_eq!(par1.run(&format!("find {SAVES} -name page -o -name films | xargs cat")), "old\n");
+}
+
+#[test]
+fn each_table_that_is_dropped_or_loaded_anew_gets_a_dump_of_its_own() {
+    let Some(stage) = Stage::pair(App::MariaDb) else { return };
+    let (app, [fra1, par1]) = (stage.app, ["fra1", "par1"].map(|name| stage.at(name)));
+    let change = |statements: &str| {
+        let pause = stage.pause_copies("par1");
+        app.sql(fra1, statements);
+        drop(pause);
+        stage.copy("par1");
+    };
+    let is_saved = |word: &str| par1.try_run(&format!("zcat {SAVES}/*/*/*.sql.gz | grep -a {word}"));
+
+    change(
+        "CREATE TABLE orders (id CHAR(9) PRIMARY KEY); INSERT INTO orders VALUES ('old'); CREATE TABLE notes (a TEXT);",
+    );
+    fra1.run("mariadb-dump site orders >/tmp/old");
+    change("INSERT INTO notes VALUES ('precious');");
+    change("DROP TABLE notes; INSERT INTO orders VALUES ('paid');");
+    assert!(is_saved("precious") && !is_saved("paid"));
+
+    // A table's time of creation has whole seconds.
+    let age = "SELECT create_time < NOW() FROM information_schema.tables WHERE table_name = 'orders';";
+    wait_for("the next second", || (app.sql(fra1, age) == "1\n").then_some(()));
+    change("source /tmp/old\n");
+    assert!(is_saved("paid"));
+}
+
 fn free_megabytes(server: &Machine, disk: &str) -> u64 {
     server.run(&format!("df -m --output=avail {disk} | tail -n 1")).trim().parse().expect("a size")
 }
@@ -269,7 +315,17 @@ fn a_missing_volume_or_a_cleared_cache_holds_back_only_the_deletions() {
     fails_with("is missing on fra1");
     assert_eq!(count("pictures"), "2\n");
 
+    // The volume comes back, and hides an upload.
+    fra1.run("echo picture >/srv/data/pictures/3");
+    fails_with("is missing on fra1");
+    fra1.run("mount --bind /srv/volume /srv/data/pictures");
+    stage.copy("par1");
+    stage.wait_for_mail("par1 has writes that the site has lost");
+    assert_eq!(par1.run(&format!("cat {SAVES}/*-replaced/*/pictures/3")), "picture\n");
+
     // The operator does without the volume.
+    fra1.run("umount /srv/data/pictures");
+    fails_with("is missing on fra1");
     fra1.run("cp -p /srv/volume/* /srv/data/pictures");
     stage.copy("par1");
     stage.wait_until_well("par1");

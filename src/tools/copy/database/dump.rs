@@ -36,6 +36,8 @@ pub struct Index {
     pub counters: BTreeMap<String, Counter>,
     /// See [`State::births`](crate::tools::copy::state::State::births).
     pub births: Vec<String>,
+    /// By the names of the pieces, a mark that changes when that table is created anew.
+    pub table_births: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]

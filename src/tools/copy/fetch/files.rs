@@ -1,4 +1,7 @@
-//! Copies one folder. If it has shrunk by half or lost a volume, new files still arrive, but nothing is deleted.
+//! Copies one folder. If it has shrunk by half, or by more than the store can keep, or has lost a volume, new files
+//! still arrive, but nothing is deleted.
+
+use std::path::Path;
 
 use super::context::{Context, Occasion, Part, PartReport};
 use crate::config::data::Data;
@@ -7,9 +10,9 @@ use crate::tools::copy::folder::receive::Receipt;
 use crate::tools::copy::folder::survey::Folder;
 use crate::tools::copy::record::{Loaded, Saving};
 use crate::tools::copy::site::file_name;
-use crate::tools::copy::state::{SHRINK_MARGIN, State};
+use crate::tools::copy::state::{SHRINK_MARGIN, State, Volume};
 use crate::tools::copy::store::SaveKind;
-use crate::tools::copy::{rights, rules};
+use crate::tools::copy::{disk, rights, rules};
 
 pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<PartReport, String> {
     let (folder, source) = (Folder::open(context.site, path)?, part.source);
@@ -23,7 +26,11 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
         None => start_over(context, part.entry, &own)?,
     };
 
-    let hold = reason_to_hold(context, part, &loaded);
+    // An interrupted copy may have left a renamed file here twice.
+    let deleted = if loaded.digest.is_empty() { 0 } else { own.bytes.saturating_sub(source.bytes) };
+    let hold = reason_to_hold(context, part, &loaded)
+        .or_else(|| reason_to_keep(context, part, &folder.root, deleted));
+    let lacks_volume = missing_volume(context, part, &loaded).is_some();
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
     let is_partial = hold.is_some() || !untouched.is_empty() || !rights::has_owners(&source.rights);
@@ -31,9 +38,10 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
         loaded.digest != source.digest || loaded.own_digest != own.digest || loaded.is_partial != is_partial;
 
     if has_changed {
-        let kept = context
-            .exceptional_save()
-            .map(|kind| Saving { name: context.store.name(kind), has_lost_writes: false });
+        // A volume that is back hides what was uploaded while it was missing.
+        let has_lost_writes = loaded.lacks_volume && hold.is_none() && context.occasion == Occasion::Routine;
+        let kind = context.exceptional_save().or(has_lost_writes.then_some(SaveKind::LastState));
+        let kept = kind.map(|kind| Saving { name: context.store.name(kind), has_lost_writes });
         loaded.saving = loaded.saving.or(kept);
         loaded.has_numeric_owners |= source.rights.is_in_container;
         context.note(part.entry, Loaded { digest: String::new(), ..loaded.clone() })?;
@@ -63,7 +71,8 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
     }
 
     // A volume may have come or gone together with its files.
-    let hold = hold.filter(|_| own.item_count > source.item_count);
+    let hold = hold.filter(|_| own.item_count > source.item_count || own.bytes > source.bytes);
+    loaded.lacks_volume = hold.is_some() && (lacks_volume || loaded.lacks_volume);
     if hold.is_none() {
         loaded.item_count = source.item_count;
         loaded.volumes = (context.manifest.has_pieces && context.occasion != Occasion::FromStandby)
@@ -76,6 +85,7 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
     let mut lacks =
         Vec::from_iter(source.outward_links.iter().filter_map(|link| links::lack(link, &folder.root)));
     lacks.extend(hold);
+    lacks.extend(context.store.make_room(&folder.root, 0).err());
     if !has_numeric_owners {
         lacks.extend(rights::lacks(&folder.root, &source.rights));
     }
@@ -101,19 +111,17 @@ fn reason_to_hold(context: &Context<'_>, part: &Part<'_>, loaded: &Loaded) -> Op
     }
     let (server, force, now) = (&context.link.server, context.force_command(), &part.source.volumes);
 
-    if let Some(before) = loaded.volumes.as_ref().filter(|_| context.occasion == Occasion::Routine) {
-        if let Some(volume) = before.iter().find(|volume| !now.contains(volume)) {
-            let path = &volume.mount_point;
-            return Some(format!(
-                "the volume {path} is missing on {server}; mount it, or delete its files here too with {force}"
-            ));
-        }
-        if let Some(volume) = now.iter().find(|volume| !before.contains(volume)) {
-            let path = &volume.mount_point;
-            return Some(format!(
-                "a new volume at {path} hides files on {server}; move them onto it, or run {force}"
-            ));
-        }
+    if let Some(Volume { mount_point: path, .. }) = missing_volume(context, part, loaded) {
+        return Some(format!(
+            "the volume {path} is missing on {server}; mount it, or delete its files here too with {force}"
+        ));
+    }
+    let before = loaded.volumes.as_ref().filter(|_| context.occasion == Occasion::Routine);
+    if let Some(volume) = before.and_then(|before| now.iter().find(|volume| !before.contains(volume))) {
+        let path = &volume.mount_point;
+        return Some(format!(
+            "a new volume at {path} hides files on {server}; move them onto it, or run {force}"
+        ));
     }
 
     let has_shrunk = rules::has_shrunk(loaded.item_count, part.source.item_count, SHRINK_MARGIN);
@@ -124,6 +132,24 @@ fn reason_to_hold(context: &Context<'_>, part: &Part<'_>, loaded: &Loaded) -> Op
         ));
     }
     None
+}
+
+fn missing_volume<'a>(context: &Context<'_>, part: &Part<'_>, loaded: &'a Loaded) -> Option<&'a Volume> {
+    let before = loaded.volumes.as_ref().filter(|_| context.occasion == Occasion::Routine)?;
+    before.iter().find(|volume| !part.source.volumes.contains(volume))
+}
+
+/// Why the folder keeps so many bytes that the source no longer has, with the remedy.
+fn reason_to_keep(context: &Context<'_>, part: &Part<'_>, folder: &Path, deleted: u64) -> Option<String> {
+    (context.occasion != Occasion::Forced && !context.store.could_keep(folder, deleted)).then(|| {
+        format!(
+            "{} on {} has shrunk by {}, which there is no room to save; if that is intended, run {}",
+            part.entry,
+            context.link.server,
+            disk::size(deleted),
+            context.force_command()
+        )
+    })
 }
 
 /// Whether most of so many missing files may be in a folder that a link now leads to, and that was just added to `copy`.

@@ -13,7 +13,7 @@ use crate::tools::copy::state::{self, SHRINK_MARGIN, State};
 use crate::tools::copy::store::SaveKind;
 
 const DAY_SECS: u64 = 86_400;
-/// A doubtful change gets a dump of its own, but at most this often. Some sites empty a table every minute.
+/// A doubtful change gets a dump of its own, but at most this often for one table. Some sites empty a table every minute.
 const DOUBTFUL_SAVES_APART_SECS: u64 = 3_600;
 /// How many tables a notice names.
 const NAMED_TABLES_MAX: usize = 20;
@@ -57,12 +57,9 @@ pub fn fetch(context: &mut Context<'_>, part: &Part<'_>, database: &dyn Database
     let new = download::run(context, part, database, old, &new_folder.0)?;
 
     if let Some(old) = old.filter(|old| has_other_data(old, &new)) {
-        let due = match &earlier {
-            Some(earlier) => save_in_term(
-                context,
-                earlier,
-                last.as_ref().map(|last| rules::direction(&last.index, &new.index)),
-            ),
+        let direction = last.as_ref().map(|last| rules::direction(&last.index, &new.index));
+        let due = match earlier {
+            Some(_) => save_in_term(context, &mut loaded, direction),
             None => Some(save_at_turnover(context, part.entry, old)?),
         };
         if let Some(due) = due {
@@ -158,7 +155,11 @@ fn has_other_data(old: &Dump, new: &Dump) -> bool {
 }
 
 /// The save for data that the same primary has given. `direction` is `None` if its last dump is not here.
-fn save_in_term(context: &Context<'_>, earlier: &Loaded, direction: Option<Direction>) -> Option<DueSave> {
+fn save_in_term(
+    context: &Context<'_>,
+    earlier: &mut Loaded,
+    direction: Option<Direction>,
+) -> Option<DueSave> {
     if direction == Some(Direction::Back) && context.occasion != Occasion::FromStandby {
         let loss = format!(
             "The database on {} has gone back in time. This is its last state before that.",
@@ -171,13 +172,21 @@ fn save_in_term(context: &Context<'_>, earlier: &Loaded, direction: Option<Direc
     }
 
     let now = context.store.unix_secs();
-    let is_due = earlier.saved_at.is_none_or(|saved_at| {
-        let is_doubtful =
-            direction != Some(Direction::Forward) && now.abs_diff(saved_at) >= DOUBTFUL_SAVES_APART_SECS;
-        // The primary may have come back with an old volume.
-        let has_rebooted = earlier.boot != context.manifest.boot;
-        now / DAY_SECS != saved_at / DAY_SECS || is_doubtful || has_rebooted
-    });
+    earlier.doubted_at.retain(|_, at| now.abs_diff(*at) < DOUBTFUL_SAVES_APART_SECS);
+    let doubted = match direction {
+        Some(Direction::Forward) => Vec::new(),
+        Some(Direction::Doubtful(tables)) => tables,
+        Some(Direction::Back) | None => vec![WHOLE.into()],
+    };
+    let is_doubtful = doubted.iter().any(|table| !earlier.doubted_at.contains_key(table));
+    if is_doubtful {
+        earlier.doubted_at.extend(doubted.into_iter().map(|table| (table, now)));
+    }
+
+    // The primary may have come back with an old volume.
+    let has_rebooted = earlier.boot != context.manifest.boot;
+    let is_first_of_day = earlier.saved_at.is_none_or(|saved_at| now / DAY_SECS != saved_at / DAY_SECS);
+    let is_due = is_first_of_day || is_doubtful || has_rebooted;
     (is_due && context.store.has_retention()).then_some(DueSave { kind: SaveKind::Ordinary, loss: None })
 }
 

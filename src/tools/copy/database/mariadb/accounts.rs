@@ -20,6 +20,9 @@ const GRANTS: &str = "SELECT grantee, privilege_type, '*' FROM information_schem
         JOIN information_schema.columns USING (table_schema, table_name, column_name) WHERE table_schema = DATABASE()";
 const ROUTINE_GRANTS: &str =
     "SELECT User, Host, Routine_type, Routine_name, Proc_priv FROM mysql.procs_priv WHERE Db = DATABASE()";
+/// Each row has a role's `USER@HOST`, and that of one of its members.
+const MARIADB_MEMBERS: &str = "SELECT CONCAT(Role, '@'), CONCAT(User, '@', Host) FROM mysql.roles_mapping";
+const MYSQL_MEMBERS: &str = "/*!80000 SELECT CONCAT(FROM_USER, '@', FROM_HOST), CONCAT(TO_USER, '@', TO_HOST) FROM mysql.role_edges */; DO 0";
 /// The accounts whose rights the views, triggers, routines and events run with.
 const DEFINERS: &str = "SELECT definer FROM information_schema.views WHERE table_schema = DATABASE();
     SELECT definer FROM information_schema.triggers WHERE trigger_schema = DATABASE();
@@ -37,10 +40,11 @@ pub struct Account {
     /// Set if it has rights on the whole server.
     #[serde(skip)]
     is_admin: bool,
-    /// Set if it was given rights in this database in particular.
+    /// Set if it was given rights in this database in particular, or may write to all without being an administrator.
     #[serde(skip)]
     has_own_grants: bool,
-    /// Its rights in the database, such as `SELECT ON *` or ``EXECUTE ON FUNCTION `f` ``. The global ones count as rights on `*`.
+    /// Its rights in the database, such as `SELECT ON *` or ``EXECUTE ON FUNCTION `f` ``. The global ones count as rights on `*`,
+    /// and those of its roles as its own.
     rights: BTreeSet<String>,
 }
 
@@ -134,9 +138,10 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
     let global = format!(
         "SELECT grantee, privilege_type FROM information_schema.user_privileges WHERE privilege_type IN ('SUPER', {DATABASE_PRIVILEGES})"
     );
-    let queries =
-        ["SELECT User, Host FROM mysql.user".into(), global, grants, ROUTINE_GRANTS.into(), DEFINERS.into()];
-    let [users, global, grants, routine_grants, definers] = &client.query_each(&queries)?[..] else {
+    let members = if client.server.version.is_mariadb { MARIADB_MEMBERS } else { MYSQL_MEMBERS };
+    let queries = ["SELECT User, Host FROM mysql.user", &global, &grants, ROUTINE_GRANTS, DEFINERS, members]
+        .map(String::from);
+    let [users, global, grants, routine_grants, definers, members] = &client.query_each(&queries)?[..] else {
         return Err("the database server has not answered all queries".into());
     };
 
@@ -151,6 +156,10 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
             "SUPER" => account.is_admin = true,
             privilege => _ = account.rights.insert(format!("{privilege} ON *")),
         }
+    }
+
+    for account in accounts.values_mut() {
+        account.has_own_grants = !account.is_admin && account.rights.contains("INSERT ON *");
     }
 
     let mut rights = Vec::from_iter(
@@ -172,7 +181,20 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
     for row in definers {
         accounts.entry(row[0].clone()).and_modify(|account| account.is_definer = true);
     }
+    while members.iter().any(|row| inherit(&mut accounts, &row[0], &row[1])) {}
     Ok(accounts)
+}
+
+/// Gives a member its role's rights. Returns whether it has gained any.
+fn inherit(accounts: &mut Accounts, role: &str, member: &str) -> bool {
+    let Some(role) = accounts.get(role).filter(|role| role.has_own_grants) else { return false };
+    let rights = role.rights.clone();
+    let Some(member) = accounts.get_mut(member).filter(|member| !member.is_admin) else { return false };
+
+    let has_gained = !member.has_own_grants || !rights.is_subset(&member.rights);
+    member.has_own_grants = true;
+    member.rights.extend(rights);
+    has_gained
 }
 
 /// `USER@HOST` for `'USER'@'HOST'`.

@@ -51,6 +51,8 @@ pub struct Catalog {
     pub tables: Vec<Table>,
     /// The next value of each table's `AUTO_INCREMENT`, unless that is 1.
     pub counters: BTreeMap<String, u64>,
+    /// When each table was created, by its name.
+    pub births: BTreeMap<String, String>,
     /// The statements that remove the tables of a killed load, and the views that are broken.
     pub cleanup: String,
 }
@@ -76,7 +78,7 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
     let has_triggers = BTreeSet::from_iter(triggers.iter().map(|row| &*row[0]));
 
     for row in tables {
-        let [name, table_type, engine, is_sound_view, _] = &row[..] else { continue };
+        let [name, table_type, engine, is_sound_view, created] = &row[..] else { continue };
         let kind = match &**table_type {
             "VIEW" if is_sound_view != "1" => {
                 catalog.cleanup += &format!("DROP VIEW IF EXISTS {};\n", identifier(name));
@@ -98,6 +100,7 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
             let mut table = describe_table(name, table_type, engine, &columns, client.server.version);
             table.is_plain_innodb &= !has_triggers.contains(&**name);
             catalog.tables.push(table);
+            catalog.births.insert(name.clone(), created.clone());
         }
     }
     listed.extend(

@@ -181,7 +181,9 @@ fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, S
     for table in &after.tables {
         if table.is_in_memory {
             dump.mark_volatile(&table.piece());
+            continue;
         }
+        dump.index.table_births.insert(table.piece(), after.births[&table.name].clone());
         if let Some(&value) = after.counters.get(&table.name) {
             dump.add_counter(&table.name, value, Some(&table.piece()));
         }

@@ -108,6 +108,8 @@ impl Database for PostgreSql {
         for table in relations.iter().filter(|relation| relation.is_unlogged) {
             dump.mark_volatile(&table.name);
         }
+        let tables = relations.iter().filter(|relation| !relation.is_view);
+        dump.index.table_births = tables.map(|table| (table.name.clone(), table.oid.to_string())).collect();
         dump.index.births = catalog::births(&settings, &relations);
         contents.schema.server_encoding = Some(settings.encoding);
         add_schema(contents, &stamps, dump)
