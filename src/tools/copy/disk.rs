@@ -119,6 +119,9 @@ pub type MakeRoom<'a> = &'a dyn Fn(&Path, u64) -> Result<(), String>;
 /// Fails unless so many bytes can be written at this path.
 pub fn require_room(path: &Path, bytes: u64) -> Result<(), String> {
     let space = Space::at(path)?;
+    if space.free_inodes == Some(0) {
+        return Err(format!("too little disk space at {}: no inode is free", path.display()));
+    }
     if space.shortfall(bytes) == 0 {
         return Ok(());
     }

@@ -69,8 +69,15 @@ pub struct Loaded {
     pub mode: u32,
     /// When a dump of a database was last put into the store, in Unix time.
     pub saved_at: Option<u64>,
-    /// The tables whose doubtful change has lately caused such a dump, and when.
-    pub doubted_at: BTreeMap<String, u64>,
+    /// The doubtful changes that have caused such a dump within the last day.
+    pub doubts: Vec<Doubt>,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Doubt {
+    pub table: String,
+    /// In Unix time.
+    pub at: u64,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]

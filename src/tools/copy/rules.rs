@@ -33,7 +33,7 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
     let is_recreated = state::is_recreated(&old.births, &new.births);
     let is_replaced = |Piece { name, digest, .. }: &&Piece| {
         let is_reborn = is_recreated || old.table_births.get(name) != new.table_births.get(name);
-        new.piece(name).is_none_or(|piece| is_reborn && piece.digest != *digest)
+        new.piece(name).is_none_or(|piece| piece.rows == 0 || (is_reborn && piece.digest != *digest))
     };
     let mut doubted = Vec::from_iter(old.lasting_rows().filter(is_replaced).map(|piece| piece.name.clone()));
 
@@ -48,7 +48,9 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
         if has_same_start || (is_recreated && now.is_some()) {
             return Direction::Back;
         }
-        doubted.push(name.clone());
+        if !doubted.contains(name) {
+            doubted.push(name.clone());
+        }
     }
 
     if is_recreated && new.row_count() < old.row_count() {
@@ -111,6 +113,7 @@ mod tests {
         ] {
             assert_eq!(direction(&old, &new), expected, "{change}");
         }
+        assert_eq!(direction(&index("a", 30, None, ""), &index("a", 0, None, "")), doubtful());
         assert_eq!(direction(&index("a", 330, None, ""), &index("b", 300, None, "")), Direction::Back);
     }
 

@@ -164,12 +164,13 @@ impl Store {
         }
     }
 
-    /// Whether the store could keep so many bytes of files that are deleted in a folder.
+    /// Whether the store could keep so many bytes of files that are deleted in a folder. Only a small deletion may push other saves out.
     pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
         let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
         // On one disk, the files only move.
         let needed = if source.device == space.device { bytes } else { 2 * bytes };
-        needed <= space.free_bytes || !self.has_retention()
+        let is_small = needed <= space.free_bytes / 10;
+        is_small || !self.has_retention() || needed + usage(&self.folder).bytes <= space.free_bytes
     }
 
     /// Makes sure that so many bytes can be written at a path. Saves give way, but only if that helps.

@@ -57,7 +57,9 @@ fn the_sites_user_must_be_able_to_write_on_the_standby() {
 
     par1.run("mount -o remount,size=16m /srv");
     assert_lacks(&stage, "too little disk space at /srv/data");
-    par1.run("mount -o remount,size=1g /srv");
+    par1.run("mount -o remount,size=1g,nr_inodes=2000 /srv; mkdir /srv/full; cd /srv/full; touch $(seq 2000) 2>/dev/null; cd /");
+    assert_lacks(&stage, "inode");
+    par1.run("rm -r /srv/full");
 
     fra1.run("useradd -u 4001 editor; install -o editor /dev/null /srv/data/page");
     assert_lacks(&stage, "the user editor owns files in /srv/data, but is missing here");

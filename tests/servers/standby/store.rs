@@ -89,7 +89,9 @@ fn the_store_has_each_replaced_file_and_a_dump_of_each_day_until_they_expire() {
         stage.write(FRA1, 1);
         stage.copy("par1");
     };
-    let saved = |name: &str| par1.run(&format!("find {SAVES} -name '{name}' | sort | xargs -r gzip -cdf"));
+    let saved = |name: &str| {
+        par1.run(&format!("find {SAVES} -name '{name}' | sort -t / -k 8,8 -k 9,9 | xargs -r gzip -cdf"))
+    };
 
     change("echo one >page; echo start >log; echo picture >gone");
     change("echo two >page; echo more >>log; rm gone");
@@ -168,6 +170,15 @@ fn a_deletion_that_the_store_cannot_keep_is_held_back_and_pushes_no_day_out() {
 
     par1.run("picored copy web --force; test ! -e /srv/data/films");
     assert_eq!(par1.run(&format!("find {SAVES} -name page -o -name films | xargs cat")), "old\n");
+
+    // Each of two deletions would fit alone.
+    fra1.run("cd /srv/data; for n in 1 2; do head -c 60000000 /dev/zero >film-$n; done");
+    stage.copy("par1");
+    fra1.run("rm /srv/data/film-1");
+    stage.copy("par1");
+    fra1.run("rm /srv/data/film-2");
+    assert!(par1.code("picored copy").1.contains("no room to save"));
+    assert_eq!(par1.run(&format!("find {SAVES} /srv/data -name 'film-*' | wc -l")), "2\n");
 }
 
 #[test]
@@ -195,6 +206,10 @@ fn each_table_that_is_dropped_or_loaded_anew_gets_a_dump_of_its_own() {
     wait_for("the next second", || (app.sql(fra1, age) == "1\n").then_some(()));
     change("source /tmp/old\n");
     assert!(is_saved("paid"));
+
+    change("INSERT INTO orders VALUES ('again');");
+    change("DELETE FROM orders;");
+    assert!(is_saved("again"));
 }
 
 fn free_megabytes(server: &Machine, disk: &str) -> u64 {

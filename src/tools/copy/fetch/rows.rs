@@ -7,14 +7,14 @@ use super::download;
 use crate::tools::copy::database::dump::{Dump, WHOLE};
 use crate::tools::copy::database::{self, Applied, Database, Load};
 use crate::tools::copy::disk::{self, Scratch};
-use crate::tools::copy::record::Loaded;
+use crate::tools::copy::record::{Doubt, Loaded};
 use crate::tools::copy::rules::{self, Direction, ROUTINE_ROWS};
 use crate::tools::copy::state::{self, SHRINK_MARGIN, State};
 use crate::tools::copy::store::SaveKind;
 
 const DAY_SECS: u64 = 86_400;
-/// A doubtful change gets a dump of its own, but at most this often for one table. Some sites empty a table every minute.
-const DOUBTFUL_SAVES_APART_SECS: u64 = 3_600;
+/// A doubtful change gets a dump of its own, but at most this often a day for one table. Some sites empty a table every minute.
+const DOUBTFUL_SAVES_MAX: usize = 3;
 /// How many tables a notice names.
 const NAMED_TABLES_MAX: usize = 20;
 
@@ -172,16 +172,17 @@ fn save_in_term(
     }
 
     let now = context.store.unix_secs();
-    earlier.doubted_at.retain(|_, at| now.abs_diff(*at) < DOUBTFUL_SAVES_APART_SECS);
-    let doubted = match direction {
+    earlier.doubts.retain(|doubt| now.abs_diff(doubt.at) < DAY_SECS);
+    let mut doubted = match direction {
         Some(Direction::Forward) => Vec::new(),
         Some(Direction::Doubtful(tables)) => tables,
         Some(Direction::Back) | None => vec![WHOLE.into()],
     };
-    let is_doubtful = doubted.iter().any(|table| !earlier.doubted_at.contains_key(table));
-    if is_doubtful {
-        earlier.doubted_at.extend(doubted.into_iter().map(|table| (table, now)));
-    }
+    doubted.retain(|table| {
+        earlier.doubts.iter().filter(|doubt| doubt.table == *table).count() < DOUBTFUL_SAVES_MAX
+    });
+    let is_doubtful = !doubted.is_empty();
+    earlier.doubts.extend(doubted.into_iter().map(|table| Doubt { table, at: now }));
 
     // The primary may have come back with an old volume.
     let has_rebooted = earlier.boot != context.manifest.boot;

@@ -158,8 +158,8 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
         }
     }
 
-    for account in accounts.values_mut() {
-        account.has_own_grants = !account.is_admin && account.rights.contains("INSERT ON *");
+    for row in global.iter().filter(|row| row[1] == "INSERT") {
+        accounts.entry(key_of_grantee(&row[0])).and_modify(|writer| writer.has_own_grants = !writer.is_admin);
     }
 
     let mut rights = Vec::from_iter(
