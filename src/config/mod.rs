@@ -46,6 +46,7 @@ use serde_json::Value;
 use crate::agent;
 use crate::encoding::packed::reads_back;
 use crate::history::Page;
+use crate::safety::Waiver;
 use file::Spot;
 use nodes::{Node, Nodes};
 use report::Report;
@@ -231,7 +232,9 @@ fn read(
         config.servers.push(Server::new(entry, &agent));
         report.merge(other);
     }
-    config.agent.setup = setup::read(file);
+    if !config.agent.safety.without.contains(&Waiver::SameSetup) {
+        config.agent.setup = setup::read(file);
+    }
     config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced(top::NODES.name(), text));
     config
 }

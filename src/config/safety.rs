@@ -32,6 +32,7 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         settle: section.get(&safety::SETTLE, report),
         max_remove: max_remove(report, &section),
         retired: lists::node_names(report, section.field(&safety::RETIRED)),
+        without: section.get(&safety::WITHOUT, report),
     }
 }
 

@@ -78,6 +78,15 @@ fn a_timing_in_writing_applies_without_exception() {
 }
 
 #[test]
+fn a_server_that_does_without_the_same_setup_announces_none() {
+    let setup = |without: &str| {
+        let nodes = r#""nodes": {"host1": {"publish": ["192.0.2.1"]}}"#;
+        good(&format!(r#"{{"insecure": true, {nodes}, "safety": {{"without": ["{without}"]}}}}"#)).agent.setup
+    };
+    assert!(setup("relay").is_some() && setup("same-setup").is_none());
+}
+
+#[test]
 fn the_example_shows_the_defaults() {
     let config = good(EXAMPLE);
     let small = good(

@@ -61,6 +61,16 @@ pub struct Config {
     pub max_remove: Option<u8>,
     /// Servers that are kept in maintenance if they come back.
     pub retired: Vec<Box<str>>,
+    pub without: Vec<Waiver>,
+}
+
+names! {
+    /// A protection that the operator does without. picored then does not warn about it.
+    pub enum Waiver {
+        HandOver = "hand-over",
+        Relay = "relay",
+        SameSetup = "same-setup",
+    }
 }
 
 names! {

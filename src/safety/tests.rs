@@ -34,6 +34,7 @@ impl Default for Config {
             settle: Duration::from_secs(20),
             max_remove: None,
             retired: Vec::new(),
+            without: Vec::new(),
         }
     }
 }

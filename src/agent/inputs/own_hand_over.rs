@@ -16,6 +16,8 @@ pub struct OwnHandOver {
     pub is_out: bool,
     /// Until then, visitors may still have this server's address.
     pub visited_until: Instant,
+    /// The app is not up on some server, which may be why a test fails.
+    pub has_down_server: bool,
     /// It has worked before, and does not now.
     loss: Fault,
 }
@@ -74,6 +76,11 @@ impl OwnHandOver {
     /// It has worked, and its tests have failed for long enough to be an alarm.
     pub fn is_lost(&self) -> bool {
         self.loss.is_alarm()
+    }
+
+    /// The last test has found a fault.
+    pub fn has_fault(&self) -> bool {
+        matches!(self.protection, Protection::Broken | Protection::Partly)
     }
 
     pub fn needs_watching(&self) -> bool {

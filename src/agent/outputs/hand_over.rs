@@ -14,8 +14,10 @@ use crate::time::{Instant, earliest};
 /// While a site needs watching, the pause begins with the first and doubles up to the second.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// A standby stays out of DNS until its next test passes.
+/// A standby stays out of DNS until its next test passes, and status warns until then.
 const PAUSE_WITHOUT_PROOF: Duration = Duration::from_secs(30);
+/// For the sake of status, the pause is never less than this many times as long as the test.
+const PAUSE_TO_TEST_MIN: u32 = 20;
 
 /// After an app's name, a further line of both jobs: its writes are to be refused, or a test write was.
 pub const READ_ONLY: &str = "\tread-only";
@@ -37,6 +39,7 @@ pub struct HandOver {
     /// which takes long with many sites.
     has_plan: bool,
     test_at: Option<Instant>,
+    test_began: Instant,
     pause: Duration,
     running: Vec<HandOverJob>,
     /// The hash of the last marks.
@@ -54,6 +57,7 @@ impl HandOver {
         Self {
             has_plan: true,
             test_at: Some(now),
+            test_began: now,
             pause: PAUSE_MIN,
             running: Vec::new(),
             written: None,
@@ -107,10 +111,19 @@ impl HandOver {
                 }
             }
         }
-        let pause =
-            if apps.iter().any(lacks_proof) { self.pause.min(PAUSE_WITHOUT_PROOF) } else { self.pause };
-        self.test_at = earliest([self.test_at, Some(now + pause)]);
+        self.test_at = earliest([self.test_at, Some(now + self.pause.min(self.pause_max(now, apps)))]);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
+    }
+
+    /// A fault may be mended on another server, and nothing tells this one.
+    fn pause_max(&self, now: Instant, apps: &[OwnApp]) -> Duration {
+        if apps.iter().any(lacks_proof) {
+            PAUSE_WITHOUT_PROOF
+        } else if apps.iter().any(|own| own.hand_over.has_fault() && !own.hand_over.has_down_server) {
+            PAUSE_WITHOUT_PROOF.max(now.since(self.test_began) * PAUSE_TO_TEST_MIN)
+        } else {
+            PAUSE_MAX
+        }
     }
 
     fn read_result(&self, now: Instant, own: &mut OwnApp, output: &str) {
@@ -158,6 +171,12 @@ impl HandOver {
                 self.test_soon(now);
             }
 
+            let has_down_server = app.instances.iter().any(|server| !server.is_up());
+            if own.hand_over.has_down_server && !has_down_server && own.hand_over.has_fault() {
+                self.test_soon(now);
+            }
+            own.hand_over.has_down_server = has_down_server;
+
             let takers = takers(local, &app.instances, &own.policy, &app.overall);
             if takers.is_empty() || own.app.has_just_failed() || local.fault.is_some() {
                 own.hand_over.excuse();
@@ -203,6 +222,7 @@ impl HandOver {
         let is_due = self.next_deadline().is_some_and(|at| at <= now);
         if is_due {
             self.test_at = None;
+            self.test_began = now;
             self.running.push(HandOverJob::Prove);
         }
         is_due

@@ -4,12 +4,13 @@ use core::time::Duration;
 
 use crate::config::key::{Format, Key, ObjectKind};
 use crate::config::setting::{
-    List, Object, Percentage, Setting, WordOr, duration, list, number, percentage, set, texts, word,
+    List, Object, Percentage, Setting, WordOr, Words, duration, list, number, percentage, set, texts, word,
+    words,
 };
 use crate::config::units::{hours, secs};
 use crate::encoding::names::names;
 use crate::limits::{MEMBERS_MAX, WITNESSES_MAX};
-use crate::safety::OnNoQuorum;
+use crate::safety::{OnNoQuorum, Waiver};
 
 pub static QUORUM: Setting<Safety, Quorum> = word("quorum", Quorum::Auto.as_str());
 
@@ -40,6 +41,8 @@ pub static MAX_REMOVE: Setting<Safety, WordOr<Off, Percentage>> =
 pub static RETIRED: Setting<Safety, List> =
     set("retired", 0..=MEMBERS_MAX, &texts(1..=300, Format::NodeName));
 
+pub static WITHOUT: Setting<Safety, Words<Waiver>> = words("without");
+
 pub struct Safety;
 
 impl Object for Safety {
@@ -56,6 +59,7 @@ impl Object for Safety {
         &SETTLE.key,
         &MAX_REMOVE.key,
         &RETIRED.key,
+        &WITHOUT.key,
     ];
 }
 

@@ -144,6 +144,9 @@ impl<'a> SiteMarks<'a> {
 
 /// Remembers that a site's hand-over works, and returns whether it ever has. deploy forgets that for a site without the line.
 pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
+    if plan.is_waived {
+        return false;
+    }
     let folder = plan.marks.join("worked");
     if works {
         let _ = fs::create_dir_all(&folder).and_then(|()| set_file(&folder.join(&site.app)));
@@ -222,6 +225,12 @@ pub fn had_line(plan: &Plan, name: &str) -> bool {
 
 pub fn had_way(plan: &Plan, name: &str, peer: IpAddr) -> bool {
     folder_of(plan, name).join(peer.to_string()).is_symlink()
+}
+
+/// Whether this server is out, and has not chosen this peer for its visitors.
+pub fn is_out_without(plan: &Plan, site: &Site, peer: IpAddr) -> bool {
+    let has = |entry: &str| plan.marks.join("apps").join(&site.app).join(entry).is_file();
+    has(OUT) && !has(&peer.to_string())
 }
 
 /// Whether the web server is told to pass all visitors on, and may choose this peer.

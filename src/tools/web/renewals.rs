@@ -17,6 +17,7 @@ use crate::config::{Config, Server};
 use crate::driver::blocking;
 use crate::driver::disk::files;
 use crate::encoding::json;
+use crate::safety::Waiver;
 use crate::tools::page::Page;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::answer_of;
@@ -114,7 +115,7 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>
         shared.retain(is_renewed);
     }
 
-    let is_needed = !shared.is_empty();
+    let is_needed = !shared.is_empty() && !config.agent.safety.without.contains(&Waiver::Relay);
     let faults = if !is_needed {
         Vec::new()
     } else if peers.len() > PEERS_MAX {

@@ -1,6 +1,6 @@
 //! What needs no engine: a proxy that picored does not know, and a container beside picored's systemd unit.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::PAIR;
 use crate::machines::{Net, wait_for};
@@ -43,6 +43,26 @@ fn an_unknown_proxy_gets_a_warning_before_dns_changes_and_the_offer_to_refuse() 
     let plan = screen.split("Go live?").next().unwrap_or_default();
     assert!(plan.contains("WARNING: kamal-proxy serves the site") && plan.contains("DNS-01"), "{plan}");
     assert!(fra1.run("cat /etc/picored.json").contains("/etc/picored/handlers/refuse"));
+
+    let wait_for_protection = |word: &str| {
+        wait_for(word, || {
+            fra1.code("picored status --json").1.contains(&format!(r#""hand_over":"{word}""#)).then_some(())
+        });
+    };
+    wait_for_protection("broken");
+    assert!(fra1.code("picored doctor").1.contains(r#""without": ["hand-over", "relay"]"#));
+
+    let mut file: Value = serde_json::from_str(&fra1.run("cat /etc/picored.json")).expect("JSON");
+    file["safety"]["without"] = json!(["hand-over", "relay"]);
+    fra1.write("/etc/picored.json", &file.to_string());
+    let said = fra1.run("picored install --yes 2>&1; picored doctor || true");
+    assert!(!said.contains("kamal-proxy") && !said.contains("renew"), "{said}");
+    wait_for_protection("off");
+
+    // An upgrade finds a file, and no plan.
+    fra1.run(r#"rm /etc/picored-web/plan.json; sed -i 's/"hand-over",//' /etc/picored.json"#);
+    let said = fra1.run("picored install --yes 2>&1; picored __hand-over test /etc/picored.json");
+    assert!(said.contains(r#""protection":"off""#), "{said}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The hand-over with real web servers. The visitor keeps fra1's address, which tries par1 and then nyc1 for him.
 
+mod panel;
 mod read_only;
 mod sites;
 mod upgrade;

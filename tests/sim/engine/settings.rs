@@ -321,6 +321,7 @@ impl Settings {
             witness_min: self.witness_min,
             max_remove: self.max_remove,
             retired: Vec::new(),
+            without: Vec::new(),
             has_nodes: self.has_nodes,
             pair_deadtime: !self.half_delay_is_set,
             deadtime: defaults.deadtime.filter(|_| !self.patient),

@@ -175,6 +175,20 @@ fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
 }
 
 #[test]
+fn status_is_ok_again_within_a_minute_of_a_repair_on_another_server() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        let code = |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#)["code"].clone();
+
+        for (is_broken, wait) in [(true, mins(60)), (false, mins(1))] {
+            ["n2", "n3"].iter().for_each(|node| world.node_mut(node).has_broken_line = is_broken);
+            world.run_for(wait + secs(seed));
+            assert_eq!(code(&mut world), u8::from(is_broken));
+        }
+    });
+}
+
+#[test]
 fn a_published_server_without_the_relay_is_a_warning_and_one_alarm_of_each_server() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed);

@@ -207,6 +207,10 @@ pub enum Problem<'a> {
         handler: &'a str,
         fault: String,
     },
+    /// The last test of these apps' hand-over has found a fault.
+    HandOver {
+        apps: Vec<String>,
+    },
     /// The nodes' files differ in a setting that decides what is published.
     Differs(Difference<'a>),
     /// A name in the setting `key` that no member has.
@@ -386,6 +390,11 @@ impl fmt::Display for Problem<'_> {
                 f,
                 "failover does not work: the handler {handler} succeeds, but {fault}; check where the domain is \
                  delegated to (see `picored why`)"
+            ),
+            Self::HandOver { apps } => write!(
+                f,
+                "{}: if the application fails here, not every visitor is handed over; run `picored doctor`",
+                alike::few(apps)
             ),
             Self::Differs(Difference { part, name, nodes, other }) => {
                 let (kind, what) = match part {

@@ -61,6 +61,9 @@ impl<'a> View<'a> {
         problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
         self.unknown_names(&mut problems);
         self.of_sites(&mut problems);
+        if problems.is_empty() {
+            self.of_hand_over(&mut problems);
+        }
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();
         summarize(status, worded);
     }
@@ -103,6 +106,15 @@ impl<'a> View<'a> {
         }
         if problems.is_empty() {
             problems.extend(self.sites_in(SiteState::Degraded, false));
+        }
+    }
+
+    /// Any other problem may be why the hand-over's test fails, and says more.
+    fn of_hand_over(&'a self, problems: &mut Vec<Problem<'a>>) {
+        let faulty = self.apps.iter().filter(|own| own.hand_over.has_fault());
+        let apps = Vec::from_iter(faulty.map(|own| own.name().to_string()));
+        if !apps.is_empty() {
+            problems.push(Problem::HandOver { apps });
         }
     }
 

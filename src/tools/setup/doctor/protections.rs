@@ -6,6 +6,7 @@ use super::report::{Report, Test};
 use crate::agent::AppConfig;
 use crate::config::Config;
 use crate::delivery::{self, EventKind, Mode};
+use crate::safety::Waiver;
 use crate::text::alike;
 use crate::tools::web::facts::plan::Plan;
 
@@ -30,7 +31,7 @@ pub fn missing(report: &mut Report, path: &Path, config: &Config) {
     note(&|app| app.check.version.is_none(), NO_VERSION);
     note(&|app| !handlers.iter().any(|handler| tells_of_outages(handler, &app.check.name)), NO_ALERT);
     // With a plan, the test of the hand-over names the missing line.
-    if matches!(Plan::read(path), Ok(None)) {
+    if matches!(Plan::read(path), Ok(None)) && !config.agent.safety.without.contains(&Waiver::HandOver) {
         note(&|_| true, NO_HAND_OVER);
     }
 }

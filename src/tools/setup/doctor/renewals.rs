@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::renewals::survey;
 
-/// A fault is only a note, because failover works, and the operator may share tokens in a way of his own.
+/// A fault is only a note, because failover works.
 pub(super) fn test(report: &mut Report, config: &Config, renewals: &[Renewal]) {
     let Some(survey) = survey(config, renewals).filter(|survey| survey.is_needed) else { return };
 

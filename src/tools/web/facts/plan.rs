@@ -24,6 +24,12 @@ pub struct Plan {
     /// The names that must not be handed over, for a daemon that may not read what deploy has read.
     #[serde(default)]
     pub forbidden: Vec<String>,
+    /// The operator does without the hand-over.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_waived: bool,
+    /// The first install has found a proxy that cannot hand over. An upgrade does not set it, and so starts no warning.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub has_other_proxy: bool,
     /// The web servers number them from 1.
     pub peers: Vec<Peer>,
     pub sites: Vec<Site>,

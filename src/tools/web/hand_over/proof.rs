@@ -22,6 +22,8 @@ use crate::tools::web::servers::WebServers;
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
 /// A web server gives up on a dead peer after 2 s.
 const SILENCE: Duration = Duration::from_millis(1_900);
+/// So often must a page fail when it is handed over, and work when it is not. An overloaded peer fails either at random.
+const FAILURES_MIN: usize = 3;
 
 #[derive(Default, Serialize)]
 pub struct Proof {
@@ -61,8 +63,8 @@ enum Finding {
     NoLine,
     /// `ways` keeps the peers that have worked before, and do not answer now.
     Line {
-        /// The number of a peer that has answered.
-        open: Option<usize>,
+        /// A peer has answered.
+        is_open: bool,
         lacks_pools: bool,
         ways: Vec<IpAddr>,
         faults: Vec<String>,
@@ -73,6 +75,14 @@ enum Way {
     Open,
     Silent,
     Wrong(&'static str),
+}
+
+/// What the hand-over to one peer does to the home page.
+enum Effect {
+    /// Nothing, or the peer's application is in trouble, which is for the checks to find.
+    None,
+    Changes(String),
+    Fails(String),
 }
 
 impl<'a> Tester<'a> {
@@ -93,7 +103,7 @@ impl<'a> Tester<'a> {
         for name in &site.names {
             let finding = self.test_name(site, name);
             proof.note_links(name, &finding);
-            all_work &= matches!(finding, Finding::Redirects | Finding::Line { open: Some(_), .. });
+            all_work &= matches!(finding, Finding::Redirects | Finding::Line { is_open: true, .. });
 
             match finding {
                 Finding::NoAnswer(why) => {
@@ -111,8 +121,7 @@ impl<'a> Tester<'a> {
                     }
                     proof.faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
                 }
-                Finding::Line { mut faults, open, lacks_pools, .. } => {
-                    faults.extend(open.and_then(|number| self.compare(site, name, number)));
+                Finding::Line { faults, lacks_pools, .. } => {
                     proof.lacks_pools |= lacks_pools;
                     has_line = true;
                     proof.faults.extend(faults.iter().map(|fault| format!("{name}: {fault}")));
@@ -135,6 +144,13 @@ impl<'a> Tester<'a> {
         };
         if proof.protection == Protection::Broken {
             proof.faults.extend(selinux::advice(selinux::FILE_SYSTEM.as_ref()).map(String::from));
+        }
+        if !has_line && self.plan.has_other_proxy && self.web_servers.has_other_proxy() {
+            proof.protection = Protection::Broken;
+            proof.faults = vec![OTHER_PROXY.into()];
+        }
+        if self.plan.is_waived && proof.protection != Protection::On {
+            proof = Proof { app: proof.app, links: proof.links, ..Proof::default() };
         }
         proof.writes = self.test_writes(site);
         proof.about_writes = proof.writes.as_ref().map(|writes| writes.notice(&self.plan.node));
@@ -187,18 +203,27 @@ impl<'a> Tester<'a> {
 
         let flaws = self.web_servers.flaws(self.plan, name, true);
         let mut faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
-        let (mut open, mut ways) = (None, Vec::new());
+        let (mut is_open, mut ways) = (false, Vec::new());
         let was_forbidden =
             flaws.contains(&Flaw::Unreadable) && self.plan.forbidden.iter().any(|one| one == name);
         if was_forbidden || flaws.iter().any(|flaw| flaw.forbids()) {
-            return Finding::Line { open, lacks_pools, ways, faults };
+            return Finding::Line { is_open, lacks_pools, ways, faults };
         }
 
         for (number, peer) in self.plan.peers_of(site) {
             match self.way(site, name, number, peer) {
                 Way::Open => {
-                    open = open.or(Some(number));
-                    ways.push(peer.addr);
+                    let effect = self.compare(site, name, number, peer);
+                    if !matches!(effect, Effect::Fails(_)) {
+                        is_open = true;
+                        ways.push(peer.addr);
+                    }
+                    if let Effect::Changes(what) | Effect::Fails(what) = effect {
+                        let node = &peer.node;
+                        faults.push(format!(
+                            "when it is handed over to {node}, the home page {what}; see web-servers.md"
+                        ));
+                    }
                 }
                 Way::Silent => {
                     ways.extend(Some(peer.addr).filter(|addr| marks::had_way(self.plan, name, *addr)));
@@ -210,7 +235,7 @@ impl<'a> Tester<'a> {
                 Way::Wrong(why) => faults.push(format!("no way to {}: {why}", peer.node)),
             }
         }
-        Finding::Line { open, lacks_pools, ways, faults }
+        Finding::Line { is_open, lacks_pools, ways, faults }
     }
 
     fn way(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> Way {
@@ -233,29 +258,61 @@ impl<'a> Tester<'a> {
         }
     }
 
-    /// Describes what the hand-over to this peer changes in the home page.
-    fn compare(&mut self, site: &Site, name: &str, number: usize) -> Option<String> {
-        let peer = self.plan.peers.get(number - 1).filter(|_| self.plan.has_real_tests)?;
+    fn compare(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> Effect {
         let here = request(site, name, "/", "");
-        let there = HttpTarget { addr: (peer.addr, 443).into(), is_published: false, ..here.clone() };
+        let there = to_peer(peer, here.clone());
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
+        if !self.plan.has_real_tests {
+            return Effect::None;
+        }
 
-        let mut direct = vec![self.home_page(&there)?];
-        let mut handed = vec![self.home_page(&through)?];
+        let mut failure = String::new();
+        for _ in 0..FAILURES_MIN {
+            let Some(direct) = self.home_page(&there) else { return Effect::None };
+            failure = match Page::fetch(&through, TIMEOUT) {
+                Ok(Page { status: 429, .. }) => return Effect::None,
+                Ok(handed @ Page { status: ..500, .. }) => {
+                    let change = self.steady_change(direct, handed, [&there, &through, &here]);
+                    return change.map_or(Effect::None, Effect::Changes);
+                }
+                Ok(Page { status, .. }) => format!("has the status {status} instead of {}", direct.status),
+                Err(why) => format!("does not arrive ({why})"),
+            };
+            if self.may_be_out(site, name, peer) {
+                return Effect::None;
+            }
+        }
+        Effect::Fails(format!("{failure}; {INNER_BLOCK}"))
+    }
+
+    /// Asks for the page again: straight from the peer, through this server, and from this server's application.
+    fn steady_change(
+        &mut self,
+        direct: Page,
+        handed: Page,
+        [there, through, here]: [&HttpTarget; 3],
+    ) -> Option<String> {
+        let (mut direct, mut handed) = (vec![direct], vec![handed]);
         difference(&direct, &handed)?;
 
         // In this order, two workers that take turns do not look like a difference.
-        handed.push(self.home_page(&through)?);
-        direct.push(self.home_page(&there)?);
+        handed.push(self.home_page(through)?);
+        direct.push(self.home_page(there)?);
         difference(&direct, &handed)?;
 
         // A header may name the server.
-        direct.push(self.home_page(&here)?);
-        let fault = difference(&direct, &handed)?;
-        Some(format!("when it is handed over to {}, the home page {fault}; see web-servers.md", peer.node))
+        direct.push(self.home_page(here)?);
+        difference(&direct, &handed)
     }
 
-    /// `None` if the application is in trouble, which is for the checks to find.
+    /// A peer that is out refuses what it is handed. It passes its own visitors on, unless it has no server for them.
+    fn may_be_out(&self, site: &Site, name: &str, peer: &Peer) -> bool {
+        let as_visitor = to_peer(peer, request(site, name, &test_path(0), AS_VISITOR));
+        marks::is_out_without(self.plan, site, peer.addr)
+            || !Page::fetch(&as_visitor, TIMEOUT).is_ok_and(|page| is_from(&page, &peer.node))
+    }
+
+    /// `None` if the application is in trouble.
     fn home_page(&mut self, request: &HttpTarget) -> Option<Page> {
         if self.hanging.contains(&request.addr.ip()) {
             return None;
@@ -266,6 +323,10 @@ impl<'a> Tester<'a> {
         }
         page.ok().filter(|page| page.status < 500 && page.status != 429)
     }
+}
+
+fn to_peer(peer: &Peer, request: HttpTarget) -> HttpTarget {
+    HttpTarget { addr: (peer.addr, 443).into(), is_published: false, ..request }
 }
 
 impl Proof {
@@ -284,4 +345,7 @@ const NO_MARKS: &str = "one of the two web servers cannot read /var/lib/picored-
                         and do what that says. Move any `disable_symlinks on` into the locations";
 const NOT_TRUSTED: &str =
     "it does not let this server name the visitor's address; run `picored install` or scripts/deploy there";
+const OTHER_PROXY: &str = "picored cannot make this site's proxy hand visitors over, or relay certificate renewals. To do \
+                           without both, add \"without\": [\"hand-over\", \"relay\"] to \"safety\", and run `picored install`";
+const INNER_BLOCK: &str = "on both servers, picored's line belongs only in the blocks for ports 80 and 443";
 const NO_LINE: &str = "it lacks picored's line, or one of the two web servers has not been reloaded";

@@ -9,9 +9,10 @@ use std::path::Path;
 use crate::check::redirect;
 use crate::config::{Config, Server};
 use crate::driver::disk::files;
+use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::net::advertise;
 use crate::encoding::json;
-use crate::safety::AppPolicy;
+use crate::safety::{AppPolicy, Waiver};
 use crate::tools::lookup;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
@@ -64,8 +65,11 @@ pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<
         warnings: Vec::new(),
         plan,
     };
-    if !survey.plan.sites.is_empty() {
+    let needs_relay = !config.agent.safety.without.contains(&Waiver::Relay);
+    if !survey.plan.sites.is_empty() && (needs_relay || !survey.plan.is_waived) {
         survey.preparations = web_servers.preparations(&survey);
+    }
+    if !survey.plan.sites.is_empty() && needs_relay {
         survey.warnings = web_servers.warnings(&survey);
     }
     Some(survey)
@@ -76,9 +80,13 @@ fn stored_choice() -> Option<bool> {
 }
 
 fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
+    let stored = Plan::read_in(FOLDER).unwrap_or_default();
+    let is_first_install = !Path::new(CONFIG_DEFAULT).exists();
+    plan.has_other_proxy = web_servers.has_other_proxy()
+        && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
+
     // A container that is down shows nothing, so the last survey of it still holds.
-    let stored = Plan::read_in(FOLDER).unwrap_or_default().filter(|stored| stored.container.is_some());
-    if let Some(stored) = stored.filter(|_| web_servers.is_silent()) {
+    if let Some(stored) = stored.filter(|stored| stored.container.is_some() && web_servers.is_silent()) {
         plan.container = stored.container;
         plan.copied = stored.copied;
         plan.forbidden = stored.forbidden;
@@ -103,6 +111,8 @@ fn plan(config: &Config, own: &Server) -> Plan {
         marks_in_memory: Some(MARKS_IN_MEMORY.into()),
         has_real_tests: true,
         forbidden: Vec::new(),
+        is_waived: config.agent.safety.without.contains(&Waiver::HandOver),
+        has_other_proxy: false,
         peers: Vec::new(),
         sites: Vec::new(),
         container: None,

@@ -99,6 +99,11 @@ impl WebServers {
         self.unknown_proxy().is_some() || self.each().any(is_closed)
     }
 
+    /// Whether HTTPS is served by a program that picored cannot make hand over.
+    pub fn has_other_proxy(&self) -> bool {
+        self.is_secure && !self.is_silent() && self.lacks_hand_over()
+    }
+
     pub fn includes(&self, folder: &str) -> bool {
         self.each().any(|server| server.includes(folder))
     }

@@ -221,7 +221,7 @@ impl WebServer for Server {
     }
 
     fn edits(&self, names: &[&str]) -> Vec<SiteEdit> {
-        let edits = site_edit::all(&self.http, names, &self.instance.name);
+        let edits = site_edit::all(&self.http, names, &self.instance);
         if edits.is_empty() || reload::test(&self.instance, &self.file).is_err() { Vec::new() } else { edits }
     }
 }

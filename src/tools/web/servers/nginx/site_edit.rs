@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::flaws::inherits_error_pages;
-use crate::tools::web::servers::adapter::SiteEdit;
+use crate::tools::web::servers::adapter::{Instance, SiteEdit};
 use crate::tools::web::servers::directives::{Directive, Position};
 
 const LINE: &str = "include /etc/picored-web/nginx.conf;";
@@ -15,8 +15,9 @@ const CONTEXT: usize = 2;
 const HIDES_PAGES: &str = "picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.";
 
 /// Leaves out a file that is not UTF-8, because its positions are unsure.
-pub fn all(http: &Directive, names: &[&str], web_server: &str) -> Vec<SiteEdit> {
-    let blocks = lacking_line(http, names);
+pub fn all(http: &Directive, names: &[&str], instance: &Instance) -> Vec<SiteEdit> {
+    let mut blocks = lacking_line(http, names);
+    blocks.retain(|block| gets_visitors(block, instance));
     let obstacle = blocks.iter().any(|block| inherits_error_pages(http, block)).then_some(HIDES_PAGES);
 
     let mut starts: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
@@ -24,7 +25,7 @@ pub fn all(http: &Directive, names: &[&str], web_server: &str) -> Vec<SiteEdit> 
         starts.entry(file.canonicalize().unwrap_or_default()).or_default().push(*bytes_left);
     }
     let edits = starts.into_iter().filter_map(|(path, bytes_left)| edit(path, bytes_left));
-    edits.map(|edit| SiteEdit { web_server: web_server.into(), obstacle, ..edit }).collect()
+    edits.map(|edit| SiteEdit { web_server: instance.name.clone(), obstacle, ..edit }).collect()
 }
 
 fn lacking_line<'a>(http: &'a Directive, names: &[&str]) -> Vec<&'a Directive> {
@@ -37,6 +38,22 @@ fn lacking_line<'a>(http: &'a Directive, names: &[&str]) -> Vec<&'a Directive> {
     let mut servers = http.children("server");
     servers.retain(|server| has_name(server) && !server.has("/etc/picored-"));
     servers
+}
+
+/// A panel's block for port 443 may pass each request to a second block, which would take a peer's request for a forged one.
+fn gets_visitors(server: &Directive, instance: &Instance) -> bool {
+    let is_entrance = |listen: &&Directive| {
+        let socket = listen.word(1).trim_matches(['"', '\'']);
+        let port = socket.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(80);
+        let is_local = ["127.", "localhost", "[::1]", "unix:"].iter().any(|start| socket.starts_with(start));
+
+        // A tunnel on this machine brings visitors to a local address, and a container may have any port for HTTP.
+        port == 443
+            || Some(port) == instance.port
+            || (!is_local && (port == 80 || instance.place.is_container()))
+    };
+    let listens = server.children("listen");
+    listens.is_empty() || listens.iter().any(is_entrance)
 }
 
 fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
@@ -89,6 +106,9 @@ mod tests {
         let file = "http { # é server {\n\
                     server { # the site\r\n\r\nLINE\tserver_name www.a.test A.test;\r\n}\r\n\
                     server { server_name b.test; }\n\
+                    server { server_name a.test; listen 8080; listen [::]:8080; listen 127.0.0.1:80; listen unix:/s; }\n\
+                    server {INLINE server_name a.test; listen 127.0.0.1:443 ssl; }\n\
+                    server {INLINE server_name a.test; listen 192.0.2.1; }\n\
                     server { server_name a.test; include /etc/picored-acme/nginx.conf; }\n\
                     server {INLINE if ($host = a.test) { return 301; } server_name a.test; }\n}";
         let path = std::env::temp_dir().join(format!("picored-edit-{}", std::process::id()));
@@ -96,7 +116,7 @@ mod tests {
         fs::write(&path, &before).unwrap();
 
         let tree = Directive::read(&mut Reading::new(&Place::Host), &path, Syntax::Nginx);
-        let edits = all(&tree.block[0], &["a.test"], "nginx");
+        let edits = all(&tree.block[0], &["a.test"], &Instance::default());
         fs::remove_file(path).unwrap();
 
         let [edit] = &edits[..] else { panic!("there is one file") };
