@@ -54,6 +54,21 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
 }
 
 #[test]
+fn doctor_blames_no_firewall_for_a_peer_that_answers_with_an_error() {
+    let (web, own) = (Web::start(), free_addr());
+    web.set_up(false);
+    let file = json!({
+        "nodes": { "n1": { "publish": ["192.0.2.1"], "bind": own }, "n2": { "publish": ["127.0.0.1"], "bind": free_addr() } },
+        "apps": { "web": { "checks": [{ "http": web.url() }] } },
+    });
+    let said = text(&Daemon::at("n1", own, file).run(&["doctor"]));
+
+    let line = said.lines().find(|line| line.contains("verify n2")).unwrap_or_default();
+    assert!(line.contains("http 503") && line.contains("run `picored doctor` on n2"), "{said}");
+    assert!(!line.contains("firewall"), "{said}");
+}
+
+#[test]
 fn doctor_proposes_only_a_text_that_the_check_would_find() {
     let whole = Web::with_page("<html>Welcome</html>".into());
     let long = Web::with_page(format!("<html>{}</html>", "x".repeat(70_000)));

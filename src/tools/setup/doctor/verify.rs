@@ -50,6 +50,12 @@ fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>], failed: &mut Vec<S
             Outcome::Wrong(_) | Outcome::Mismatch(..) | Outcome::NoStatus(_) => {
                 return report.ok(&format!("{text}, which counts if the other servers answer so too"));
             }
+            Outcome::ServerError(_) => {
+                let server = probe.server;
+                return report.ok(&format!(
+                    "{text}; the port is open, but {app} fails, so run `picored doctor` on {server}"
+                ));
+            }
             _ => _ = failure.get_or_insert(text),
         }
     }
