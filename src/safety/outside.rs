@@ -255,8 +255,9 @@ impl<'a> Reports<'a> {
         }
     }
 
-    /// The same for the only published server. If that is unreachable the whole site is, so one observer's report is an alarm.
-    pub fn verdict_on_only_server(&self, node: &str) -> Verdict {
+    /// The same where one observer's report is an alarm: in a pair, which has no second observer, and for the only published
+    /// server, without which the whole site is unreachable.
+    pub fn verdict_of_one_observer(&self, node: &str) -> Verdict {
         let mut reports = self.about(node).peekable();
         let all_fail = reports.peek().is_some() && reports.all(|report| report.mark.is_failure());
         match self.verdict(node) {

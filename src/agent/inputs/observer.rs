@@ -151,8 +151,13 @@ impl Agent {
         }
 
         let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
-        let is_only_server = own.policy.has_primary() && app.overall.desires(me) && instance.is_up();
-        let verdict = if is_only_server { reports.verdict_on_only_server(me) } else { reports.verdict(me) };
+        let is_only_server = own.policy.has_primary() && app.overall.desires(me);
+        let is_pair = self.membership.members().filter(|member| member.state.is_running()).count() == 2;
+        let verdict = if (is_only_server || is_pair) && instance.is_up() {
+            reports.verdict_of_one_observer(me)
+        } else {
+            reports.verdict(me)
+        };
         Some((verdict, unreachable_text(me, own, &reports, instance)))
     }
 }

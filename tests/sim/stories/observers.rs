@@ -137,8 +137,55 @@ fn a_firewall_that_bans_one_observer_removes_nobody() {
         world.run_for(mins(30));
         assert_says(&mut world, "n1", "n2 cannot reach");
         assert_no_removal(&world);
-        assert_eq!(mails(&world), [""; 0]);
+        // A pair has no second observer to contradict it.
+        assert_eq!(mails(&world), if nodes == 2 { &["app-unreachable web n1"][..] } else { &[] });
     }
+}
+
+#[test]
+fn in_a_pair_a_closed_port_is_an_alert_and_removes_nobody() {
+    for_seeds(5, |seed| {
+        let mut world = automatic(seed, 2);
+        world.block_apps("n2");
+        world.run_for(mins(3));
+        assert_eq!(mails(&world), ["app-unreachable web n2"]);
+
+        world.heal();
+        world.run_for(mins(2));
+        assert_eq!(mails(&world), ["app-unreachable web n2", "app-reachable web n2"]);
+        assert_no_removal(&world);
+    });
+}
+
+#[test]
+fn in_a_pair_no_other_outage_is_taken_for_a_closed_port() {
+    let outages: [fn(&mut World); 3] = [
+        |world| {
+            world.crash("n2", Down::Machine);
+            world.run_for(mins(5));
+            world.start("n2");
+        },
+        |world| {
+            world.set_health("n2", "web", Health::Down);
+            world.run_for(mins(5));
+            world.set_health("n2", "web", Health::Up);
+        },
+        |world| {
+            world.cut("n1", "n2");
+            world.run_for(mins(5));
+            world.heal();
+        },
+    ];
+    for_seeds(10, |seed| {
+        for outage in outages {
+            let world = unstarted(seed, 2, true)
+                .with(|settings| (settings.outside, settings.witnesses) = (Some(Outside::AUTO), 1));
+            let mut world = at_rest(world);
+            outage(&mut world);
+            world.run_for(mins(10));
+            assert_eq!(mails(&world), [""; 0]);
+        }
+    });
 }
 
 #[test]

@@ -272,15 +272,15 @@ fn a_server_that_is_away_for_long_after_its_turn_loses_its_place() {
 }
 
 #[test]
-fn a_closed_web_port_in_a_pair_is_mailed_only_on_the_only_published_server() {
+fn a_closed_web_port_in_a_pair_is_mailed_whatever_the_servers_role() {
     for_seeds(2, |seed| {
-        for (backup, mails) in [(read_only("n1"), 1), (read_only("n2"), 0), (None, 0)] {
+        for backup in [read_only("n1"), read_only("n2"), None] {
             let mut world = pair(seed, backup);
             world.block_apps("n1");
             world.run_for(mins(3));
             assert_eq!(
                 subjects(&world).iter().filter(|subject| subject.contains("n1 is unreachable")).count(),
-                mails
+                1
             );
         }
     });
