@@ -34,6 +34,8 @@ pub enum Name<'a> {
     Retest(&'a str),
     /// What the name servers keep answering instead of this handler's published set.
     DnsDiffers(&'a str),
+    /// The records of this handler's names that get no failover.
+    Unmanaged(&'a str),
     /// It changes when a dry run fails for another cause.
     RetestHash,
     /// When this app's certificate expires, in seconds since 1970, once that is near.
@@ -133,6 +135,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("m.").map(MaintWhy))
             .chain(subject.strip_prefix("h.").map(Retest))
             .chain(subject.strip_prefix("z.").map(DnsDiffers))
+            .chain(subject.strip_prefix("u.").map(Unmanaged))
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
@@ -171,6 +174,7 @@ impl<'a> Name<'a> {
             Self::MaintEnd => ("t.end", ""),
             Self::Retest(handler) => ("w.h.", handler),
             Self::DnsDiffers(handler) => ("w.z.", handler),
+            Self::Unmanaged(handler) => ("w.u.", handler),
             Self::RetestHash => ("t.dry", ""),
             Self::Certificate(app) => ("w.c.", app),
             Self::FailingName(app) => ("w.n.", app),

@@ -83,6 +83,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Certificate(_)
             | Name::FailingName(_)
             | Name::DnsDiffers(_)
+            | Name::Unmanaged(_)
             | Name::LastFailure(_)
             | Name::Writer(_)
             | Name::Position(_)

@@ -37,6 +37,7 @@ use handler::{Handler, Lifecycle, Work};
 pub use inputs::config::{Config, Mode, Place, Where};
 pub use inputs::event_kind::{EventKind, MemberEvent, Role};
 pub use inputs::occurrence::Occurrence;
+use inputs::occurrence::UNMANAGED;
 use inputs::tag::{self, Availability, Hash, NUMBER_MAX, Tag};
 pub use inputs::world::{AppDecision, Verified, World};
 pub use job::{Job, audit};
@@ -218,15 +219,16 @@ impl Delivery {
 
         for finding in output.lines().filter_map(|line| json::read::<audit::Finding>(line).ok()) {
             let handler = self.handlers.iter_mut().find(|handler| handler.config.name == finding.handler);
-            if let Some(Handler { config, work, .. }) = handler
-                && let [job] = work.jobs_mut()
-                && job.handle_finding(now, &finding)
-            {
-                self.out.report(
-                    config,
-                    Some(&job.app),
-                    ReportKind::Audited { fault: job.audit.fault.clone() },
-                );
+            let Some(Handler { config, work, .. }) = handler else { continue };
+            let [job] = work.jobs_mut() else { continue };
+
+            if job.handle_finding(now, &finding) {
+                let fault = job.audit.fault.clone();
+                self.out.report(config, Some(&job.app), ReportKind::Audited { fault });
+            }
+            if job.audit.handle_unmanaged(&finding) {
+                let records = job.audit.unmanaged.clone();
+                self.out.report(config, Some(&job.app), ReportKind::Unmanaged { records });
             }
         }
     }
@@ -375,6 +377,11 @@ impl Delivery {
         self.jobs().filter_map(|(config, job)| Some((&*config.name, job.audit.fault.as_deref()?)))
     }
 
+    /// The name of each handler whose names have records without failover, and their description.
+    pub fn unmanaged_records(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.jobs().filter_map(|(config, job)| Some((&*config.name, job.audit.unmanaged.as_deref()?)))
+    }
+
     /// The name of the handler that keeps this server's door closed.
     pub fn closed_door(&self) -> Option<&str> {
         let is_closed = |handler: &&Handler| matches!(&handler.work, Work::Fence(fence) if fence.is_closed());
@@ -481,7 +488,11 @@ fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], channels: 
     if !causes.key.is_empty() {
         outages.set_own(EventKind::HandlerFailing, None, &causes.text(), &causes.key);
     } else if is_done {
-        outages.set_own(EventKind::HandlerRecovered, None, "", "");
+        // Unmanaged records can stay for weeks. Their own key leaves a handler's failure news in that time.
+        match jobs.iter().find_map(|(_, job)| job.audit.unmanaged.as_deref()) {
+            Some(records) => outages.set_own(EventKind::HandlerFailing, None, records, UNMANAGED),
+            None => outages.set_own(EventKind::HandlerRecovered, None, "", ""),
+        }
     }
 }
 

@@ -311,6 +311,7 @@ fn mark(run: &mut Run, me: &str, test: TestRequest<'_>) {
             _ if test.event.is_some() => {}
             "PICORED_WHY" if test.sends => *value = TEST_WHY.into(),
             "PICORED_SUBJECTS" => *value = format!("over\t{TEST}\t\t{me}\t{TEST_WHY}").into(),
+            "PICORED_NEXT_STEPS" => *value = "".into(),
             "PICORED_SUMMARY" | "PICORED_TEXT" if !value.is_empty() => {
                 *value = format!("{TEST_WHY}, sent by {me}").into();
             }

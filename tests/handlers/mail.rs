@@ -351,6 +351,19 @@ fn the_subject_is_short_and_the_text_has_the_rest() {
 }
 
 #[test]
+fn the_next_steps_end_the_mail_and_are_not_repeated() {
+    let steps = ("PICORED_NEXT_STEPS", "Run this.\nRun that.");
+    let text = ("PICORED_TEXT", "par1 is down\nnext step: Run this.\nnext step: Run that.");
+    for shell in shells() {
+        for changes in [&[steps][..], &[steps, text, ("PICORED_SUMMARY", "par1 is down")]] {
+            let mail = outage_mail(&shell, changes);
+            assert!(mail.ends_with(" UTC\nnext step:  Run this.\nnext step:  Run that.\n"), "{mail}");
+            assert_eq!(mail.matches("Run this.").count(), 1, "{mail}");
+        }
+    }
+}
+
+#[test]
 fn a_malformed_time_is_left_out() {
     for shell in shells() {
         for bad in NOT_SECONDS {

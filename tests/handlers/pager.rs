@@ -81,6 +81,21 @@ fn a_certificate_has_its_own_incident() {
 }
 
 #[test]
+fn the_next_step_ends_even_a_message_that_is_cut() {
+    with_hook(|hook, shell| {
+        for lines in [1, 500] {
+            let text = "web: par1 is down\n".repeat(lines) + "next step: Run this.";
+            let changes =
+                [("PICORED_SUMMARY", "down"), ("PICORED_TEXT", &text), ("PICORED_NEXT_STEPS", "Run this.")];
+            let body = outage_post(hook, shell, "ntfy", &changes);
+            let message = body["message"].as_str().expect("text");
+            assert!(message.ends_with("in cluster tny\nnext step: Run this."), "{message}");
+            assert!(message.len() < 4_096 && message.matches("Run this.").count() == 1, "{message}");
+        }
+    });
+}
+
+#[test]
 fn a_long_grouped_text_is_cut_with_a_mark() {
     with_hook(|hook, shell| {
         let mut handler = hook.handler(shell, "ok/topic", "ntfy");
@@ -89,7 +104,7 @@ fn a_long_grouped_text_is_cut_with_a_mark() {
         let body = hook.bodies().pop().expect("a post");
         let message = body["message"].as_str().expect("text");
         assert!(
-            message.len() < 4_096 && message.ends_with("[cut]\ntold by: fra1 in cluster tny"),
+            message.len() < 4_096 && message.ends_with("[cut]\nsent by: fra1 in cluster tny"),
             "{message}"
         );
         assert_eq!(body["title"], r"picored: a\b");

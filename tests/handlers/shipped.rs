@@ -119,7 +119,7 @@ fn a_mail_has_one_subject_even_if_a_value_holds_a_line_break() {
         assert!(mail.contains("\nSubject: picored: app-down web nyc1 Bcc: x@y.z\n"), "{mail}");
         let head = mail.split("\n\n").next().expect("a head");
         assert_eq!(head.lines().filter(|line| line.starts_with("Bcc")).count(), 0, "{mail}");
-        assert!(mail.contains("\ntold by:    fr\u{e0}1 ~!id in cluster"), "the text keeps its lines: {mail}");
+        assert!(mail.contains("\nsent by:    fr\u{e0}1 ~!id in cluster"), "the text keeps its lines: {mail}");
 
         handler.env("PICORED_NODE", format!("fr\u{e0}{}", "a".repeat(2000)));
         let mail = text(&handler.output().expect("starts"));
@@ -130,10 +130,11 @@ fn a_mail_has_one_subject_even_if_a_value_holds_a_line_break() {
         handler
             .env("PICORED_EVENT", "witness-failing")
             .env("PICORED_NODE", "nyc1")
-            .env("PICORED_STATE", "down");
+            .env("PICORED_STATE", "down")
+            .env("PICORED_NEXT_STEPS", "Run `picored doctor` on nyc1.");
         let mail = text(&handler.env("PICORED_APP", "").output().expect("starts"));
         assert!(!mail.contains("app:") && !mail.contains("published:"), "{mail}");
-        assert!(mail.contains("\nsee why:    picored status, on nyc1\n"), "{mail}");
+        assert!(mail.contains("\nnext step:  Run `picored doctor` on nyc1.\n"), "{mail}");
 
         let mut handler = shell.handler("mail");
         assert_eq!(code(&handler.arg("-oQ/tmp").output().expect("starts")), 78, "an option is no recipient");

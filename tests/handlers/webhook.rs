@@ -101,7 +101,7 @@ fn each_template_says_what_happened() {
         let json = |got: &Request| serde_json::from_slice::<Value>(&got.body).expect("JSON");
         let title = "picored: app-down web nyc1";
         let message = "node: nyc1 192.0.2.5 2001:db8::5\napp: web down\nup now: fra1 par1\n\
-                       published: 192.0.2.1 2001:db8::1\ntold by: fra1 in cluster tny";
+                       published: 192.0.2.1 2001:db8::1\nsent by: fra1 in cluster tny";
 
         let body = json(&post("ok", "json"));
         for (key, value) in
@@ -207,7 +207,7 @@ fn each_template_says_why_since_when_and_what_is_published() {
         let alarm = "picored: app-down web nyc1: 3/3 failed: connection refused\n\
                      why: 3/3 failed: connection refused\nsince: 2023-11-14 22:13:20 UTC\nso far: 2s\n\
                      published: mail: none; web: fra1 par1\nnode: nyc1 192.0.2.5 2001:db8::5\napp: web down\n\
-                     up now: fra1 par1\naddresses: 192.0.2.1 2001:db8::1\ntold by: fra1 in cluster tny";
+                     up now: fra1 par1\naddresses: 192.0.2.1 2001:db8::1\nsent by: fra1 in cluster tny";
         for template in ["json", "slack", "discord", "ntfy", "teams", "gotify", "pagerduty"] {
             assert_eq!(whole_text(template, &outage_post(hook, shell, template, &[])), alarm, "{template}");
         }

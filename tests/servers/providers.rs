@@ -163,6 +163,66 @@ fn why_and_status_believe_the_name_servers_and_doctor_names_a_cname() {
 }
 
 #[test]
+fn records_and_addresses_without_failover_are_a_warning_until_they_are_managed() {
+    let Some(net) = with_programs(&["ip", "nsenter", "named", "dig", "python3"]) else { return };
+    let server = net.at("n1");
+    let hint = format!("1 . ipv4hint={FRA1}");
+    start_bind(
+        server,
+        &[
+            ("plain", 60, "A", FRA1),
+            ("six", 60, "A", FRA1),
+            ("six", 60, "AAAA", "2001:db8::10"),
+            ("hint", 60, "A", FRA1),
+            ("hint", 60, "HTTPS", &hint),
+            ("proxied", 300, "A", NYC1),
+            ("proxied", 300, "AAAA", "2001:db8::80"),
+        ],
+    );
+    start_digitalocean(server, &[]);
+
+    let manage_only_a = |name: &str, change: fn(&mut Value)| {
+        configure(server, &format!("{name}.example.test"));
+        let mut file: Value = serde_json::from_str(&server.run("cat /etc/picored.json")).expect("JSON");
+        file["handlers"]["dns"]["env"]["DNS_TYPES"] = "A".into();
+        change(&mut file);
+        server.write("/etc/picored.json", &file.to_string());
+        server.run("picored reload || picored run --cron");
+    };
+    let wait_for_status = |code: i32, text: &str| {
+        wait_up_to(PATIENCE, text, || {
+            let status = server.code("picored status");
+            (status.0 == code && status.1.contains(text)).then_some(())
+        });
+    };
+
+    let fault = "AAAA records of six.example.test get no failover (2001:db8::10)";
+    manage_only_a("six", |_| {});
+    wait_for_status(1, fault);
+    for command in ["why", "doctor"] {
+        let said = server.code(&format!("picored {command} | tr -s ' \\n' ' '")).1;
+        assert!(said.contains(fault), "{said}");
+    }
+
+    manage_only_a("proxied", |_| {});
+    wait_for_status(0, "PICORED OK");
+
+    manage_only_a("hint", |_| {});
+    wait_for_status(1, &format!("the HTTPS record of hint.example.test gets no failover ({FRA1})"));
+
+    manage_only_a("plain", |file| file["publish"] = json!([FRA1, "2001:db8::10"]));
+    wait_for_status(1, "DNS_TYPES keeps the servers' AAAA records out of DNS (2001:db8::10)");
+
+    // A second handler has the other type.
+    manage_only_a("six", |file| {
+        file["publish"] = json!([FRA1, "2001:db8::10"]);
+        file["handlers"]["dns6"] = file["handlers"]["dns"].clone();
+        file["handlers"]["dns6"]["env"]["DNS_TYPES"] = "AAAA".into();
+    });
+    wait_for_status(0, "PICORED OK");
+}
+
+#[test]
 fn picored_dns_is_checked_like_a_handler() {
     let Some(net) = with_programs(&["ip", "nsenter"]) else { return };
     let server = net.at("n1");

@@ -60,7 +60,7 @@ pub fn furnished(servers: &str) -> Option<Net> {
     at.run("mkdir -p /var/lib/bind /run/named");
     at.write(
         "/var/lib/bind/example.com",
-        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww A 198.18.0.99\nwww AAAA 2001:db8::10\n",
+        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww A 198.18.0.99\n",
     );
     Some(net)
 }

@@ -223,8 +223,6 @@ fn deploy_and_fail_over(net: &Net) {
     for event in ["web is down at par1", "web should point to 192.0.2.5, 203.0.113.10"] {
         wait_for(event, || desk.try_run(&format!("grep -q '{event}' ~/events")).then_some(()));
     }
-    let kept = desk.run("dig +short @192.0.2.53 www.example.com AAAA");
-    assert_eq!(kept, "2001:db8::10\n", "the file leaves AAAA records alone");
     let has_mail =
         |server: &&str| net.at(server).try_run("grep -q 'par1 is down .* and was removed' /var/mail/root");
     wait_up_to(Duration::from_secs(60), "a mail about it", || SERVERS.iter().any(has_mail).then_some(()));

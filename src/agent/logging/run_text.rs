@@ -45,6 +45,12 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
         ReportKind::Audited { fault: None } => {
             Event::info(now, LogEvent::DnsAgrees, format!("the name servers no longer contradict {name}"))
         }
+        ReportKind::Unmanaged { records: Some(records) } => {
+            Event::warn(now, LogEvent::DnsDiffers, records.to_string())
+        }
+        ReportKind::Unmanaged { records: None } => {
+            Event::info(now, LogEvent::DnsAgrees, format!("{name} manages all addresses of its names again"))
+        }
         ReportKind::TimedOut { after } => {
             let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
             Event::warn(now, LogEvent::HandlerTimeout, text)

@@ -133,7 +133,7 @@ impl Agent {
             _ if was.is_running => Ok("is already running, and will run once more".into()),
             (true, _, Some(runner)) => {
                 let name = &job.config.name;
-                Err(format!("{runner} is the runner; `picored sync {name}` here would run it here"))
+                Err(format!("runs on {runner}; `picored sync {name}` here would run it here"))
             }
             (true, Some(Waiting::FirstRun(wait)), _) => Ok(format!("would run here despite this: {wait}")),
             (true, Some(waiting), _) if !waiting.is_skipped_by_sync() => {
@@ -142,7 +142,7 @@ impl Agent {
             (true, ..) => Ok("would run here".into()),
             (false, Some(waiting), _) => Ok(format!("runs here after a wait: {waiting}")),
             (false, None, _) if job.phase != Phase::Running => Ok("runs here next".into()),
-            (false, None, Some(runner)) => Ok(format!("runs here now, though {runner} was the runner")),
+            (false, None, Some(runner)) => Ok(format!("runs here now, instead of on {runner}")),
             (false, None, None) => Ok("runs here now".into()),
         }
     }

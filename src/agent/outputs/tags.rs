@@ -136,6 +136,7 @@ pub fn own(
         .chain(retests())
         .chain(failing_copies.map(|own| (Name::CopyFailure(own.name()).to_string(), &*own.data_copy.cause)))
         .chain(delivery.failed_audits().map(|(name, fault)| (Name::DnsDiffers(name).to_string(), fault)))
+        .chain(delivery.unmanaged_records().map(|(name, text)| (Name::Unmanaged(name).to_string(), text)))
         .chain(
             apps.iter()
                 .filter_map(|own| Some((Name::FailingName(own.name()).to_string(), own.failing_name()?))),

@@ -19,6 +19,8 @@ use crate::view;
 pub const FAILED_TURN: &str = "turn";
 /// The key of a site's outage in which servers answer, but without the expected text.
 pub const MISSING_TEXT: &str = "text";
+/// The key of `handler-failing` for records that get no failover. No handler can have this name.
+pub const UNMANAGED: &str = "(records)";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurrence {
@@ -133,6 +135,10 @@ impl Occurrence {
 
     pub fn is_missing_text(&self) -> bool {
         self.kind == EventKind::SiteDown && self.key() == MISSING_TEXT
+    }
+
+    pub fn is_about_unmanaged_records(&self) -> bool {
+        self.kind == EventKind::HandlerFailing && self.key() == UNMANAGED
     }
 
     /// Empty for node events.

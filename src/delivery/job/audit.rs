@@ -1,6 +1,7 @@
 //! The Audit rule: after a successful run, the name servers are asked whether visitors get what it has published.
 //!
 //! A child asks them (`tools/workers/audit.rs`). This file decides when, and when their difference is a fault.
+//! The child also looks for *unmanaged* records, which get no failover. They are a fault at once.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -30,6 +31,8 @@ pub struct Audit {
     /// The last question followed no run, so its answer says nothing about the handler.
     is_only_look: bool,
     pub fault: Option<Box<str>>,
+    /// The last description of records that get no failover.
+    pub unmanaged: Option<Box<str>>,
 }
 
 objects! {
@@ -42,6 +45,8 @@ objects! {
         pub published: Vec<IpAddr>,
         /// Of all the app's servers.
         pub known: Vec<IpAddr>,
+        /// Such questions come every few seconds, so they leave out the unmanaged records.
+        pub is_only_look: bool,
     }
 
     /// One line of its output. A handler about whose names no server answers gets none.
@@ -53,6 +58,10 @@ objects! {
         pub is_displaced: bool,
         /// How long this provider may take, if it is known to be slow.
         pub patience_secs: u64,
+        /// The records or addresses that get no failover, and the remedy.
+        pub unmanaged: Option<Box<str>>,
+        /// Otherwise `unmanaged` says nothing.
+        pub has_checked_unmanaged: bool,
     }
 }
 
@@ -67,7 +76,7 @@ impl Audit {
         is_runner: bool,
         looks: bool,
     ) -> Option<Question> {
-        if !is_audited(config) || !(is_runner || self.fault.is_some()) {
+        if !is_audited(config) || !(is_runner || self.fault.is_some() || self.unmanaged.is_some()) {
             *self = Self::default();
             return None;
         }
@@ -89,6 +98,7 @@ impl Audit {
             settings: config.settings_hash(),
             published: published.iter().map(|address| address.addr).collect(),
             known: app.instances.iter().flat_map(|instance| instance.addrs.iter().copied()).collect(),
+            is_only_look: self.is_only_look,
         })
     }
 
@@ -108,6 +118,16 @@ impl Audit {
         let lag = now.since(*self.differs_since.get_or_insert(now));
         let is_overdue = (lag >= LAG_MAX || self.runs >= RUNS_MAX) && lag.as_secs() >= finding.patience_secs;
         is_overdue && self.fault.replace(one_line(difference)).is_none()
+    }
+
+    /// Returns whether the unmanaged records have changed.
+    pub fn handle_unmanaged(&mut self, finding: &Finding) -> bool {
+        let found = finding.unmanaged.as_deref().map(one_line);
+        if !finding.has_checked_unmanaged || found == self.unmanaged {
+            return false;
+        }
+        self.unmanaged = found;
+        true
     }
 }
 

@@ -662,6 +662,7 @@ impl Job {
             running_since: self.state.running_since(),
             settings: Some(self.settings_hash),
             dns_differs: self.audit.fault.clone(),
+            unmanaged: self.audit.unmanaged.clone(),
             repeat: self.calls.as_ref().map(|calls| calls.requested_by_sync.clone()).unwrap_or_default(),
         }
     }
@@ -670,6 +671,7 @@ impl Job {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
         self.replica.record = saved.record;
         self.audit.fault = saved.dns_differs;
+        self.audit.unmanaged = saved.unmanaged;
         if let Some(calls) = &mut self.calls {
             calls.requested_by_sync = saved.repeat;
         }

@@ -59,6 +59,8 @@ pub enum ReportKind {
     Postponed { wait: Duration, last_line: Box<str> },
     /// The name servers keep giving this other answer than the runs have published, or no longer do.
     Audited { fault: Option<Box<str>> },
+    /// These records of the handler's names get no failover, or all do again.
+    Unmanaged { records: Option<Box<str>> },
     /// The run was sent TERM, or has survived KILL. `after` counts from its start.
     TimedOut { after: Duration },
     /// This node leaves the handler to others until then; `None` means until a reload.

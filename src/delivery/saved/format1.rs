@@ -77,7 +77,15 @@ impl Job {
         }
         let running_since = self.record.running_since;
         let repeat = sorted(self.round);
-        SavedJob { app: self.app, record, running_since, settings: self.told_with, repeat, dns_differs: None }
+        SavedJob {
+            app: self.app,
+            record,
+            running_since,
+            settings: self.told_with,
+            repeat,
+            dns_differs: None,
+            unmanaged: None,
+        }
     }
 }
 

@@ -47,6 +47,9 @@ objects! {
         /// The fault that the Audit rule has found.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub dns_differs: Option<Box<str>>,
+        /// The records without failover that it has found.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub unmanaged: Option<Box<str>>,
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -67,7 +70,7 @@ objects! {
 packed! {
     struct Saved { handlers, outages, grouped_outages }
     struct SavedHandler { name, kind, jobs, queue, retest }
-    struct SavedJob { app, record, running_since, settings, repeat, dns_differs }
+    struct SavedJob { app, record, running_since, settings, repeat, dns_differs, unmanaged }
     struct SavedQueue { number, greatest, delivered, running_since, events, runs, words }
 }
 

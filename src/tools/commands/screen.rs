@@ -486,8 +486,8 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
         return;
     }
     let mut table = Table::new(match verbose {
-        true => &["HANDLER", "APP", "MODE", "RUNNER", "PHASE", "LAST RUN HERE"],
-        false => &["HANDLER", "APP", "RUNNER", "PHASE", "LAST SAID"],
+        true => &["HANDLER", "APP", "MODE", "RUNS ON", "PHASE", "LAST RUN HERE"],
+        false => &["HANDLER", "APP", "RUNS ON", "PHASE", "LAST OUTPUT"],
     });
     for handler in &status.handlers {
         let nobody = if handler.place == Where::One { "nobody" } else { "each" };
@@ -506,7 +506,7 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     for handler in &status.handlers {
         let (of, app) = handler.app.as_deref().map_or(("", ""), |app| (" for ", app));
         if verbose && let Some(said) = &handler.said {
-            labelled(out, "  said", &[&handler.name, of, app, ": ", said].concat());
+            labelled(out, "  output", &[&handler.name, of, app, ": ", said].concat());
         }
         if let Some(waits) = &handler.waits {
             labelled(out, "  note", &[&handler.name, of, app, ": ", waits].concat());

@@ -8,10 +8,11 @@ use std::time::Instant;
 use super::client::{Failure, reply_to};
 use super::render;
 use crate::config::Config;
-use crate::control::{Request, Why, WhyApp};
+use crate::control::{Request, Why, WhyAddress, WhyApp};
 use crate::driver::disk::files;
 use crate::driver::os::console::{has_colour, print};
 use crate::tools::lookup::compare::Comparison;
+use crate::tools::lookup::unmanaged::NoAnswer;
 use crate::tools::lookup::{self, Client, Managed};
 
 /// No further name is looked up after this time.
@@ -38,7 +39,10 @@ fn answer(client: &mut Client, began: Instant, name: &Managed<'_>, app: &WhyApp)
         return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
     }
     match compare(client, name, app) {
-        Some(comparison) => comparison.to_string(),
+        Some(comparison) => match client.unmanaged(name, &comparison, &addresses(app, |_| true)) {
+            Ok(Some(unmanaged)) => format!("{comparison}; but {unmanaged}"),
+            Ok(None) | Err(NoAnswer) => comparison.to_string(),
+        },
         None if !client.has_time() => format!("{}: the resolver or the name servers are too slow", name.name),
         None => format!("{}: no name server has answered in time; is outgoing port 53 open?", name.name),
     }
@@ -51,13 +55,9 @@ fn names_of<'a>(config: &'a Config, app: &WhyApp) -> Vec<Managed<'a>> {
 }
 
 fn compare(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> Option<Comparison> {
-    let (mut published, mut known) = (Vec::new(), Vec::new());
-    for row in &app.addresses {
-        let Ok(addr) = row.address.parse::<IpAddr>() else { continue };
-        known.push(addr);
-        if row.shown == Some(true) {
-            published.push(addr);
-        }
-    }
-    client.compare(name, &published, &known)
+    client.compare(name, &addresses(app, |row| row.shown == Some(true)), &addresses(app, |_| true))
+}
+
+fn addresses(app: &WhyApp, counts: fn(&WhyAddress) -> bool) -> Vec<IpAddr> {
+    app.addresses.iter().filter(|row| counts(row)).filter_map(|row| row.address.parse().ok()).collect()
 }

@@ -8,7 +8,7 @@ use super::{Answer, Client, Managed, variable};
 
 pub struct Comparison {
     name: String,
-    answer: Answer,
+    pub(super) answer: Answer,
     /// Those of the types that the handler manages.
     published: Vec<String>,
     /// How many types that are.

@@ -10,6 +10,7 @@ pub mod providers;
 mod resolvers;
 mod spread;
 mod transport;
+pub mod unmanaged;
 mod zones;
 
 use core::cell::LazyCell;

@@ -62,6 +62,11 @@ fn a_site_with_a_redirect_and_a_cname_moves_in_and_each_certificate_is_watched()
         assert!(said.contains(advice), "{advice}");
     }
 
+    assert_eq!(answers(desk, BARE, "AAAA"), ["2001:db8::10"], "the file leaves AAAA records alone");
+    wait_for("the warning about that record", || {
+        par1.code("picored status").1.contains("AAAA records of shop.example.com").then_some(())
+    });
+
     // A renewal drops the bare domain.
     fra1.run(": >/var/log/hosts");
     certify(desk, par1, BARE, WWW);

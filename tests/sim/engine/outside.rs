@@ -34,6 +34,8 @@ pub struct Outside {
     pub records: BTreeMap<String, Vec<IpAddr>>,
     /// What the name servers answer, if they no longer follow the records.
     pub stale_answer: Option<Vec<IpAddr>>,
+    /// What `picored __audit` says about records that get no failover.
+    pub unmanaged: Option<Box<str>>,
     /// How long the provider is known to take.
     pub patience_secs: u64,
     /// The sets of `where: all` handlers, by node, handler and app.

@@ -83,6 +83,10 @@ pub fn handler(world: &World, seed: u64) -> Config {
 /// Puts a message into the mailbox.
 pub fn deliver(world: &mut World, mail: Mail) {
     assert!(mail.told.summary.chars().count() <= 63, "too long for a subject: {}", mail.told.summary);
+    if !mail.told.text.is_empty() && mail.told.subjects.lines().any(|line| line.starts_with("alarm\t")) {
+        let last_line = mail.told.text.lines().last().unwrap_or_default();
+        assert!(last_line.starts_with("next step: "), "an alarm without a next step: {}", mail.told.text);
+    }
     let last = &mut world.outside.last_words;
     if mail.told.event == "node-left" && mail.told.summary.is_empty() {
         last.retain(|(_, _, node), _| *node != mail.told.node);

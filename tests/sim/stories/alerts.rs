@@ -76,6 +76,24 @@ pub fn open_alarms(world: &World) -> Vec<String> {
 }
 
 #[test]
+fn an_alarm_ends_with_the_next_step_and_a_recovery_has_none() {
+    let last_lines = |world: &mut World| {
+        let mails = mails(world, 5).iter();
+        Vec::from_iter(mails.map(|mail| mail.told.text.lines().last().unwrap_or_default().to_owned()))
+    };
+    let mut world = cluster(first_seed(), 3, grouped);
+
+    world.set_health("n2", "web", Health::Down);
+    assert_eq!(last_lines(&mut world), ["next step: Run `picored doctor` on n2, and read its error logs."]);
+    world.set_health("n2", "web", Health::Up);
+    assert_eq!(last_lines(&mut world), ["published: web: n1 n2 n3"]);
+
+    world.crash("n2", Down::Process);
+    let lines = last_lines(&mut world);
+    assert!(matches!(&lines[..], [line] if line.contains("`picored ping n2`")), "{lines:?}");
+}
+
+#[test]
 fn a_server_that_dies_and_returns_makes_two_messages() {
     for_seeds(12, |seed| {
         let (nodes, node) = (2 + seed as usize % 3, format!("n{}", 1 + seed / 3 % 2));

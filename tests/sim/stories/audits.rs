@@ -19,15 +19,22 @@ impl World {
         let mut output = String::new();
 
         for line in questions.lines().filter(|_| !is_cut && !self.nodes[index].no_uplink) {
-            let Question { handler, published, .. } = serde_json::from_str(line).expect("a question");
+            let Question { handler, published, is_only_look, .. } =
+                serde_json::from_str(line).expect("a question");
             let Some(config) = handlers.iter().find(|config| config.name == handler) else { continue };
             let answer =
                 self.outside.stale_answer.as_deref().unwrap_or(self.outside.records(&config.apps[0]));
 
             let difference = (answer != published).then(|| "DNS has other addresses".into());
             let is_displaced = !published.iter().any(|addr| answer.contains(addr));
-            let finding =
-                Finding { handler, difference, is_displaced, patience_secs: self.outside.patience_secs };
+            let finding = Finding {
+                handler,
+                difference,
+                is_displaced,
+                patience_secs: self.outside.patience_secs,
+                unmanaged: self.outside.unmanaged.clone().filter(|_| !is_only_look),
+                has_checked_unmanaged: !is_only_look,
+            };
             output += &(serde_json::to_string(&finding).expect("JSON") + "\n");
         }
         // It draws no random number, so that the replays of old failures keep their course.
@@ -77,6 +84,66 @@ fn name_servers_that_keep_a_dead_address_are_one_alarm_after_the_providers_time(
                 (0, vec!["handler-failing", "handler-recovered"])
             );
         }
+    });
+}
+
+const UNMANAGED: &str = "AAAA records of www.example.com get no failover";
+
+fn with_unmanaged_records(seed: u64, nodes: usize) -> World {
+    let mut world = cluster(seed, nodes);
+    world.outside.unmanaged = Some(UNMANAGED.into());
+    world.run_for(mins(12));
+    world
+}
+
+#[test]
+fn records_that_are_added_later_and_get_no_failover_are_one_alarm_until_they_go() {
+    for_seeds(4, |seed| {
+        let mut world = with_unmanaged_records(seed, 3);
+        let finder = runner(&world);
+        world.crash(&finder, Down::Process);
+        world.start(&finder);
+        world.run_for(mins(30));
+
+        assert_eq!(alarms(&world), ["handler-failing"]);
+        let text = &world.outside.mails[0].told.text;
+        assert!(text.contains(UNMANAGED) && text.ends_with("run `picored sync`."), "{text}");
+        for index in 0..3 {
+            let status = world.ask(index, r#"{"cmd":"status"}"#);
+            assert_eq!((&status["code"], &status["problems"]), (&1.into(), &[UNMANAGED].into()));
+        }
+
+        world.outside.unmanaged = None;
+        world.run_for(mins(12));
+        assert_eq!(alarms(&world), ["handler-failing", "handler-recovered"]);
+        assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["code"], 0);
+    });
+}
+
+#[test]
+fn the_alert_about_a_dead_server_names_such_records_even_if_it_has_found_them() {
+    for_seeds(4, |seed| {
+        for name in ["n1", "n2"] {
+            let mut world = with_unmanaged_records(seed, 2);
+            world.crash(name, Down::Machine);
+            world.run_for(mins(5));
+
+            let mut mails = world.outside.mails.iter().map(|mail| &mail.told);
+            let told = mails.find(|told| told.text.contains("was removed")).expect("an alert");
+            assert!(told.text.contains(UNMANAGED), "{}", told.text);
+            assert!(told.summary.ends_with("; check DNS"), "{}", told.summary);
+        }
+    });
+}
+
+#[test]
+fn such_records_hide_no_other_fault_of_the_handler() {
+    for_seeds(4, |seed| {
+        let mut world = with_unmanaged_records(seed, 3);
+        world.outside.stale_answer = Some(world.outside.records("web").to_vec());
+        world.set_health("n2", "web", Health::Down);
+        world.run_for(mins(10));
+        assert!(world.outside.mails.iter().any(|mail| mail.told.text.contains("failover does not work")));
     });
 }
 

@@ -481,7 +481,7 @@ fn of_handler(f: &mut fmt::Formatter<'_>, handler: &control::Handler, fault: Han
             ": for {}, {} has published different addresses than this node would; compare the configuration and \
              `picored why` on both",
             duration(age),
-            handler.runner.as_deref().unwrap_or("the runner")
+            handler.runner.as_deref().unwrap_or("another server")
         ),
     }
 }

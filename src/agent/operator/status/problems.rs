@@ -60,6 +60,7 @@ impl<'a> View<'a> {
         let setups = setup::Difference::among_running(self.membership.members(), &self.rules.config.retired);
         problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
         self.unknown_names(&mut problems);
+        self.of_unmanaged_records(&mut problems);
         self.of_sites(&mut problems);
         if problems.is_empty() {
             self.of_hand_over(&mut problems);
@@ -132,6 +133,19 @@ impl<'a> View<'a> {
                 if !listed.contains(&handler) {
                     listed.push(handler);
                     problems.push(Problem::DnsDiffers { handler, fault: to_text(fault) });
+                }
+            }
+        }
+    }
+
+    /// Several nodes may have found the same records.
+    fn of_unmanaged_records(&'a self, problems: &mut Vec<Problem<'a>>) {
+        let mut listed = Vec::new();
+        for member in self.membership.members().filter(|member| member.state.is_running()) {
+            for (handler, records) in member.tags().each(Name::Unmanaged) {
+                if !listed.contains(&handler) {
+                    listed.push(handler);
+                    problems.push(Problem::Logged(to_text(records)));
                 }
             }
         }

@@ -137,7 +137,7 @@ impl View<'_> {
             let hold = instance.and_then(|instance| hold(app, instance));
             remarks += &match hold {
                 Some(reason) if publish == Some(true) => {
-                    format!("; held out by the runner, because {reason}")
+                    format!("; not published yet, because {reason}")
                 }
                 _ => format!("; not yet applied by {}", late.join(", ")),
             };

@@ -10,13 +10,11 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::server_status::copy_age;
 use crate::delivery::inputs::world::AppDecision;
+use crate::tags::{Name, to_text};
 use crate::text::{alike, duration, rfc3339, visible};
 
 const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a fault, so picored keeps every server that still answers.";
-const MISSING_TEXT_ADVICE: &str = "Look at the page. If it is fine, correct the check on all servers. Until a server has \
-    the text again, picored only checks the status code.";
-const FAILED_TURN_ADVICE: &str =
-    "Fix the cause and repeat the command, or run `picored maint off` on that server.";
+const MISSING_TEXT_ADVICE: &str = "Until a server has the text again, picored only checks the status code.";
 
 impl Message<'_> {
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
@@ -37,10 +35,8 @@ impl Message<'_> {
         if shown.iter().any(|item| item.is_firing() && item.event.is_missing_text()) {
             lines.push(MISSING_TEXT_ADVICE.into());
         }
-        if shown.iter().any(|item| item.is_firing() && item.event.is_failed_turn()) {
-            lines.push(FAILED_TURN_ADVICE.into());
-        }
 
+        lines.extend(self.unmanaged_records().map(|records| format!("DNS: {}", visible(&records))));
         lines.extend(self.way_out(shown));
         lines.extend(self.copy_ages(shown));
 
@@ -50,6 +46,22 @@ impl Message<'_> {
             lines.push(format!("published: {}", visible(&published)));
         }
         lines
+    }
+
+    /// Records that may still lead to a server whose failure the message reports. That server may have found them.
+    pub(super) fn unmanaged_records(&self) -> Option<String> {
+        for item in self.latest.iter().filter(|item| item.is_firing()) {
+            let servers = self.publication.servers(self.config, &item.event);
+            let members = self.world.members.iter();
+            for member in members.filter(|member| member.state.is_running() || member.name == item.event.node)
+            {
+                let mut jobs = servers.iter().flat_map(|server| self.publication.jobs_of(&server.app.name));
+                if let Some(text) = jobs.find_map(|(job, _)| member.tags().get(Name::Unmanaged(&job.name))) {
+                    return Some(to_text(text));
+                }
+            }
+        }
+        None
     }
 
     /// How old the data is that the standbys show in place of their primaries.
@@ -112,7 +124,7 @@ impl Message<'_> {
             if said.ok && is_about_other_servers(said.words(), site, shown) {
                 continue;
             }
-            let verb = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
+            let verb = if said.ok { "reported".into() } else { format!("failed on {}", said.node) };
 
             let key = format!("{} {}", said.ok, self.pattern(app, said.words()));
             self.add_line(groups, &key, app, &format!("{} for {app} {verb}: {}", handler.name, said.words()));

@@ -1,7 +1,9 @@
 //! The variables that only `event` handlers get. With `group`, they include a finished message: a summary for the
-//! subject line, and a text. The text has the headlines about `sites`, the `sentences` about servers, and the `details`.
+//! subject line, and a text. The text has the headlines about `sites`, the `sentences` about servers, the `details`,
+//! and the `next_steps`.
 
 mod details;
+mod next_steps;
 mod sentences;
 mod sites;
 
@@ -113,6 +115,7 @@ impl<'a> Message<'a> {
             ("PICORED_OVER", flag(*is_over)),
             ("PICORED_PUBLISHED", self.published_by_app()),
             ("PICORED_SUBJECTS", self.incidents()),
+            ("PICORED_NEXT_STEPS", self.next_steps().join("\n")),
             ("PICORED_SUMMARY", if is_grouped { self.subject() } else { String::new() }),
             ("PICORED_TEXT", if is_grouped { self.text() } else { String::new() }),
         ];
@@ -225,6 +228,7 @@ impl<'a> Message<'a> {
         match servers.find_map(|server| server.stand_in()) {
             Some(standby) if standby.is_read_only => "; standby serves, read-only",
             Some(_) => "; standby serves",
+            None if self.unmanaged_records().is_some() => "; check DNS",
             None if self.leaves_one_server() => "; 1 server left",
             None => "",
         }
@@ -245,6 +249,7 @@ impl<'a> Message<'a> {
         let mut lines = self.opening(&self.headlines(), &shown, Detail::All);
         lines.push(String::new());
         lines.extend(self.details(&shown));
+        lines.extend(self.next_steps().iter().map(|step| format!("next step: {step}")));
         lines.join("\n")
     }
 

@@ -7,7 +7,7 @@ use super::aliases;
 use super::report::{FAILURES_MAX, Report, Test};
 use crate::check::attempt::Exit;
 use crate::config::Config;
-use crate::control::{Members, Request, Status};
+use crate::control::{Member, Members, Request, Status};
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{self, Mode, retry_after, test_run};
 use crate::driver::blocking;
@@ -70,11 +70,14 @@ pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
     members.retain(|member| member.state.known().is_some_and(State::is_running));
 
     for handler in &config.agent.handlers {
-        let tag = Name::DnsDiffers(&handler.name).to_string();
-        let Some(fault) = members.iter().find_map(|member| member.tags.get(&tag)) else { continue };
-        let text = format!("its runs succeed, but {}", to_text(fault));
-
         report.begin(Test::Handler, &handler.name);
+        // The set-up has its own notes about the records.
+        if let Some(records) = announced(&members, Name::Unmanaged(&handler.name)).filter(|_| !is_staged) {
+            report.note(&records);
+        }
+
+        let Some(fault) = announced(&members, Name::DnsDiffers(&handler.name)) else { continue };
+        let text = format!("its runs succeed, but {fault}");
         if is_staged {
             // The new file may be the repair.
             report.note(&text);
@@ -85,6 +88,12 @@ pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
             );
         }
     }
+}
+
+/// The text in this tag of the first member that has it.
+fn announced(members: &[Member], tag: Name<'_>) -> Option<String> {
+    let tag = tag.to_string();
+    members.iter().find_map(|member| member.tags.get(&tag)).map(|value| to_text(value))
 }
 
 pub fn limits(report: &mut Report, config: &Config) {

@@ -1,0 +1,121 @@
+//! Finds what a name's failover leaves out: records that no handler updates, and addresses that none publishes.
+//!
+//! The set-up notes more (`others.rs`). This file has what is a fault on any day, for the Audit rule and `why`.
+
+use core::fmt;
+use core::net::IpAddr;
+
+use super::compare::Comparison;
+use super::message::{A, AAAA, Data, HTTPS};
+use super::{Client, Managed, managed};
+use crate::collections::sorted_set;
+
+pub enum Unmanaged {
+    /// The name has records of the type that `DNS_TYPES` leaves out.
+    Records { name: String, addrs: Vec<IpAddr> },
+    /// The name's HTTPS record has addresses of the servers.
+    Hints { name: String, addrs: Vec<IpAddr> },
+    /// The servers have addresses of the type that `DNS_TYPES` leaves out.
+    Addresses(Vec<IpAddr>),
+}
+
+/// No name server has answered with authority, or the time is up.
+pub struct NoAnswer;
+
+impl Client {
+    /// Asks the servers that have answered for `comparison`. `known` has the addresses of all the app's servers.
+    pub fn unmanaged(
+        &mut self,
+        name: &Managed<'_>,
+        comparison: &Comparison,
+        known: &[IpAddr],
+    ) -> Result<Option<Unmanaged>, NoAnswer> {
+        // A proxy has addresses of both types, whatever its origins have.
+        if comparison.is_proxied {
+            return Ok(None);
+        }
+        let owner = comparison.answer.alias.as_ref().unwrap_or(&name.name);
+        let mut updaters = managed(name.config);
+        updaters.retain(|other| other.name == name.name || other.name == *owner);
+
+        for kind in [A, AAAA] {
+            if updaters.iter().any(|updater| updater.kinds().has(kind)) {
+                continue;
+            }
+            let addrs = self.addresses_in(comparison, owner, kind).ok_or(NoAnswer)?;
+            if !addrs.is_empty() {
+                return Ok(Some(Unmanaged::Records { name: owner.clone(), addrs }));
+            }
+        }
+
+        let mut hints = match self.addresses_in(comparison, owner, HTTPS) {
+            Some(hints) => hints,
+            // Old name servers refuse this type.
+            None if self.has_time() => Vec::new(),
+            None => return Err(NoAnswer),
+        };
+        hints.retain(|addr| known.contains(addr));
+        if !hints.is_empty() {
+            return Ok(Some(Unmanaged::Hints { name: owner.clone(), addrs: hints }));
+        }
+
+        let left_out = sorted_set(known.iter().copied().filter(|&addr| !is_written(name, addr)).collect());
+        Ok(if left_out.is_empty() { None } else { Some(Unmanaged::Addresses(left_out)) })
+    }
+
+    /// The addresses in the records of this type, at any of the servers. `None` if none answers with authority.
+    fn addresses_in(&mut self, comparison: &Comparison, name: &str, kind: u16) -> Option<Vec<IpAddr>> {
+        let mut replies = self.ask(&comparison.answer.asked, name, kind);
+        replies.retain(|(_, reply)| reply.is_authoritative);
+        if replies.is_empty() {
+            return None;
+        }
+
+        let mut addrs = Vec::new();
+        for record in replies.into_iter().flat_map(|(_, reply)| reply.records) {
+            match record.data {
+                Data::Address(addr) => addrs.push(addr),
+                Data::Hints(hints) => addrs.extend(hints),
+                _ => {}
+            }
+        }
+        Some(sorted_set(addrs))
+    }
+}
+
+/// Whether any handler of the name's app takes addresses of this type. One that writes no DNS records takes both.
+fn is_written(name: &Managed<'_>, addr: IpAddr) -> bool {
+    name.config.agent.handlers.iter().any(|handler| {
+        let has_app = name.handler.apps.iter().any(|app| handler.has_app(app));
+        handler.mode.publishes() && has_app && Managed { handler, ..name.clone() }.has_type_of(addr)
+    })
+}
+
+/// It fits into a tag. The fault comes first, because alerts cut the text.
+impl fmt::Display for Unmanaged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Records { addrs, .. } | Self::Hints { addrs, .. } | Self::Addresses(addrs)) = self;
+        let kind = if addrs[0].is_ipv4() { "A" } else { "AAAA" };
+        let listed = match addrs.len() {
+            1 => addrs[0].to_string(),
+            count => format!("{} and {} more", addrs[0], count - 1),
+        };
+
+        match self {
+            Self::Records { name, .. } => write!(
+                f,
+                "{kind} records of {name} get no failover ({listed}); delete them, or list the addresses in \
+                 \"nodes\" and remove DNS_TYPES"
+            ),
+            Self::Hints { name, .. } => write!(
+                f,
+                "the HTTPS record of {name} gets no failover ({listed}); remove its ipv4hint and ipv6hint"
+            ),
+            Self::Addresses(_) => write!(
+                f,
+                "DNS_TYPES keeps the servers' {kind} records out of DNS ({listed}); remove DNS_TYPES, or take the \
+                 addresses out of \"publish\""
+            ),
+        }
+    }
+}
