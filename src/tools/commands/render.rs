@@ -48,7 +48,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
         labelled(out, "  primary", primary);
     }
     if let Some(holds) = app.holds {
-        labelled(out, "  holds", if holds { "yes, on this server" } else { "not on this server" });
+        labelled(out, "  active", if holds { "yes, on this server" } else { "not on this server" });
     }
     for job in &app.jobs {
         why_job(out, job);
@@ -56,11 +56,11 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
 }
 
 fn why_job(out: &mut String, job: &WhyJob) {
-    let (of, runner) = job.runner.as_deref().map_or(("", ""), |runner| (", runner ", runner));
+    let (of, runner) = job.runner.as_deref().map_or(("", ""), |runner| (", runs on ", runner));
     let (colon, waits) = job.waits.as_deref().map_or(("", ""), |waits| (": ", waits));
     let text = [&job.handler, of, runner, ", ", phase_text(&job.phase), colon, waits];
     labelled(out, "  handler", &text.concat());
-    optional(out, "  said", job.said.as_ref());
+    optional(out, "  output", job.said.as_ref());
 }
 
 fn yes_or_no(table: &mut Table, value: Option<bool>) {
@@ -188,7 +188,7 @@ mod tests {
             "safety    this node may make changes",
             "\nweb\n  site    degraded\n",
             "\n  safety",
-            "handler   dns, runner fra1, debouncing",
+            "handler   dns, runs on fra1, debouncing",
             "www: removed A 192.0.2.1",
         ] {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
@@ -208,12 +208,12 @@ mod tests {
             app: "web".into(),
             publish: Some(vec!["192.0.2.1".into(), "192.0.2.2".into()]),
             add: vec!["192.0.2.2".into()],
-            text: "par1 is the runner: say `picored sync dns` there".into(),
+            text: "par1 runs it; say `picored sync dns` there".into(),
             ..SyncJob::default()
         };
         let text = synced(&Synced { dry_run: true, jobs: vec![job.clone(), job] }, &[], false);
         fits(&text);
-        let one = "dns for web: par1 is the runner: say `picored sync dns` there\n  wanted  192.0.2.1 192.0.2.2\n  \
+        let one = "dns for web: par1 runs it; say `picored sync dns` there\n  wanted  192.0.2.1 192.0.2.2\n  \
                    add     192.0.2.2\n  remove  nothing\n";
         assert_eq!(text, format!("{one}{one}"));
     }
