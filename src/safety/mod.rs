@@ -70,6 +70,7 @@ names! {
         HandOver = "hand-over",
         Relay = "relay",
         SameSetup = "same-setup",
+        AllRecords = "all-records",
     }
 }
 

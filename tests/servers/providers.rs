@@ -213,6 +213,11 @@ fn records_and_addresses_without_failover_are_a_warning_until_they_are_managed()
     manage_only_a("plain", |file| file["publish"] = json!([FRA1, "2001:db8::10"]));
     wait_for_status(1, "DNS_TYPES keeps the servers' AAAA records out of DNS (2001:db8::10)");
 
+    manage_only_a("six", |file| file["safety"]["without"] = json!(["all-records"]));
+    wait_for_status(0, "PICORED OK");
+    manage_only_a("six", |_| {});
+    wait_for_status(1, fault);
+
     // A second handler has the other type.
     manage_only_a("six", |file| {
         file["publish"] = json!([FRA1, "2001:db8::10"]);

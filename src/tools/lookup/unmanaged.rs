@@ -9,6 +9,7 @@ use super::compare::Comparison;
 use super::message::{A, AAAA, Data, HTTPS};
 use super::{Client, Managed, managed};
 use crate::collections::sorted_set;
+use crate::safety::Waiver;
 
 pub enum Unmanaged {
     /// The name has records of the type that `DNS_TYPES` leaves out.
@@ -31,7 +32,7 @@ impl Client {
         known: &[IpAddr],
     ) -> Result<Option<Unmanaged>, NoAnswer> {
         // A proxy has addresses of both types, whatever its origins have.
-        if comparison.is_proxied {
+        if comparison.is_proxied || name.config.agent.safety.without.contains(&Waiver::AllRecords) {
             return Ok(None);
         }
         let owner = comparison.answer.alias.as_ref().unwrap_or(&name.name);
