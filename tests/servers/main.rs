@@ -6,6 +6,7 @@
 mod support;
 
 mod addresses;
+mod advice;
 mod arm;
 mod bare;
 mod certificates;

@@ -145,6 +145,16 @@ mod tests {
     }
 
     #[test]
+    fn a_peer_gets_the_sites_own_answer_only_while_its_webroot_is_unknown() {
+        let mut request = request();
+        for is_unread in [false, true] {
+            request.sites.as_mut().unwrap().challenges.is_unread = is_unread;
+            let files = with_learned(&request.renewals, request.sites.as_ref(), None);
+            assert_eq!(files[NGINX].contains("return 404 \"no such token\""), !is_unread);
+        }
+    }
+
+    #[test]
     fn a_server_alone_gets_the_relay_unless_that_would_hide_a_rule_of_its_site() {
         let mut request = request();
         for has_rules in [false, true] {

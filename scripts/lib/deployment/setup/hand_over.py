@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass, fields
+from textwrap import indent
 from typing import Any
 
 from .. import say, unique, wait_for_none
@@ -72,10 +73,10 @@ def report(results: dict[str, list[Proof]], surveys: dict[str, Any]) -> None:
 
     lacking = [name for name, sites in results.items() if any(site.lacks_line for site in sites)]
     if lines := unique([line for name in lacking for line in surveys[name]["lines"]]):
-        say(f"\nTo lose no request when an application fails, add one line on {', '.join(lacking)}.")
+        say(f"\nTo lose no request when an application fails, add picored's line on {', '.join(lacking)}.")
         say("Then reload the web server, and deploy again.")
         for line in lines:
-            say(f"  {line}")
+            say(indent(line, "  "))
 
 
 def test(server: Server, plan: Any) -> list[Proof]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 from dataclasses import dataclass, replace
+from textwrap import indent
 from typing import Any
 
 from .. import Failure, Options, confirm, say, unique, wait_for_none
@@ -175,7 +176,7 @@ class Relay:
             lines = unique([line for survey in self.sites.values() for line in survey["lines"]])
             steps.append(
                 f"On {', '.join(lacking)}, add picored's line to the web server, and reload it:"
-                + "".join(f"\n       {line}" for line in lines or self.includes())
+                + "".join("\n" + indent(line, " " * 7) for line in lines or self.includes())
             )
         steps += self.failures + unique(
             [f"{one['server']}: {one['text']}" for one in faults if not one["lacks_include"]]

@@ -62,8 +62,12 @@ pub fn test(report: &mut Report, path: &Path, config: &Config) {
     let Some(survey) = survey(config, &|_| None) else { return };
     survey.warnings.iter().chain(&survey.preparations).for_each(|line| report.note(line));
     if !lacking.is_empty() {
-        for line in &survey.lines {
-            report.note(&format!("off for {}; add this line and reload {line}", alike::few(&lacking)));
+        for advice in &survey.lines {
+            report.note(&format!(
+                "off for {}; add picored's line, and reload the web server:",
+                alike::few(&lacking)
+            ));
+            advice.lines().for_each(|line| report.note(line));
         }
     }
 }

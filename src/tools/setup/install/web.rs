@@ -30,6 +30,8 @@ use crate::tools::web::servers::WebServers;
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
 const FAULTS_SHOWN_MAX: usize = 6;
+const FLAWS_HEADING: &str =
+    "not every visitor of a failed application would be handed over. See hand-over.md.";
 
 pub struct WebUpdate {
     sites: Option<Survey>,
@@ -168,10 +170,9 @@ impl WebUpdate {
         if faults.is_empty() && !in_use.is_empty() {
             say("The hand-over works: a test request was served by another server.");
         } else if !is_awaited {
-            warn(
-                "not every visitor of a failed application would be handed over. See hand-over.md.",
-                &faults,
-            );
+            warn(FLAWS_HEADING, &faults);
+        } else if !plan.is_waived {
+            warn(FLAWS_HEADING, &self.flaws(plan));
         }
 
         for notice in BTreeSet::from_iter(proofs.iter().filter_map(|proof| proof.about_writes.as_ref())) {
@@ -185,9 +186,9 @@ impl WebUpdate {
         }
         if lacks_line {
             say(
-                "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add one line:",
+                "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add picored's line:",
             );
-            say(&format!("  {}", lines.join("\n  ")));
+            say(&lines.join("\n"));
             for edit in self.web_servers().edits(plan) {
                 say(&format!("\n{}", edit.diff.trim_end()));
             }
@@ -195,6 +196,16 @@ impl WebUpdate {
         } else if self.renews() && !is_awaited {
             report_relay();
         }
+    }
+
+    /// The faults that this server's own configuration shows, without another server.
+    fn flaws(&self, plan: &Plan) -> Vec<String> {
+        let (web_servers, mut faults) = (self.web_servers(), Vec::new());
+        for name in plan.sites.iter().flat_map(|site| &site.names) {
+            let flaws = web_servers.flaws(plan, name, false);
+            faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
+        }
+        faults
     }
 }
 

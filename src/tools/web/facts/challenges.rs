@@ -12,6 +12,9 @@ pub struct Challenges {
     pub folders: Vec<String>,
     /// It also answers in another way, such as by a proxy or a fixed text.
     pub has_rules: bool,
+    /// Its container has yet to start, so nothing is known.
+    #[serde(default)]
+    pub is_unread: bool,
 }
 
 /// A path as a configuration has it, without quotes and the last slash.

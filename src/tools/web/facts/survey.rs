@@ -23,7 +23,7 @@ pub struct Survey {
     /// Where the web server reaches itself over IPv4.
     pub local: IpAddr,
     pub trust: Trust,
-    /// How each web server includes picored's file.
+    /// How each web server includes picored's file, with all other changes that go with that. Each may have several lines.
     pub lines: Vec<String>,
     #[serde(default)]
     pub challenges: Challenges,
@@ -31,7 +31,8 @@ pub struct Survey {
     pub pools_file: Option<PathBuf>,
     /// What [`CHOICE_FILE`] says.
     pub wants_hand_over: Option<bool>,
-    /// What the operator must still change in the way that the web server is started, as lines of text.
+    /// What the operator must still change in the way that the web server is started, or in a configuration that has
+    /// the line already, as lines of text.
     #[serde(default)]
     pub preparations: Vec<String>,
     /// Why renewals would fail once DNS has several servers, each with its remedy.

@@ -59,12 +59,13 @@ pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<
             .map_or_else(|| web_servers.challenges(), |own| own.challenges.clone()),
         pools_file: web_servers.pools_file(),
         trust: Trust::new(&ca_files, plan.container.is_some()),
-        lines: web_servers.lines().iter().map(|line| line.advice.into()).collect(),
+        lines: Vec::new(),
         wants_hand_over: stored_choice().or_else(|| choose(caveat?)),
         preparations: Vec::new(),
         warnings: Vec::new(),
         plan,
     };
+    survey.lines = web_servers.line_advice(&survey);
     let needs_relay = !config.agent.safety.without.contains(&Waiver::Relay);
     if !survey.plan.sites.is_empty() && (needs_relay || !survey.plan.is_waived) {
         survey.preparations = web_servers.preparations(&survey);
@@ -93,7 +94,8 @@ fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
         return;
     }
 
-    let awaited = web_servers.is_absent().then(|| Container { port: 443, challenges: Challenges::default() });
+    let challenges = Challenges { is_unread: true, ..Challenges::default() };
+    let awaited = web_servers.is_absent().then_some(Container { port: 443, challenges });
     plan.container = web_servers.container().or(awaited);
     plan.copied = web_servers.copied();
 

@@ -35,6 +35,7 @@ pub struct Relay {
 impl Relay {
     pub fn new(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> Self {
         let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
+        let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
         let addrs = distinct(&own.peers);
         let hosts = Vec::from_iter(addrs.iter().copied().map(in_url));
         let peers = hosts.iter().zip(1..);
@@ -47,6 +48,8 @@ impl Relay {
             "hosts": hosts.join(" "),
             // For `certbot --nginx`, the relay has a location that hides the site's own.
             "certbot": only_if(learned.has_certbot && !has_rules),
+            "known_folders": only_if(!is_unread),
+            "unknown_folders": only_if(is_unread),
             "folders": rows("folder", folders(own, sites, learned)),
             "names": rows("name", BTreeSet::from_iter(names)),
             "longest_name": "picored.".repeat(30) + "relay.invalid",

@@ -1,7 +1,9 @@
 //! The one interface to a web server. An [`Adapter`] finds and reads it, and renders its files. The [`WebServer`] that
 //! it has read tells what no request can show, and tests and reloads itself.
 
+use core::net::IpAddr;
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -59,6 +61,11 @@ pub trait WebServer {
 
     /// The possible flaws, each with whether it is there. It is empty if no part that serves the name has picored's line.
     fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)>;
+
+    /// What the operator must change in its files, other than what [`Line::advice`] and [`Self::flaws`] say.
+    fn changes(&self, _survey: &Survey) -> Changes {
+        Changes::default()
+    }
 
     /// Tests the new files, and puts them into effect. After an error, it runs with the old ones.
     fn reload(&self) -> Result<Reloaded, String>;
@@ -162,6 +169,15 @@ pub struct Line {
     pub relay_alone: &'static str,
 }
 
+/// What the operator's own files still need.
+#[derive(Default)]
+pub struct Changes {
+    /// The exact lines. They include picored's line wherever that is missing.
+    pub diff: Vec<String>,
+    /// What can only be described. A note may come several times.
+    pub notes: Vec<String>,
+}
+
 pub enum Reloaded {
     Done,
     /// picored has no safe way to do it. The new files stay.
@@ -178,6 +194,13 @@ pub struct SiteEdit {
     pub diff: String,
     /// Why the line must not be added yet.
     pub obstacle: Option<&'static str>,
+}
+
+impl Changes {
+    pub fn text(self) -> Vec<String> {
+        let notes = BTreeSet::from_iter(self.notes).into_iter().map(|note| format!("Note: {note}."));
+        self.diff.into_iter().chain(notes).collect()
+    }
 }
 
 impl Instance {
@@ -229,6 +252,22 @@ pub fn version_in(text: &str) -> Vec<u32> {
         .filter_map(|number| number.parse().ok())
         .take(3)
         .collect()
+}
+
+/// The addresses that none of the networks has, in order. A network is an address, with or without a prefix length.
+pub fn outside_of(networks: &[String], addrs: &[IpAddr]) -> Vec<String> {
+    let outside = addrs.iter().filter(|addr| !networks.iter().any(|network| contains(network, **addr)));
+    BTreeSet::from_iter(outside).iter().map(ToString::to_string).collect()
+}
+
+fn contains(network: &str, addr: IpAddr) -> bool {
+    let bits = |addr: IpAddr| match addr {
+        IpAddr::V4(addr) => u128::from(addr.to_bits()) << 96,
+        IpAddr::V6(addr) => addr.to_bits(),
+    };
+    let (start, length) = network.trim().split_once('/').unwrap_or((network.trim(), "128"));
+    let (Ok(start), Ok(length)) = (start.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
+    start.is_ipv4() == addr.is_ipv4() && (bits(start) ^ bits(addr)).leading_zeros() >= length
 }
 
 /// Other characters would need quotes in a configuration.

@@ -3,6 +3,7 @@
 use core::iter::Peekable;
 use core::str::Chars;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use super::adapter::{LINE, Served, is_picoreds};
 use super::reading::Reading;
@@ -19,6 +20,17 @@ pub struct Directive {
     pub block: Vec<Directive>,
     /// Only a `server` block on the host has it.
     pub start: Option<Position>,
+    /// In a Caddyfile, the line on which its words end.
+    pub line: Option<FileLine>,
+    /// In a Caddyfile, the line of its closing brace. `None` if it has no braces.
+    pub last_line: Option<FileLine>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileLine {
+    pub file: Rc<Path>,
+    /// From 1.
+    pub number: usize,
 }
 
 /// The position after the brace that opens a block.
@@ -40,8 +52,8 @@ struct Reader<'a> {
     reading: &'a mut Reading,
     /// nginx begins all relative paths here, and Caddy at the file that has them.
     folder: PathBuf,
-    /// The files that are being read. One may include itself.
-    open: Vec<PathBuf>,
+    /// The files that are being read, each with its current line. One may include itself.
+    open: Vec<FileLine>,
     directives: usize,
     /// Caddy's.
     snippets: Vec<Directive>,
@@ -53,7 +65,7 @@ impl Directive {
         let folder = path.parent().unwrap_or(path).into();
         let mut reader =
             Reader { syntax, reading, folder, open: Vec::new(), directives: 0, snippets: Vec::new() };
-        Self { words: Vec::new(), block: reader.files(path, 0), start: None }
+        Self { block: reader.files(path, 0), ..Self::default() }
     }
 
     /// Without quotes. It is empty past the end.
@@ -97,8 +109,8 @@ impl Reader<'_> {
     fn files(&mut self, pattern: &Path, depth: usize) -> Vec<Directive> {
         let mut directives = Vec::new();
         for (path, text) in self.reading.files(pattern) {
-            if !self.open.contains(&path) {
-                self.open.push(path.clone());
+            if !self.open.iter().any(|open| *open.file == *path) {
+                self.open.push(FileLine { file: path.as_path().into(), number: 1 });
                 directives.extend(self.block(&path, &mut text.chars().peekable(), depth));
                 self.open.pop();
             }
@@ -114,6 +126,10 @@ impl Reader<'_> {
                 self.reading.give_up();
                 break;
             }
+            if let Some(current) = self.open.last_mut() {
+                current.number += token.matches('\n').count();
+            }
+
             match &*token {
                 "}" => break,
                 "{" => {
@@ -123,12 +139,15 @@ impl Reader<'_> {
                             bytes_left: text.clone().map(char::len_utf8).sum(),
                         });
                     }
+                    open.line = self.line();
                     open.block = self.block(path, text, depth + 1);
+                    open.last_line = self.line();
                 }
                 "\n" if open.words.last().is_some_and(|word| word.ends_with(',')) => continue,
                 ";" | "\n" => {}
                 _ => {
                     open.words.push(token);
+                    open.line = self.line();
                     continue;
                 }
             }
@@ -136,6 +155,11 @@ impl Reader<'_> {
         }
         block.extend(self.expand(open, path, depth));
         block
+    }
+
+    /// Only in a Caddyfile is the end of a line a token, and so counted.
+    fn line(&self) -> Option<FileLine> {
+        self.open.last().filter(|_| self.syntax == Syntax::Caddy).cloned()
     }
 
     fn expand(&mut self, directive: Directive, path: &Path, depth: usize) -> Vec<Directive> {

@@ -27,7 +27,7 @@ use super::place::front::{self, Front, Listener};
 use super::place::process::Process;
 use super::render::relay;
 use crate::driver::net::advertise;
-use adapter::{Adapter, Instance, Served, WebServer};
+use adapter::{Adapter, Instance, LINE, Served, WebServer};
 pub use adapter::{Line, SiteEdit};
 
 pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy::Caddy, &traefik::Traefik];
@@ -119,6 +119,15 @@ impl WebServers {
         self.each().filter_map(WebServer::line).collect()
     }
 
+    /// See [`Survey::lines`]. Beside the one that serves the site, another may be installed and unused.
+    pub fn line_advice(&self, survey: &Survey) -> Vec<String> {
+        let mut servers = Vec::from_iter(self.each());
+        if servers.iter().any(|server| server.instance().front().is_some()) {
+            servers.retain(|server| server.instance().front().is_some());
+        }
+        servers.into_iter().filter_map(|server| line_advice(server, survey)).collect()
+    }
+
     pub fn copied(&self) -> Copied {
         let mut copied = Copied::default();
         self.each().for_each(|server| server.copy_settings(&mut copied));
@@ -136,7 +145,20 @@ impl WebServers {
     }
 
     pub fn preparations(&self, survey: &Survey) -> Vec<String> {
-        self.each().flat_map(|server| server.preparations(survey)).collect()
+        let mut lines = Vec::new();
+        for server in self.each() {
+            lines.extend(server.preparations(survey));
+
+            let is_due = server.includes(LINE) && !survey.plan.is_waived;
+            let changes = if is_due { server.changes(survey).text() } else { Vec::new() };
+            if !changes.is_empty() {
+                let name = &server.instance().name;
+                lines.push(format!("The configuration of {name} still needs a change. See hand-over.md."));
+                lines.extend(changes);
+                lines.push(format!("Then reload {name}, and install again."));
+            }
+        }
+        lines
     }
 
     pub fn warnings(&self, survey: &Survey) -> Vec<String> {
@@ -236,6 +258,16 @@ impl WebServers {
         }
         flaws
     }
+}
+
+/// Once a web server has the line anywhere, its changes are preparations, because they are due even if no test misses it.
+fn line_advice(server: &dyn WebServer, survey: &Survey) -> Option<String> {
+    let (line, changes) = (server.line()?, server.changes(survey));
+    let mut text = Vec::from_iter(changes.diff.is_empty().then(|| line.advice.to_owned()));
+    if !server.includes(LINE) {
+        text.extend(changes.text());
+    }
+    (!text.is_empty()).then(|| text.join("\n"))
 }
 
 /// Behind NAT, no interface has the site's address.

@@ -196,3 +196,67 @@ fn each_flaw_of_caddy_is_found_also_in_a_snippet() {
         assert_eq!(flaws(&read(&caddy::Caddy, caddy, "")), Vec::from_iter(expected), "{caddy}");
     }
 }
+
+fn survey(found: &WebServers) -> Survey {
+    let site =
+        json!({"app": "web", "addr": "::1", "names": ["www.a.test"], "aliases": ["a.test"], "peers": [0]});
+    let plan = Plan { sites: vec![serde_json::from_value(site).unwrap()], ..plan(found) };
+    let survey = json!({
+        "plan": plan, "answer": "", "servers": ["::1", "::3"], "sources": [], "local": "::1",
+        "trust": {"bundle": ""}, "lines": [],
+    });
+    serde_json::from_value(survey).unwrap()
+}
+
+/// The numbers of the lines that a diff changes, and its new lines.
+fn caddys_diff(text: &str) -> String {
+    let found = read(&caddy::Caddy, text, "\nwww.a.test {\nlog\n}");
+    let diff = found.all[0].changes(&survey(&found)).diff;
+    let parts =
+        diff.iter().filter_map(|line| Some(line.split_once(", line ").or(line.split_once("+ "))?.1.trim()));
+    Vec::from_iter(parts).join(" ").replace("import /etc/picored-web/Caddyfile", "LINE")
+}
+
+#[test]
+fn caddys_diff_has_each_block_of_the_site_and_only_what_it_lacks() {
+    let header = "header_up X-Forwarded-For {picored_visitor}";
+    let variable = "env REMOTE_ADDR {picored_visitor}";
+    for (text, expected) in [
+        ("{\nlog\n}\nb.test {\nlog\n}\nb.test:81,\nWWW.a.test:443 {\nlog\n}", "8: LINE"),
+        ("www.a.test:8443 {\nlog\n}\n:443 {\nlog\n}\n*.a.test {\nlog\n}", "7: LINE"),
+        ("# a\nhttp://www.a.test {\nredir a\n}\n{$SITE} {\nlog\n}", "5: LINE"),
+        ("b.test {\nrespond \"a\nb\"\n}\nwww.a.test {\nLINE\n}\na.test {\nredir a\n}", "8: LINE"),
+        ("www.a.test {\nLINE\n}\na.test {\nredir a\n}\nimport /etc/picored-acme/Caddyfile", ""),
+        ("\n\n\nimport a.part", "2: LINE"),
+        ("www.a.test\nphp_fastcgi a", "1: LINE 2: php_fastcgi a { HEADER VARIABLE }"),
+        ("www.a.test\nLINE\nreverse_proxy a {\ntransport fastcgi {\nsplit a\n}\n}", "3: HEADER 4: VARIABLE"),
+        ("www.a.test\nLINE\nreverse_proxy a {\nHEADER\n}", "3: transport http { keepalive off }"),
+        (
+            "www.a.test\nLINE\nreverse_proxy a {\nHEADER\ntransport http {\nkeepalive 1m\n}\n}",
+            "6: keepalive off",
+        ),
+        ("www.a.test\nLINE\nreverse_proxy a {\nHEADER\ntransport http {\nkeepalive off\n}\n}", ""),
+        ("www.a.test\nLINE\nforward_auth a {\nheader_up X-Forwarded-For {remote_host}\n}", "4: HEADER"),
+        ("www.a.test {\nreverse_proxy a\nhandle_errors 404 {\nlog\n}\n}", ""),
+    ] {
+        let expected = expected.replace("HEADER", header).replace("VARIABLE", variable);
+        assert_eq!(caddys_diff(&text.replace("HEADER", header)), expected, "{text}");
+    }
+}
+
+#[test]
+fn the_advice_for_the_line_names_the_flaws_that_it_would_bring() {
+    let advice = |found: WebServers| found.line_advice(&survey(&found)).concat();
+    let site = "server_name www.a.test; rewrite a b; error_page 502 /a; open_file_cache max=9;";
+    let said = advice(nginx(&format!("http {{ server {{ {site} }} server {{ ssl_verify_client on; }} }}")));
+    assert!(said.contains(Flaw::FileCache.text()) && said.lines().count() == 2, "{said}");
+
+    let said = advice(read(&caddy::Caddy, "www.a.test\n@a remote_ip ::2", ""));
+    assert!(said.contains(Flaw::RuleForPeer.text()), "{said}");
+    let said = advice(read(&caddy::Caddy, "www.a.test\nrequest_header A {remote_host}", ""));
+    assert!(!said.contains("Note"), "{said}");
+
+    let said = advice(read(&apache::Apache, "RemoteIPHeader A\nRemoteIPTrustedProxy ::/127", ""));
+    assert!(said.contains("`RemoteIPInternalProxy ::3`"), "{said}");
+    assert!(!advice(read(&apache::Apache, "RemoteIPHeader A", "")).contains("Note"));
+}

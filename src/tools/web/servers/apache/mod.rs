@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, is_picoreds, run,
+    Adapter, Changes, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, is_picoreds,
+    outside_of, run,
 };
 use super::reading::Reading;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
+use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::place::process::option;
 use crate::tools::web::render::hand_over::{HandOver, Rendered};
 use crate::tools::web::render::relay::Relay;
@@ -103,6 +105,24 @@ impl Server {
         self.arguments(directive).filter_map(|arguments| arguments.first().cloned()).collect()
     }
 
+    fn uses_connection(&self) -> bool {
+        self.lines.iter().flatten().any(|word| word.contains("CONN_REMOTE_ADDR"))
+    }
+
+    /// The servers that may not name a visitor in the operator's `RemoteIPHeader`. Without any list, all may.
+    fn untrusted(&self, survey: &Survey) -> Vec<String> {
+        let lists = self.arguments("RemoteIPInternalProxy").chain(self.arguments("RemoteIPTrustedProxy"));
+        let trusted = Vec::from_iter(lists.flatten().cloned());
+        let has = |directive| self.arguments(directive).next().is_some();
+
+        let has_list = !trusted.is_empty() || has("RemoteIPTrustedProxyList");
+        // picored does not read that file, which may have the servers.
+        if !has("RemoteIPHeader") || !has_list || has("RemoteIPInternalProxyList") {
+            return Vec::new();
+        }
+        outside_of(&trusted, &survey.servers)
+    }
+
     /// The response headers that `Header always` sets.
     fn header_names(&self) -> BTreeSet<String> {
         let names = self.arguments("Header").filter_map(|arguments| match arguments {
@@ -144,8 +164,25 @@ impl WebServer for Server {
     }
 
     fn flaws(&self, _: &Served<'_>) -> Vec<(Flaw, bool)> {
-        let uses_connection = self.lines.iter().flatten().any(|word| word.contains("CONN_REMOTE_ADDR"));
-        Vec::from_iter(self.includes(LINE).then_some((Flaw::RuleForPeer, uses_connection)))
+        Vec::from_iter(self.includes(LINE).then(|| (Flaw::RuleForPeer, self.uses_connection())))
+    }
+
+    fn changes(&self, survey: &Survey) -> Changes {
+        let mut notes = Vec::new();
+        if !self.includes(LINE) && self.uses_connection() {
+            notes.push(Flaw::RuleForPeer.text().into());
+        }
+        let untrusted = self.untrusted(survey).join(" ");
+        if !untrusted.is_empty() {
+            notes.push(format!(
+                "Apache would refuse the visitors of other servers; add `RemoteIPInternalProxy {untrusted}` beside the \
+                 proxies that it trusts already"
+            ));
+        }
+        if self.first_arguments("KeepAliveTimeout").iter().any(|secs| ["1", "2"].contains(&&**secs)) {
+            notes.push("Apache may close a connection just as another server reuses it; set KeepAliveTimeout to 3 or more".into());
+        }
+        Changes { diff: Vec::new(), notes }
     }
 
     /// A graceful restart with a wrong file ends Apache, and only its own program can test one.

@@ -37,25 +37,29 @@ fn is_redundant(condition: &Directive, matcher: &Directive, peers: &[IpAddr]) ->
 }
 
 /// One for each application of the site. An authentication service counts, because it may let an address pass.
+pub fn proxies(site: &Directive) -> Vec<&Directive> {
+    ["reverse_proxy", "php_fastcgi", "forward_auth"].iter().flat_map(|name| site.find(name)).collect()
+}
+
 pub fn namings(site: &Directive) -> Vec<Naming> {
-    ["reverse_proxy", "php_fastcgi", "forward_auth"]
-        .iter()
-        .flat_map(|name| site.find(name))
-        .map(naming)
-        .collect()
+    proxies(site).into_iter().map(naming).collect()
+}
+
+/// Whether the proxy has this directive for this name.
+pub fn sets(proxy: &Directive, directive: &str, name: &str) -> bool {
+    proxy.find(directive).iter().any(|one| one.word(1).trim_start_matches('-').eq_ignore_ascii_case(name))
+}
+
+pub fn is_fastcgi(proxy: &Directive) -> bool {
+    proxy.word(0) == "php_fastcgi" || sets(proxy, "transport", "fastcgi")
 }
 
 fn naming(proxy: &Directive) -> Naming {
-    let sets = |directive, name| {
-        proxy.find(directive).iter().any(|one| one.word(1).trim_start_matches('-').eq_ignore_ascii_case(name))
-    };
-
-    let is_fastcgi = proxy.word(0) == "php_fastcgi" || sets("transport", "fastcgi");
-    if is_fastcgi && !sets("env", "REMOTE_ADDR") {
+    if is_fastcgi(proxy) && !sets(proxy, "env", "REMOTE_ADDR") {
         Naming::Server
-    } else if sets("header_up", "X-Forwarded-For") {
+    } else if sets(proxy, "header_up", "X-Forwarded-For") {
         Naming::Visitor
-    } else if is_fastcgi || proxy.all().iter().any(|one| one.mentions("{picored_visitor}")) {
+    } else if is_fastcgi(proxy) || proxy.all().iter().any(|one| one.mentions("{picored_visitor}")) {
         Naming::Both
     } else {
         Naming::Server

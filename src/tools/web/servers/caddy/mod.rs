@@ -1,6 +1,7 @@
 //! Caddy, with a Caddyfile.
 
 mod addresses;
+mod advice;
 mod reload;
 mod render;
 
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
+    Adapter, Changes, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::Reading;
@@ -132,6 +133,10 @@ impl WebServer for Server {
         // A Caddyfile with one site needs no braces.
         blocks.push(&self.tree);
         blocks_with_line(site, blocks).into_iter().flat_map(|block| flaws(block, site.plan)).collect()
+    }
+
+    fn changes(&self, survey: &Survey) -> Changes {
+        advice::changes(&self.tree, &survey.plan)
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -31,6 +31,12 @@ pub fn of(http: &Directive, server: &Directive) -> [(Flaw, bool); 9] {
     ]
 }
 
+/// Those that the block would have with the line at its top.
+pub fn with_line(http: &Directive, server: &Directive) -> impl Iterator<Item = Flaw> {
+    let found = of(http, server).into_iter().filter_map(|(flaw, is_there)| is_there.then_some(flaw));
+    found.filter(|flaw| ![Flaw::NotFirst, Flaw::PageFirst].contains(flaw))
+}
+
 /// Whether a location waits long for a connection to its application.
 pub fn connects_slowly(http: &Directive, server: &Directive) -> bool {
     let shortened = unset_timeouts(http);

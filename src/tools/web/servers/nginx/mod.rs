@@ -10,7 +10,8 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Instance, Line, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run, version_in,
+    Adapter, Changes, Instance, LINE, Line, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run,
+    version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
 use super::reading::Reading;
@@ -35,6 +36,8 @@ const FILES: [&str; 4] = [
 ];
 /// Nginx Proxy Manager writes its sites there, and overwrites any edit.
 const MANAGED_SITES: &str = "/data/nginx/proxy_host";
+const HIDES_MARKS: &str =
+    "disable_symlinks prevents the hand-over; move it into the locations for static files";
 
 pub struct Nginx;
 
@@ -135,6 +138,26 @@ impl WebServer for Server {
             found.push((Flaw::SlowConnection, is_in_container && flaws::connects_slowly(&self.http, server)));
         }
         found
+    }
+
+    /// The flaws of a site that has yet to get the line.
+    fn changes(&self, survey: &Survey) -> Changes {
+        let mut notes = Vec::new();
+        for name in survey.plan.sites.iter().flat_map(|site| &site.names) {
+            let servers = blocks_named(name, self.servers());
+            if servers.iter().any(|server| server.has(LINE)) {
+                continue;
+            }
+            for server in servers {
+                let mut found = Vec::from_iter(flaws::with_line(&self.http, server).map(Flaw::text));
+                if self.instance.place.is_container() && flaws::connects_slowly(&self.http, server) {
+                    found.push(Flaw::SlowConnection.text());
+                }
+                found.extend(is_on(&self.http, server, "disable_symlinks").then_some(HIDES_MARKS));
+                notes.extend(found.into_iter().map(String::from));
+            }
+        }
+        Changes { diff: Vec::new(), notes }
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -5,13 +5,12 @@ mod file;
 mod options;
 mod render;
 
-use core::net::IpAddr;
 use core::time::Duration;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer};
+use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, outside_of};
 use super::reading::Reading;
 use crate::encoding::json;
 use crate::tools::web::facts::FOLDER;
@@ -37,6 +36,14 @@ const GUARD_ADVICE: [&str; 3] = [
 ];
 /// A field of our file that came with Traefik 3.4. A field that it does not know would stop its whole folder from loading.
 const NEWEST_FIELD: &str = "statusRewrites,";
+/// Since Traefik 3.6.10, the rule of an entry point's redirect has this after a `!`, and so leaves the challenges out.
+const CHALLENGE_RULE: &str = "PathPrefix(`/.well-known/acme-challenge/`)";
+/// For an older redirect. It is above any usual router's, and below those in picored's file.
+const REDIRECT_PRIORITY: u64 = 1_000_000;
+const OWN_PRIORITY_MIN: u64 = 2_000_000_000;
+const USUAL_FOLDER: &str = "/etc/traefik/dynamic";
+/// For a container whose `/etc/traefik` is a mount. Docker cannot mount into that if it is read-only.
+const OTHER_FOLDER: &str = "/traefik-dynamic";
 
 pub struct Traefik;
 
@@ -154,35 +161,126 @@ impl Server {
         names
     }
 
-    /// Without this option, Traefik answers each challenge itself, before any router.
+    /// Without `allowACMEByPass`, Traefik answers each challenge itself, before any router.
     fn missing_for_relay(&self) -> Vec<(String, String)> {
-        let keys = self
-            .challenge_entry_points()
-            .into_iter()
-            .map(|name| format!("entryPoints.{name}.allowACMEByPass"));
-        keys.filter(|key| !self.options.is_on(key)).map(|key| (key, "true".into())).collect()
+        let mut missing = Vec::new();
+        for name in self.challenge_entry_points() {
+            let bypass = format!("entryPoints.{name}.allowACMEByPass");
+            if !self.options.is_on(&bypass) {
+                missing.push((bypass, "true".into()));
+            }
+            let redirect = format!("entryPoints.{name}.http.redirections.entryPoint");
+            if self.takes_challenges(&redirect) {
+                missing.push((format!("{redirect}.priority"), REDIRECT_PRIORITY.to_string()));
+            }
+        }
+        missing
+    }
+
+    /// Whether this redirect would come before the relay, and before Traefik's own answer.
+    fn takes_challenges(&self, redirect: &str) -> bool {
+        let priority = self.options.get(&format!("{redirect}.priority")).and_then(|text| text.parse().ok());
+        self.options.get(&format!("{redirect}.to")).is_some()
+            && priority.unwrap_or(u64::MAX) >= OWN_PRIORITY_MIN
+            && self
+                .instance
+                .front()
+                .is_some_and(|process| process.find_in_program(b'!', CHALLENGE_RULE).is_none())
     }
 
     /// Without this option, the application would not learn the address of a visitor who was handed over.
     fn missing_for_hand_over(&self, survey: &Survey) -> Option<(String, String)> {
         let headers = format!("entryPoints.{}.forwardedHeaders", self.secure_entry_point()?);
         let key = format!("{headers}.trustedIPs");
-        let mut trusted = Vec::from_iter(
+        let trusted = Vec::from_iter(
             self.options.get(&key).unwrap_or_default().split_terminator(',').map(String::from),
         );
 
-        let mut missing = survey.servers.clone();
-        missing.sort();
-        missing.dedup();
-        missing.retain(|addr| !trusted.iter().any(|network| contains(network, *addr)));
-        if missing.is_empty()
-            || survey.wants_hand_over != Some(true)
-            || self.options.is_on(&format!("{headers}.insecure"))
-        {
+        let missing = outside_of(&trusted, &survey.servers);
+        if missing.is_empty() || self.options.is_on(&format!("{headers}.insecure")) {
             return None;
         }
-        trusted.extend(missing.iter().map(ToString::to_string));
-        Some((key, trusted.join(",")))
+        Some((key, [trusted, missing].concat().join(",")))
+    }
+
+    fn missing_for_folder(&self) -> Vec<(String, String)> {
+        let mut missing = Vec::new();
+        if self.options.get("providers.file.directory").is_none() {
+            missing.push(("providers.file.directory".into(), self.dynamic_folder().into()));
+        }
+        if self.options.is("providers.file.watch", "false") {
+            missing.push(("providers.file.watch".into(), "true".into()));
+        }
+        missing
+    }
+
+    /// The folder that it has, or else the one that it should get.
+    fn dynamic_folder(&self) -> &str {
+        let place = &self.instance.place;
+        let is_taken =
+            place.has(USUAL_FOLDER) || (place.is_container() && self.on_host("/etc/traefik").is_some());
+        let free = match (is_taken, place.is_container()) {
+            (false, _) => USUAL_FOLDER,
+            (true, true) => OTHER_FOLDER,
+            (true, false) => "/etc/traefik/picored-dynamic",
+        };
+        self.options.get("providers.file.directory").unwrap_or(free)
+    }
+
+    fn on_host(&self, folder: &str) -> Option<PathBuf> {
+        let process = self.instance.front()?;
+        mounts::on_host(process, &self.instance.place, &process.absolute(folder))
+    }
+
+    /// How Traefik gets a folder that picored can write to, without losing the files that it reads now.
+    fn folder_advice(&self) -> Vec<String> {
+        let (watched, folder) = (self.options.get("providers.file.directory"), self.dynamic_folder());
+        let Some(process) = self.instance.front() else { return Vec::new() };
+        if watched.is_some_and(|watched| self.on_host(watched).is_some()) {
+            return Vec::new();
+        }
+
+        let (present, why) = match (watched, self.options.get("providers.file.filename")) {
+            (Some(watched), _) => {
+                (Some(process.absolute(watched).join(".")), "The mount hides what the folder has now")
+            }
+            (None, file) => (
+                file.map(|file| process.absolute(file)),
+                "Traefik ignores providers.file.filename once it has a directory",
+            ),
+        };
+        let present = present.filter(|path| self.instance.place.has(path));
+
+        let mut lines = Vec::new();
+        let (target, copy) = if self.instance.place.is_container() {
+            lines.push("Mount Traefik's folder for dynamic files from the host, so that picored can write a file there:".into());
+            lines.extend([
+                "  volumes:".into(),
+                format!("    - ./dynamic:{}:ro", process.absolute(folder).display()),
+            ]);
+            ("dynamic".into(), "docker compose cp -L traefik:")
+        } else {
+            (as_argument(&process.absolute(folder)), "cp ")
+        };
+
+        if let Some(present) = present {
+            lines.push(format!(
+                "{why}. So before you restart Traefik, make this copy, and from then on edit only the copy:"
+            ));
+            lines.push(format!("  mkdir -p {target} && {copy}{} {target}/", as_argument(&present)));
+            if self.instance.place.is_container() {
+                lines.push(
+                    "Run that beside the compose file. If the service is not named traefik, use its name."
+                        .into(),
+                );
+            }
+        } else if !self.instance.place.is_container() {
+            lines.extend([
+                "Before you restart Traefik, make its folder:".into(),
+                format!("  mkdir -p {target}"),
+            ]);
+        }
+        lines
     }
 
     fn names_of(&self, resolver: &str) -> Vec<String> {
@@ -267,38 +365,41 @@ impl WebServer for Server {
     }
 
     fn preparations(&self, survey: &Survey) -> Vec<String> {
-        let mut missing = self.missing_for_relay();
-        missing.extend(self.missing_for_hand_over(survey));
-        let watched = self.options.get("providers.file.directory");
-        if watched.is_none() {
-            missing.push(("providers.file.directory".into(), "/etc/traefik/dynamic".into()));
-        } else if self.options.is("providers.file.watch", "false") {
-            missing.push(("providers.file.watch".into(), "true".into()));
+        let mut lines = Vec::new();
+        // An older one does not start with an option that it does not know.
+        if !survey.plan.copied.has(render::KEY) && !self.is_new_enough() {
+            lines.push("First upgrade Traefik to version 3.4 or newer.".into());
         }
 
-        let mut lines = self.options.advice(&missing);
-        if self.folder.is_none() && self.instance.place.is_container() {
-            lines.push("Mount Traefik's folder for dynamic files from the host, so that picored can write a file there:".into());
-            lines.extend([
-                "  volumes:".into(),
-                format!("    - ./dynamic:{}:ro", watched.unwrap_or("/etc/traefik/dynamic")),
-            ]);
-        }
-        if self.folder.is_some() && !survey.plan.copied.has(render::KEY) {
-            lines.push("Upgrade Traefik to version 3.4 or newer.".into());
-        }
+        let mut missing = self.missing_for_relay();
+        let for_hand_over = self.missing_for_hand_over(survey);
+        missing.extend(for_hand_over.clone().filter(|_| survey.wants_hand_over == Some(true)));
+        missing.extend(self.missing_for_folder());
+        let is_in_container = self.instance.place.is_container();
+        lines.extend(self.options.advice(&missing, is_in_container));
+        lines.extend(self.folder_advice());
+
         if survey.plan.copied.has(render::KEY) && survey.plan.sites.iter().any(lacks_guard) {
             lines.extend(GUARD_ADVICE.map(String::from));
         }
         if !lines.is_empty() {
-            lines.push(
-                "Then run `docker compose up -d --force-recreate`, and install again. See docker.md.".into(),
-            );
-        } else if survey.wants_hand_over.is_none() {
+            let restart = if is_in_container {
+                "run `docker compose up -d --force-recreate`"
+            } else {
+                "restart Traefik"
+            };
+            lines.push(format!("Then {restart}, on one server at a time, and install again. See docker.md."));
+        }
+
+        if survey.wants_hand_over.is_none() && !survey.plan.is_waived {
             lines.push(format!(
                 "Traefik hands no visitor over until you have chosen that. Run `picored install` at a terminal, or write yes or \
                  no to {FOLDER}/{CHOICE_FILE}."
             ));
+            lines.extend(
+                for_hand_over
+                    .map(|(key, value)| format!("For yes, also set Traefik's option {key} to {value}.")),
+            );
         }
         lines
     }
@@ -331,21 +432,17 @@ impl WebServer for Server {
     }
 }
 
+/// For a command that the operator pastes into a shell.
+fn as_argument(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter));
+    if is_plain { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 fn lacks_guard(site: &Site) -> bool {
     let is_unguarded = |name: &String| {
         let page = fetch_at_any_port(&request(site, name, "/", ""));
         page.is_ok_and(|page| page.status / 100 == 2 && page.header("picored-guard").is_none())
     };
     site.only_writer.is_some() && site.names.iter().any(is_unguarded)
-}
-
-/// `network` is an address, with or without a prefix length.
-fn contains(network: &str, addr: IpAddr) -> bool {
-    let bits = |addr: IpAddr| match addr {
-        IpAddr::V4(addr) => u128::from(addr.to_bits()) << 96,
-        IpAddr::V6(addr) => addr.to_bits(),
-    };
-    let (start, length) = network.trim().split_once('/').unwrap_or((network.trim(), "128"));
-    let (Ok(start), Ok(length)) = (start.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
-    start.is_ipv4() == addr.is_ipv4() && (bits(start) ^ bits(addr)).leading_zeros() >= length
 }

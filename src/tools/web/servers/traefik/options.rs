@@ -95,7 +95,7 @@ impl Options {
     }
 
     /// Tells the operator to set these, in the only form that his Traefik reads.
-    pub fn advice(&self, missing: &[(String, String)]) -> Vec<String> {
+    pub fn advice(&self, missing: &[(String, String)], is_in_container: bool) -> Vec<String> {
         if missing.is_empty() {
             return Vec::new();
         }
@@ -106,13 +106,20 @@ impl Options {
                 return [vec![format!("Merge these options into Traefik's {}:", file.display())], options]
                     .concat();
             }
-            Source::Flags => ("command", |(key, value)| format!("    - --{}={value}", as_flag(key))),
+            Source::Flags => ("command", |(key, value)| format!("--{}={value}", as_flag(key))),
             Source::Variables => ("environment", |(key, value)| {
-                format!("    - TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
+                format!("TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
             }),
         };
-        let heading = ["Give Traefik's service in the compose file these lines:".into(), format!("  {key}:")];
-        heading.into_iter().chain(missing.iter().map(line)).collect()
+        let options = missing.iter().map(line);
+        if is_in_container {
+            let heading =
+                ["Give Traefik's service in the compose file these lines:".into(), format!("  {key}:")];
+            heading.into_iter().chain(options.map(|option| format!("    - {option}"))).collect()
+        } else {
+            let heading = format!("Add these options to Traefik's {key}:");
+            [heading].into_iter().chain(options.map(|option| format!("  {option}"))).collect()
+        }
     }
 }
 
@@ -143,6 +150,7 @@ fn as_toml(options: &[(String, String)]) -> Vec<String> {
 fn literal(key: &str, value: &str) -> String {
     match value {
         "true" => value.into(),
+        number if key.ends_with("priority") => number.into(),
         list if key.ends_with("IPs") => format!("{:?}", Vec::from_iter(list.split(','))),
         text => format!("{text:?}"),
     }
