@@ -51,6 +51,7 @@ fn a_forgotten_server_shows_and_an_old_folder_undoes_nothing() {
     let screen =
         converse(desk, &Vec::from_iter(commands).join(" && "), &[("Add it?", "n"), ("Go live?", "y")]);
     assert!(screen.contains("add apps.web.checks[0].rise: 3") && screen.contains("PICORED OK"));
+    assert!(!screen.contains("install the same") && !screen.contains("scp "), "fra1 is done");
 
     is_refused(fra1, from_folder, "It would remove apps.web.checks[0].rise");
     let said = fra1.run(&format!("{from_folder} --go-back && ! grep rise /etc/picored.json"));

@@ -61,6 +61,8 @@ struct Install<'a> {
     work: Work,
     /// It changes a setting or a secret of a running server. The others' tags do not show whether they have each of those.
     is_change: bool,
+    /// The running servers whose file has differed from this server's old one.
+    differed: Vec<String>,
 }
 
 pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
@@ -102,6 +104,7 @@ impl<'a> Install<'a> {
         }
         let is_change = server.facts.status.is_some()
             && (wanted.is_change(&server.facts) || History::read().is_behind(&server.facts.files));
+        let differed = outcome::with_other_file(&wanted.config);
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
@@ -110,7 +113,7 @@ impl<'a> Install<'a> {
             &format!("{CONFIG}.new"),
             !options.is_confirmed && terminal::exists(),
         )?;
-        Ok(Self { options, server, wanted, web, plan, work, is_change })
+        Ok(Self { options, server, wanted, web, plan, work, is_change, differed })
     }
 
     fn test(&mut self) -> Result<Findings, Stop> {
@@ -325,7 +328,8 @@ impl<'a> Install<'a> {
         let absent = outcome::absent(config);
         let behind = outcome::with_other_file(config);
         let mut unsure = if self.is_change { outcome::running_servers(config) } else { Vec::new() };
-        unsure.retain(|name| !behind.contains(name));
+        // A server that has differed is either still behind, or has had this change first.
+        unsure.retain(|name| !behind.contains(name) && !self.differed.contains(name));
         let next = NextServers { absent, behind, unsure, goes_back: self.options.goes_back };
         if next.absent.is_empty() {
             outcome::note_unlisted(config);
