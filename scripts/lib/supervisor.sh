@@ -61,6 +61,13 @@ remove_service() {
     fi
     disable_service
 }
+# Removes the drop-ins that install and deploy write for systemd. The operator's own stay.
+remove_drop_ins() {
+    drop_ins=/etc/systemd/system/picored.service.d
+    rm -f $drop_ins/refuse.conf $drop_ins/copy.conf $drop_ins/containers.conf
+    rmdir $drop_ins 2>/dev/null || true
+    [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
+}
 
 # Prints the kind of the enabled service, or cron, or foreground if something unknown has started `picored run`.
 current_supervisor() {

@@ -18,7 +18,7 @@ use crate::driver::parsers::Parsers;
 use crate::tools::copy;
 use crate::tools::dispatch;
 use crate::tools::release::visit;
-use crate::tools::setup::install::Sources;
+use crate::tools::setup::install::{Sources, remains};
 use crate::tools::setup::{check_config, doctor, last_run, phases, records};
 use crate::tools::web::{hand_over, includes, renewals, servers};
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
@@ -59,6 +59,7 @@ pub enum Internal {
     WebServer,
     TryHandler,
     Setup,
+    Uninstall,
 }
 
 #[inline(never)]
@@ -136,6 +137,7 @@ impl Internal {
             includes::WEB_FILES => Self::WebFiles,
             doctor::TRY_HANDLER => Self::TryHandler,
             phases::SETUP => Self::Setup,
+            remains::UNINSTALL => Self::Uninstall,
             _ => return None,
         })
     }
@@ -158,6 +160,7 @@ impl Internal {
             Self::Setup => {
                 print_or_fail(phases::run(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)
             }
+            Self::Uninstall => print_or_fail(remains::run(args), exit::REFUSED),
             Self::TryHandler => doctor::try_handler(args),
             Self::Renewals => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
         }

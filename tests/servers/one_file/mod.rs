@@ -4,6 +4,7 @@ pub mod bad_days;
 mod first_months;
 mod forgotten;
 mod long_page;
+mod removal;
 pub mod stage;
 pub mod terminal;
 

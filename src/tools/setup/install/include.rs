@@ -1,4 +1,4 @@
-//! Offers to add picored's line to the web server's own files, and takes it out again if the site answers differently.
+//! Adds picored's line to the web server's own files, or takes it out. It undoes either if the site answers differently.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use crate::tools::release::visit::home_page::{Grade, HomePage};
 use crate::tools::release::visit::site::{Site, TIMEOUT};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::facts::plan::Plan;
-use crate::tools::web::servers::{SiteEdit, WebServers};
+use crate::tools::web::servers::{LineRemoval, SiteEdit, WebServers};
 
 /// What visitors get from this server.
 struct Answers<'a> {
@@ -40,11 +40,8 @@ pub fn offer(plan: &Plan) -> Vec<SiteEdit> {
 /// Returns the web server's files as they are with the line. There is at least one edit. After an error, the operator's files are as before.
 pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
     let name = &edits[0].web_server;
-    let before = Answers::of(config, plan);
-    let result = write(shell, config, edits).and_then(|update| {
-        std::thread::sleep(RELOAD_TIME);
-        before.compare().map(|()| update)
-    });
+    let before = Answers::of(Some(config), Some(plan));
+    let result = write_with_line(shell, config, edits).and_then(|update| before.compare().map(|()| update));
 
     match result {
         Ok(update) => shell.call(&["keep_edits"]).map(|_| update),
@@ -55,15 +52,26 @@ pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) 
     }
 }
 
-fn write(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
-    for SiteEdit { web_server, path, before, after, .. } in edits {
-        if fs::read_to_string(path).ok().as_ref() != Some(before) {
-            return Err(format!("{} has changed meanwhile", path.display()));
-        }
-        let staged = shell.call(&["edit_path"])?;
-        shell.stage("stage", &staged, after)?;
-        shell.call(&["edit_site", &path.to_string_lossy(), web_server])?;
+/// After an error, the operator's files are as before. An earlier uninstall may have deleted the `config` and the `plan`.
+pub fn take_out(
+    shell: &mut Shell,
+    config: Option<&Config>,
+    plan: Option<&Plan>,
+    line: &LineRemoval,
+) -> Result<(), String> {
+    let before = Answers::of(config, plan);
+
+    match write_without_line(shell, line).and_then(|()| before.compare()) {
+        Ok(()) => shell.call(&["keep_edits"]).map(drop),
+        Err(why) => match shell.call(&["undo_edits"]) {
+            Ok(_) => Err(format!("{why}\nIts files are as they were.")),
+            Err(also) => Err(format!("{why}\nPutting the line back has failed too: {also}")),
+        },
     }
+}
+
+fn write_with_line(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+    write(shell, edits)?;
 
     // What the web server gets from picored depends on the blocks that have the line.
     let mut update = WebUpdate::plan(config, CONFIG, false)?;
@@ -72,17 +80,38 @@ fn write(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUp
     shell.run(&apply).map(|_| update)
 }
 
+fn write_without_line(shell: &mut Shell, line: &LineRemoval) -> Result<(), String> {
+    write(shell, &line.edits)?;
+    for path in &line.deletions {
+        shell.call(&["delete_site_file", &path.to_string_lossy(), &line.web_server])?;
+    }
+    shell.call(&["reload_web_server", &line.web_server]).map(drop)
+}
+
+fn write(shell: &mut Shell, edits: &[SiteEdit]) -> Result<(), String> {
+    for SiteEdit { web_server, path, before, after, .. } in edits {
+        if fs::read_to_string(path).ok().as_ref() != Some(before) {
+            return Err(format!("{} has changed meanwhile", path.display()));
+        }
+        let staged = shell.call(&["edit_path"])?;
+        shell.stage("stage", &staged, after)?;
+        shell.call(&["edit_site", &path.to_string_lossy(), web_server])?;
+    }
+    Ok(())
+}
+
 impl<'a> Answers<'a> {
-    fn of(config: &'a Config, plan: &Plan) -> Self {
-        let sites = config.agent.apps.iter().filter_map(|app| Site::of(config, app));
+    fn of(config: Option<&'a Config>, plan: Option<&Plan>) -> Self {
         let mut pages = Vec::new();
-        for site in sites {
-            let page = HomePage::visit(&site);
-            pages.push((site, page));
+        if let Some(config) = config {
+            for site in config.agent.apps.iter().filter_map(|app| Site::of(config, app)) {
+                let page = HomePage::visit(&site);
+                pages.push((site, page));
+            }
         }
 
         let mut plain = Vec::new();
-        for site in &plan.sites {
+        for site in plan.iter().flat_map(|plan| &plan.sites) {
             for name in &site.names {
                 let request =
                     HttpTarget { is_published: true, ..HttpTarget::new((site.addr, 80).into(), name, "/") };
@@ -93,8 +122,9 @@ impl<'a> Answers<'a> {
         Self { pages, plain }
     }
 
-    /// Asks again.
+    /// Asks again, once the reload has taken effect.
     fn compare(&self) -> Result<(), String> {
+        std::thread::sleep(RELOAD_TIME);
         for (site, before) in self.pages.iter().filter(|(_, page)| page.grade != Grade::Error) {
             let after = HomePage::visit(site);
             if let Some(loss) =

@@ -1,6 +1,7 @@
 //! `install` and `uninstall`: all that one server needs, from the program alone.
 //!
 //! `steps.rs` leads through the phases. This folder adds the questions, and what the operator must do on the other servers.
+//! `removal.rs` has the order of `uninstall`.
 
 mod history;
 mod identity;
@@ -10,7 +11,9 @@ mod outcome;
 mod preflight;
 mod proposals;
 mod questions;
+pub mod remains;
 mod remedies;
+mod removal;
 mod server;
 mod setup_folder;
 mod shell;
@@ -25,19 +28,12 @@ use rustix::process::{geteuid, umask};
 
 use crate::driver::os::console::fail;
 use crate::driver::os::exit;
-use server::Server;
+pub use removal::Removal;
 pub use sources::Sources;
 pub use steps::Options;
 use steps::Stop;
 
 const UNFINISHED: u8 = 2;
-
-#[derive(Debug, PartialEq)]
-pub struct Removal {
-    pub is_confirmed: bool,
-    pub leaves: bool,
-    pub purges: bool,
-}
 
 /// Returns the exit code.
 pub fn install(options: &Options, sources: Sources) -> u8 {
@@ -52,36 +48,10 @@ pub fn install(options: &Options, sources: Sources) -> u8 {
 }
 
 pub fn uninstall(removal: &Removal, sources: Sources) -> u8 {
-    match remove(removal, sources) {
+    match require_root().and_then(|()| removal::run(removal, sources)) {
         Ok(()) => exit::DONE,
         Err(why) => fail(exit::REFUSED, &why),
     }
-}
-
-/// It writes nothing first, so that it also works on a full disk.
-fn remove(removal: &Removal, sources: Sources) -> Result<(), String> {
-    require_root()?;
-    let mut shell = Server::start_shell(sources)?;
-    shell.call(&["give_way"])?;
-    if shell.call(&["is_package"]).is_ok() {
-        return Err("picored is installed as a package here; run `dpkg -r picored`".into());
-    }
-    if !removal.is_confirmed && terminal::exists() {
-        terminal::confirm("Remove picored from this server?")?;
-    }
-
-    let script = sources.script(&["uninstall-here"]);
-    let mut call = vec!["sh", "-c", &script, "uninstall"];
-    call.extend(removal.leaves.then_some("--leave"));
-    call.extend(removal.purges.then_some("--purge"));
-
-    let copies = setup_folder::remembered();
-    shell.begin_changes();
-    terminal::say(&shell.call(&call)?);
-    if removal.purges {
-        copies.iter().try_for_each(|copy| setup_folder::purge(copy))?;
-    }
-    Ok(())
 }
 
 fn require_root() -> Result<(), String> {

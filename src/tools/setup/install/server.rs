@@ -38,6 +38,12 @@ impl Server {
         Ok(Self { shell, facts, replaced: Vec::new() })
     }
 
+    /// Begins a run after the installed program was removed. The shell then calls this one.
+    pub fn begin_without_program(shell: &mut Shell) -> Result<(), String> {
+        begin(shell)?;
+        shell.call(&["borrow_program", &own_program()]).map(drop)
+    }
+
     /// Also finds what depends on the new files.
     pub fn survey_for(&mut self, wanted: &Files) -> Result<Facts, String> {
         Ok(survey::take(&self.shell.call(&["facts"])?, wanted))

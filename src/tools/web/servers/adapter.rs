@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::traces::Traces;
 use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
@@ -52,6 +53,9 @@ pub trait WebServer {
 
     /// Whether it uses a file from this folder of picored's.
     fn includes(&self, folder: &str) -> bool;
+
+    /// The files of its configuration that lead to picored's.
+    fn traces(&self) -> Traces;
 
     /// Why picored knows only a part of its configuration.
     fn gap(&self) -> Option<Flaw>;
@@ -141,6 +145,11 @@ pub trait WebServer {
     fn edits(&self, _names: &[&str]) -> Vec<SiteEdit> {
         Vec::new()
     }
+
+    /// The reverse of [`WebServer::edits`] and [`WebServer::add_pools`]. `None` unless it can test the result.
+    fn line_removal(&self) -> Option<LineRemoval> {
+        None
+    }
 }
 
 /// A web server that is installed on the host, or that runs in a container.
@@ -201,6 +210,15 @@ impl Changes {
         let notes = BTreeSet::from_iter(self.notes).into_iter().map(|note| format!("Note: {note}."));
         self.diff.into_iter().chain(notes).collect()
     }
+}
+
+/// The changes that take picored's line out of one web server.
+pub struct LineRemoval {
+    pub web_server: String,
+    /// The operator's files without the line.
+    pub edits: Vec<SiteEdit>,
+    /// The files of picored's own that only the line has needed.
+    pub deletions: Vec<PathBuf>,
 }
 
 impl Instance {

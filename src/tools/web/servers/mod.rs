@@ -9,6 +9,7 @@ mod nginx;
 mod reading;
 #[cfg(test)]
 mod tests;
+mod traces;
 mod traefik;
 
 use core::net::{IpAddr, Ipv4Addr};
@@ -28,7 +29,8 @@ use super::place::process::Process;
 use super::render::relay;
 use crate::driver::net::advertise;
 use adapter::{Adapter, Instance, LINE, Served, WebServer};
-pub use adapter::{Line, SiteEdit};
+pub use adapter::{Line, LineRemoval, SiteEdit};
+pub use traces::Traces;
 
 pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy::Caddy, &traefik::Traefik];
 
@@ -38,6 +40,15 @@ pub struct WebServers {
     /// It was found at port 443. Without a certificate, it may listen only for plain HTTP.
     is_secure: bool,
     all: Vec<Box<dyn WebServer>>,
+}
+
+/// What one web server still has of picored.
+pub struct Leftover {
+    pub web_server: String,
+    pub traces: Traces,
+    /// It includes no file, so picored has written its rules into the web server's own folder.
+    pub is_whole_file: bool,
+    pub is_in_container: bool,
 }
 
 impl WebServers {
@@ -193,6 +204,26 @@ impl WebServers {
     pub fn edits(&self, plan: &Plan) -> Vec<SiteEdit> {
         let names = Vec::from_iter(plan.sites.iter().flat_map(Site::all_names).map(String::as_str));
         self.each().flat_map(|server| server.edits(&names)).collect()
+    }
+
+    pub fn line_removal(&self) -> Option<LineRemoval> {
+        self.each().find_map(WebServer::line_removal)
+    }
+
+    pub fn leftovers(&self) -> Vec<Leftover> {
+        let leftover = |server: &dyn WebServer| Leftover {
+            web_server: server.instance().name.clone(),
+            traces: server.traces(),
+            is_whole_file: server.line().is_none(),
+            is_in_container: server.instance().place.is_container(),
+        };
+        self.each().map(leftover).collect()
+    }
+
+    /// Whether picored has read the whole configuration of the web server that gets the sites' connections.
+    pub fn is_fully_read(&self) -> bool {
+        self.each().any(|server| server.instance().front().is_some())
+            && self.each().all(|server| server.gap().is_none())
     }
 
     /// The plain DNS names that the web servers are configured for, in their order.

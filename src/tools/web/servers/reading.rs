@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use super::traces::Traces;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::place::{Place, is_missing, is_pattern};
 
@@ -13,13 +14,14 @@ pub struct Reading {
     pub place: Place,
     /// Why a part of the configuration is missing.
     pub gap: Option<Flaw>,
+    pub traces: Traces,
     files: usize,
     bytes: usize,
 }
 
 impl Reading {
     pub fn new(place: &Place) -> Self {
-        Self { place: place.clone(), gap: None, files: 0, bytes: 0 }
+        Self { place: place.clone(), gap: None, traces: Traces::default(), files: 0, bytes: 0 }
     }
 
     /// The files that match, with their texts. A path without wildcards must exist.
@@ -49,6 +51,7 @@ impl Reading {
             match self.place.text(&path) {
                 Ok(text) => {
                     self.bytes += text.len();
+                    self.traces.note(&path, &text);
                     files.push((path, text));
                 }
                 Err(error)

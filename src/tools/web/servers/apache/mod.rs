@@ -10,6 +10,7 @@ use super::adapter::{
     outside_of, run,
 };
 use super::reading::Reading;
+use super::traces::Traces;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
@@ -33,6 +34,7 @@ struct Server {
     /// All lines of all its files, as words, without the comments.
     lines: Vec<Vec<String>>,
     gap: Option<Flaw>,
+    traces: Traces,
 }
 
 impl Adapter for Apache {
@@ -54,7 +56,7 @@ impl Adapter for Apache {
 
         let mut reading = Reading::new(&instance.place);
         let lines = read_lines(&mut reading, &root.join(option(&words, "-f").unwrap_or(usual)), root);
-        Box::new(Server { instance, lines, gap: reading.gap })
+        Box::new(Server { instance, lines, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOver<'_>) -> Rendered {
@@ -152,6 +154,10 @@ impl WebServer for Server {
 
     fn includes(&self, folder: &str) -> bool {
         self.lines.iter().flatten().any(|word| word.contains(folder))
+    }
+
+    fn traces(&self) -> Traces {
+        self.traces.clone()
     }
 
     fn gap(&self) -> Option<Flaw> {

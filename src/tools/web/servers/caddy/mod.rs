@@ -13,6 +13,7 @@ use super::adapter::{
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::Reading;
+use super::traces::Traces;
 use crate::tools::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
@@ -34,6 +35,7 @@ struct Server {
     file: PathBuf,
     tree: Directive,
     gap: Option<Flaw>,
+    traces: Traces,
 }
 
 impl Adapter for Caddy {
@@ -53,7 +55,7 @@ impl Adapter for Caddy {
 
         let mut reading = Reading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Caddy);
-        Box::new(Server { instance, file, tree, gap: reading.gap })
+        Box::new(Server { instance, file, tree, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOver<'_>) -> Rendered {
@@ -118,6 +120,10 @@ impl WebServer for Server {
 
     fn includes(&self, folder: &str) -> bool {
         self.tree.has(folder)
+    }
+
+    fn traces(&self) -> Traces {
+        self.traces.clone()
     }
 
     fn gap(&self) -> Option<Flaw> {

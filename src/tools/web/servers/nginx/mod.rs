@@ -1,6 +1,7 @@
 //! nginx.
 
 mod flaws;
+mod line_removal;
 mod reload;
 mod render;
 mod settings;
@@ -10,11 +11,12 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, LINE, Line, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run,
-    version_in,
+    Adapter, Changes, Instance, LINE, Line, LineRemoval, REFUSE_ADVICE, Reloaded, Served, SiteEdit,
+    WebServer, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
 use super::reading::Reading;
+use super::traces::Traces;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
@@ -47,6 +49,7 @@ struct Server {
     /// That block of its configuration.
     http: Directive,
     gap: Option<Flaw>,
+    traces: Traces,
 }
 
 impl Adapter for Nginx {
@@ -63,7 +66,7 @@ impl Adapter for Nginx {
         let mut reading = Reading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
         let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
-        Box::new(Server { instance, file, http, gap: reading.gap })
+        Box::new(Server { instance, file, http, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOver<'_>) -> Rendered {
@@ -114,6 +117,10 @@ impl WebServer for Server {
 
     fn includes(&self, folder: &str) -> bool {
         self.http.has(folder)
+    }
+
+    fn traces(&self) -> Traces {
+        self.traces.clone()
     }
 
     fn gap(&self) -> Option<Flaw> {
@@ -246,6 +253,11 @@ impl WebServer for Server {
     fn edits(&self, names: &[&str]) -> Vec<SiteEdit> {
         let edits = site_edit::all(&self.http, names, &self.instance);
         if edits.is_empty() || reload::test(&self.instance, &self.file).is_err() { Vec::new() } else { edits }
+    }
+
+    fn line_removal(&self) -> Option<LineRemoval> {
+        let removal = line_removal::of(&self.traces, &self.instance.name)?;
+        reload::test(&self.instance, &self.file).is_ok().then_some(removal)
     }
 }
 

@@ -9,6 +9,7 @@ use rustix::process::Signal;
 
 use crate::tools::web::place::process::Process;
 use crate::tools::web::servers::adapter::{Instance, run};
+use crate::tools::web::servers::traces::HEADING;
 
 /// It may have to resolve the names of its upstreams.
 const RELOAD_TIME_MAX: Duration = Duration::from_secs(15);
@@ -62,8 +63,7 @@ fn reload_by_signal(master: &Process) -> Result<(), String> {
 /// A file that nginx refuses stays as a comment, and is not tried again.
 pub fn add_pools(instance: &Instance, main_file: &Path, file: &Path) -> Result<(), String> {
     let write = |line: &str| {
-        let text =
-            format!("# picored has written this file, to keep connections to the other servers.\n{line}\n");
+        let text = format!("{HEADING}, to keep connections to the other servers.\n{line}\n");
         fs::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
     };
 

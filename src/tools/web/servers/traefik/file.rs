@@ -20,7 +20,7 @@ use crate::tools::web::request::{fetch_at_any_port, request};
 pub const THROTTLE: Duration = Duration::from_secs(2);
 const LOAD_TIME_MAX: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(200);
-const NAME: &str = "picored.yml";
+pub const NAME: &str = "picored.yml";
 /// Traefik does not read a file with this ending.
 const SPARE_NAME: &str = ".picored.spare";
 const ALL_MARKS: NameMarks =

@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, outside_of};
 use super::reading::Reading;
+use super::traces::Traces;
 use crate::encoding::json;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::flaw::Flaw;
@@ -313,6 +314,11 @@ impl WebServer for Server {
 
     fn includes(&self, folder: &str) -> bool {
         folder == FOLDER && self.folder.is_some()
+    }
+
+    fn traces(&self) -> Traces {
+        let own = self.folder.iter().map(|folder| folder.join(file::NAME));
+        Traces { with_line: own.filter(|file| file.exists()).collect(), ..Traces::default() }
     }
 
     fn gap(&self) -> Option<Flaw> {

@@ -1,0 +1,210 @@
+//! Says what outlasts picored on this server: its address in DNS, and the web server's trust in the other servers.
+
+use core::net::IpAddr;
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+
+use crate::config::{Config, Server};
+use crate::control::{App, Instance};
+use crate::driver::disk::files;
+use crate::driver::net::advertise;
+use crate::safety::ranking::{Rank, Verdict};
+use crate::text::alike;
+use crate::tools::lookup::{self, Client};
+use crate::tools::setup::daemon;
+use crate::tools::setup::facts::CONFIG;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::learned::Learned;
+use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::render::relay;
+use crate::tools::web::servers::{Leftover, WebServers};
+
+/// `picored __uninstall STEP` prints these notes for `scripts/lib/uninstall-here`.
+pub const UNINSTALL: &str = "__uninstall";
+
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(8);
+
+/// It is read first, because `--purge` deletes the configuration.
+pub struct Remains {
+    pub config: Option<Config>,
+    pub plan: Option<Plan>,
+}
+
+enum InDns {
+    /// This name leads to these servers, and this server is one of them.
+    Shared {
+        name: String,
+        servers: Vec<String>,
+    },
+    NotShared,
+    Unknown,
+}
+
+pub fn run(mut args: impl Iterator<Item = OsString>) -> Result<String, String> {
+    let notes = match &*args.next().unwrap_or_default().to_string_lossy() {
+        "why-stay" => Vec::from_iter(why_stay()),
+        "remains" => {
+            let remains = Remains::read();
+            remains.about_renewals().into_iter().chain(remains.about_files()).collect()
+        }
+        _ => return Err(format!("{UNINSTALL} has no such step")),
+    };
+    Ok(notes.iter().flat_map(|note| [note.trim_start(), "\n"]).collect())
+}
+
+/// Why this server must stop without leaving the cluster. Its address would stay in DNS anyway, but nobody checks a
+/// server that has left, so the site would be reported as down.
+pub fn why_stay() -> Option<String> {
+    let status = daemon::status()?;
+    let node = &status.node;
+    let sole = status.apps.iter().filter(|app| is_only_working_server(app, node));
+    let apps = Vec::from_iter(sole.map(|app| app.name.clone()));
+    if apps.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "Note: {node} is the only working server of {}, so it stays in DNS despite --leave. Keep it running until another \
+         server works. Then delete {node} from \"nodes\" on the others, which takes it out of DNS.",
+        alike::few(&apps)
+    ))
+}
+
+fn is_only_working_server(app: &App, node: &str) -> bool {
+    let rank = |server: &Instance| server.verdict.known().map(Verdict::rank);
+    let works = |server: &Instance| rank(server).is_some_and(|rank| rank < Rank::Mismatch);
+    let fails = |server: &Instance| !works(server) && rank(server).is_some_and(|rank| rank != Rank::Excluded);
+    let (own, others): (Vec<_>, Vec<_>) = app.instances.iter().partition(|server| server.node == node);
+
+    own.iter().any(|own| own.published && works(own))
+        && others.iter().any(|other| fails(other))
+        && !others.iter().any(|other| works(other))
+}
+
+impl Remains {
+    pub fn read() -> Self {
+        let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
+        Self { config, plan: Plan::read_in(FOLDER).unwrap_or_default() }
+    }
+
+    pub fn web_servers(&self) -> WebServers {
+        WebServers::find(self.plan.as_ref().and_then(Plan::addr))
+    }
+
+    /// Says if renewals still need the relay.
+    pub fn about_renewals(&self) -> Option<String> {
+        let has_line = |leftover: &Leftover| !leftover.traces.with_line.is_empty();
+        if self.trusted().is_empty() || !self.web_servers().leftovers().iter().any(has_line) {
+            return None;
+        }
+
+        let fact = match self.config.as_ref().map_or(InDns::Unknown, in_dns) {
+            InDns::Shared { name, servers } => format!("{} stay in DNS for {name}.", alike::few(&servers)),
+            InDns::Unknown => "several servers may stay in DNS.".into(),
+            InDns::NotShared => return None,
+        };
+        Some(format!(
+            "Note: {fact} The CA may ask any of them, so certificate renewals over HTTP need picored's relay in the web \
+             server until only one server is left in DNS."
+        ))
+    }
+
+    /// Says what the line costs.
+    pub fn about_trust(&self, web_server: &str) -> String {
+        let trusted = Vec::from_iter(self.trusted().iter().map(IpAddr::to_string));
+        if trusted.is_empty() {
+            return format!("{web_server} does not start without the file that the line includes.");
+        }
+        format!(
+            "It makes {web_server} trust {}. If you give up such an address, its next holder can get a certificate for your site.",
+            trusted.join(", ")
+        )
+    }
+
+    /// Names the files that stay, and says when they can go.
+    pub fn about_files(&self) -> Vec<String> {
+        let folders = [FOLDER, relay::FOLDER].into_iter().filter(|folder| Path::new(folder).exists());
+        let mut own = Vec::from_iter(folders.map(String::from));
+        let web_servers = self.web_servers();
+
+        let mut notes = Vec::new();
+        for leftover in web_servers.leftovers() {
+            own.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
+            if !leftover.traces.with_line.is_empty() {
+                notes.push(self.about_leftover(&leftover));
+            }
+        }
+        if own.is_empty() {
+            return notes;
+        }
+
+        let own = own.join(" ");
+        notes.push(if !notes.is_empty() {
+            format!("Only after that, delete picored's files: {own}")
+        } else if web_servers.is_fully_read() {
+            format!("The web server no longer needs these files, so you can delete them: {own}")
+        } else {
+            format!("Delete these files once your web server no longer includes them: {own}")
+        });
+        notes
+    }
+
+    fn about_leftover(
+        &self,
+        Leftover { web_server, traces, is_whole_file, is_in_container }: &Leftover,
+    ) -> String {
+        let files = Vec::from_iter(traces.with_line.iter().map(|path| path.display().to_string())).join(", ");
+        let trust = self.about_trust(web_server);
+        if *is_whole_file {
+            return format!("\nWARNING: {files} stays. {trust} Delete that file first; see docker.md.");
+        }
+
+        let place = if *is_in_container { " in the container" } else { "" };
+        format!(
+            "\nWARNING: picored's line stays in {files}{place}. {trust} To end that, take the line out, and reload {web_server}."
+        )
+    }
+
+    /// The other servers' addresses in the web server's files.
+    fn trusted(&self) -> BTreeSet<IpAddr> {
+        let mut addrs =
+            BTreeSet::from_iter(self.plan.iter().flat_map(|plan| &plan.peers).map(|peer| peer.addr));
+        addrs.extend(Learned::stored().iter().flat_map(|learned| &learned.sources).map(|source| source.addr));
+        if let Some(config) = &self.config {
+            addrs.extend(config.servers.iter().filter(|server| !is_own(config, server)).flat_map(addresses));
+        }
+        addrs.retain(|addr| !advertise::is_own(*addr));
+        addrs
+    }
+}
+
+fn in_dns(config: &Config) -> InDns {
+    let names = lookup::managed(config);
+    let mut client = Client::for_time(LOOK_UP_TIME_MAX);
+    let mut found = if names.is_empty() { InDns::Unknown } else { InDns::NotShared };
+
+    for name in names {
+        let Some(answer) = client.look_up(&name).filter(|answer| !answer.is_proxied) else {
+            found = InDns::Unknown;
+            continue;
+        };
+        let published = Vec::from_iter(
+            config.servers.iter().filter(|server| addresses(server).any(|addr| answer.has(addr))),
+        );
+        if published.len() > 1 && published.iter().any(|server| is_own(config, server)) {
+            let servers = published.iter().map(|server| server.name.to_string()).collect();
+            return InDns::Shared { name: name.name, servers };
+        }
+    }
+    found
+}
+
+fn is_own(config: &Config, server: &Server) -> bool {
+    *server.name == *config.agent.membership.node
+}
+
+fn addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
+    server.apps.iter().flat_map(|(_, addrs)| addrs).chain(&server.addrs).copied()
+}

@@ -1,0 +1,83 @@
+//! One uninstall: ask, remove picored, take its line out of the web server, and say what stays.
+
+use super::remains::{self, Remains};
+use super::server::Server;
+use super::shell::Shell;
+use super::sources::Sources;
+use super::terminal::{self, say};
+use super::{include, setup_folder};
+use crate::tools::setup::daemon;
+use crate::tools::web::servers::LineRemoval;
+
+#[derive(Debug, PartialEq)]
+pub struct Removal {
+    pub is_confirmed: bool,
+    pub leaves: bool,
+    pub purges: bool,
+}
+
+/// It writes nothing until picored's own files have made room, so that it also works on a full disk.
+pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
+    let mut shell = Server::start_shell(sources)?;
+    shell.call(&["give_way"])?;
+    if shell.call(&["is_package"]).is_ok() {
+        return Err("picored is installed as a package here; run `dpkg -r picored`".into());
+    }
+
+    let remains = Remains::read();
+    let why_stay = if removal.leaves { remains::why_stay() } else { None };
+    let leaves = removal.leaves && why_stay.is_none();
+    let about_renewals = if leaves { None } else { remains.about_renewals() };
+    why_stay.iter().chain(&about_renewals).for_each(|note| say(note));
+
+    let may_ask = !removal.is_confirmed && terminal::exists();
+    let line = remains.web_servers().line_removal().filter(|line| is_agreed(line, &remains, may_ask));
+    if may_ask {
+        terminal::confirm("Remove picored from this server?")?;
+    }
+
+    let script = sources.script(&["uninstall-here"]);
+    let mut call = vec!["sh", "-c", &script, "uninstall", "--no-advice"];
+    call.extend(leaves.then_some("--leave"));
+    call.extend(removal.purges.then_some("--purge"));
+
+    let copies = setup_folder::remembered();
+    shell.begin_changes();
+    say(&shell.call(&call)?);
+
+    // The script leaves a picored alone that was installed in another way.
+    if daemon::status().is_none() {
+        line.iter().for_each(|line| take_out(&mut shell, &remains, line));
+        remains.about_files().iter().for_each(|note| say(note));
+    }
+    if removal.purges {
+        copies.iter().try_for_each(|copy| setup_folder::purge(copy))?;
+    }
+    Ok(())
+}
+
+/// As with `install`, `--yes` agrees to no edit of the operator's own files.
+fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
+    if line.edits.is_empty() {
+        return true;
+    }
+    if !may_ask {
+        return false;
+    }
+
+    say(&format!("\n{} has picored's line. {}\n", line.web_server, remains.about_trust(&line.web_server)));
+    line.edits.iter().for_each(|edit| say(&edit.diff));
+    terminal::confirm("Take it out?").is_ok()
+}
+
+/// picored is gone by now, so a failure is only a warning.
+fn take_out(shell: &mut Shell, remains: &Remains, line: &LineRemoval) {
+    let name = &line.web_server;
+    let result = Server::begin_without_program(shell)
+        .and_then(|()| include::take_out(shell, remains.config.as_ref(), remains.plan.as_ref(), line));
+
+    match result {
+        Ok(()) => say(&format!("Took picored's line out of {name}, and reloaded it.")),
+        Err(why) => say(&format!("\nWARNING: picored's line could not be taken out of {name}: {why}")),
+    }
+}
