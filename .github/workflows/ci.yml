@@ -19,12 +19,12 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y git make curl ca-certificates
       # The upgrade tests build earlier releases from the history.
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
       # It installs Traefik and Compose for the tests with Docker.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD" && bash .ci/run
