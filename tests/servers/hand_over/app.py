@@ -3,8 +3,11 @@
 import hashlib
 import http.server
 import socket
+import time
 
 FIELDS = "Connection: close\r\nContent-Type: text/plain\r\nSet-Cookie: a=b;Path=/\r\nAccess-Control-Allow-Origin: *\r\n"
+# Longer than a visitor may wait for a dead server.
+SLOW_SECS = 17
 
 
 class Application(http.server.BaseHTTPRequestHandler):
@@ -16,6 +19,14 @@ class Application(http.server.BaseHTTPRequestHandler):
         with open("/tmp/requests", "a") as log:
             print(self.command, self.path, file=log)
         if f"crash={server}" in self.path:
+            return
+
+        if f"slow={server}" in self.path:
+            time.sleep(SLOW_SECS)
+        if self.path == "/events":
+            self.wfile.write(f"HTTP/1.1 200 OK\r\n{FIELDS}X-Accel-Buffering: no\r\n\r\n{server} begins, ".encode())
+            time.sleep(SLOW_SECS)
+            self.wfile.write(b"and ends")
             return
 
         if self.headers["Upgrade"] == "websocket":

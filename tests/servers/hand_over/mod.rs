@@ -2,6 +2,7 @@
 
 mod panel;
 mod read_only;
+mod silent_peer;
 mod sites;
 mod upgrade;
 
@@ -272,10 +273,6 @@ fn a_bad_peer_is_passed_over(sites: &Sites) {
     sites.assert_served_by("www", "nyc1", SMALL);
     par1.run("rm /var/lib/picored-web/apps/*/out /var/lib/picored-web/apps/*/pass");
 
-    // nginx would wait on a kept connection, as for a request that was under way.
-    if sites.web == Web::Nginx {
-        sites.edit("fra1", "");
-    }
     par1.run(&format!("{FILTER} tcp dport 443 drop"));
     sites.assert_served_by("www", "nyc1", SMALL);
     par1.run("nft flush ruleset");

@@ -116,7 +116,7 @@ impl HandOver<'_> {
     }
 }
 
-/// A standby hands over while it is well. On a kept connection, its visitors would hang when the primary dies.
+/// A standby hands over while it is well. On a kept connection, its visitors would wait longer when the primary dies.
 pub fn keeps_connections(site: &Site) -> bool {
     !site.has_primary
 }

@@ -17,8 +17,8 @@ pub const VERSION_KEY: &str = "nginx_version";
 /// The first with `proxy_ssl_conf_command`.
 const HASHED_FOLDER_VERSION: [u32; 3] = [1, 19, 4];
 const TEMPLATES: Templates = templates! {
-    "nginx-http.conf" "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf" "nginx-restore-captures.conf"
-    "nginx-save-captures.conf" "nginx.conf"
+    "nginx-http.conf" "nginx-peer.conf" "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf"
+    "nginx-restore-captures.conf" "nginx-save-captures.conf" "nginx.conf"
 };
 /// A visitor comes by HTTPS to port 443 without a client certificate, and is neither a check nor a server. A tunnel on a
 /// server sends X-Forwarded-For.
@@ -27,6 +27,8 @@ const VISITOR_FACTS: &str =
 const VISITOR_PATTERN: &str = r"on\sPORT\sNONE\s(?!(?:SERVERS)\s\|)[^|]*\|(?!picored)";
 /// Kept connections in all. nginx counts them against `worker_connections`, often 768.
 const ALL_KEPT_MAX: usize = 256;
+/// The longest silence in a GET's first attempt. With the connections that then fail, a visitor waits less than 15 s.
+const FIRST_ATTEMPT_SECS: usize = 10;
 
 pub fn relay_alone(relay: &Relay, copied: &Copied) -> Rendered {
     let settings: Settings = copied.get(settings::KEY).unwrap_or_default();
@@ -72,6 +74,7 @@ fn values(input: &HandOver<'_>) -> Value {
         "unkept_pools": pools(input, &|site| !keeps_connections(site)),
         "own_pools": rows("name", own_pools),
         "kept": kept.clamp(1, KEPT_MAX),
+        "first_attempt": FIRST_ATTEMPT_SECS,
         "all_peers": String::from_iter(numbered),
         "hop": HOP,
         "hop_pattern": escaped(HOP),
