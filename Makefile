@@ -5,7 +5,7 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
-check test test-share test-rest test-long search picture quick handlers certificates systemd interop acceptance soak \
+check test test-share test-rest test-long search picture quick handlers certificates systemd systems interop acceptance soak \
 supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 
@@ -39,7 +39,7 @@ ifeq ($(filter test,$(MAKECMDGOALS)),)
 	@scripts/dev/test --rest
 endif
 
-test-all: ## run the tests for a release, in about three hours (PARTS="arm systemd": only those targets)
+test-all: ## run the tests for a release, in over three hours (PARTS="arm systemd": only those targets)
 	@scripts/dev/test-all $(PARTS)
 
 test-long: ## upgrade sites behind Caddy, and simulate each pair of features and a month of thirty unsteady servers
@@ -71,6 +71,12 @@ systemd: ## walk through the first cluster, the drill, a reboot and an upgrade, 
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@cargo test --locked --test servers -- first_cluster::systemd:: without_engine:: --ignored --test-threads=2
+
+systems: ## test on Debian 13, with the newest web servers, OpenSSH and PostgreSQL, and on a mix (KINDS=debian-13, newest or mixed)
+	@scripts/dev/setup test
+	@scripts/dev/setup systems
+	@scripts/dev/static
+	@scripts/dev/systems $(KINDS)
 
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test
@@ -177,4 +183,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help
+.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help

@@ -1,6 +1,7 @@
 //! Test machines on a shared link. Each has its own processes, network, host name and files.
 //!
-//! They use this system's programs. All descend from one process, which exits with the test however the test ends.
+//! They use this system's programs, unless `SYSTEMS` names others, as in `SYSTEMS="fra1=debian-13 par1=newest"`. All
+//! descend from one process, which exits with the test however the test ends.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -67,7 +68,7 @@ impl Net {
     }
 
     pub fn add(&mut self, name: &str, address: &str) {
-        self.add_with(name, address, &[]);
+        self.add_with(name, address, Vec::from_iter(other_system(name)).as_slice());
     }
 
     /// Adds a machine that has only BusyBox and `programs`.
@@ -295,6 +296,19 @@ impl Machine {
     fn boot(&self) -> MutexGuard<'_, Option<Child>> {
         self.boot.lock().expect("no panic holds it")
     }
+}
+
+/// The setting for the script `machine`, if `SYSTEMS` names this machine.
+fn other_system(machine: &str) -> Option<(&'static str, String)> {
+    let systems = std::env::var("SYSTEMS").ok()?;
+    let system = systems.split_whitespace().find_map(|word| word.strip_prefix(machine)?.strip_prefix('='))?;
+    let (setting, folder) = match system {
+        "debian-13" => ("MACHINE_SYSTEM", "target/systems/debian-13"),
+        "newest" => ("MACHINE_NEWEST", "target/tools/newest"),
+        _ => panic!("SYSTEMS has {system}, which is neither debian-13 nor newest"),
+    };
+    let folder = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder));
+    Some((setting, folder.expect("make systems has installed it").display().to_string()))
 }
 
 /// Until that process has become systemd, it still has this system's files.

@@ -201,6 +201,8 @@ fn a_stopped_application_costs_no_get(stage: &Stage) {
     }
 
     let fra1 = stage.at("fra1");
+    // Otherwise the next wait could end before picored has noticed the stop.
+    stage.wait_for_dns(&[PAR1, FRA1]);
     compose(fra1, "stop app");
     stage.wait_for_dns(&[PAR1]);
     let claims = "-H 'X-Forwarded-For: 192.0.2.1' -H 'Picored-Visitor: 192.0.2.1'";
