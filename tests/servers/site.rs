@@ -137,7 +137,7 @@ http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
 /// A CA, which stands in for a public one, and the site's certificate from it.
 const CERTIFICATE: &str =
     "cd; new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
-    $new -keyout ca.key -out ca.pem -subj /CN=authority &&
+    $new -keyout ca.key -out ca.pem -subj /CN=authority -addext keyUsage=keyCertSign &&
     $new -keyout site.key -out site.pem -subj /CN=www.example.com -CA ca.pem -CAkey ca.key \
         -addext subjectAltName=DNS:www.example.com,'DNS:*.example.com' -addext basicConstraints=CA:FALSE";
 
