@@ -45,9 +45,7 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
         ReportKind::Audited { fault: None } => {
             Event::info(now, LogEvent::DnsAgrees, format!("the name servers no longer contradict {name}"))
         }
-        ReportKind::Unmanaged { records: Some(records) } => {
-            Event::warn(now, LogEvent::DnsDiffers, records.to_string())
-        }
+        ReportKind::Unmanaged { records: Some(records) } => Event::warn(now, LogEvent::DnsDiffers, records),
         ReportKind::Unmanaged { records: None } => {
             Event::info(now, LogEvent::DnsAgrees, format!("{name} manages all addresses of its names again"))
         }
