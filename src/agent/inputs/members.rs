@@ -73,7 +73,13 @@ impl Agent {
             {
                 self.rests_until = now
             }
-            Gossip::Left { node } => self.node_news(EventKind::NodeLeft, &node),
+            Gossip::Left { node } => {
+                // An uninstall goes on to take that server's line out.
+                if self.apps.iter().any(|own| own.hand_over.protection.works()) {
+                    self.hand_over.test_after_pause(now);
+                }
+                self.node_news(EventKind::NodeLeft, &node);
+            }
             Gossip::Moved { node, to, .. } => {
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));
                 self.compare_app_tags(now, &node);

@@ -72,6 +72,10 @@ impl HandOver {
         self.pause = PAUSE_MIN;
     }
 
+    pub fn test_after_pause(&mut self, now: Instant) {
+        self.test_at = earliest([self.test_at, Some(now + PAUSE_MIN)]);
+    }
+
     /// `output` is `None` if the child has failed. The next test is followed by new marks, so it repeats both.
     pub fn handle_end(&mut self, now: Instant, job: HandOverJob, output: Option<&str>, apps: &mut [OwnApp]) {
         self.running.retain(|running| *running != job);

@@ -189,6 +189,20 @@ fn status_is_ok_again_within_a_minute_of_a_repair_on_another_server() {
 }
 
 #[test]
+fn status_soon_notices_that_the_servers_that_have_left_took_their_lines_out() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed);
+        for node in ["n2", "n3"] {
+            world.leave(node);
+            world.run_for(secs(5));
+            world.node_mut(node).has_broken_line = true;
+        }
+        world.run_for(mins(1));
+        assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["hand_over"], "broken");
+    });
+}
+
+#[test]
 fn a_published_server_without_the_relay_is_a_warning_and_one_alarm_of_each_server() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed);

@@ -67,7 +67,8 @@ pub fn why_stay() -> Option<String> {
 
     Some(format!(
         "Note: {node} is the only working server of {}, so it stays in DNS despite --leave. Keep it running until another \
-         server works. Then delete {node} from \"nodes\" on the others, which takes it out of DNS.",
+         server works. Then delete {node} from \"nodes\" on the others, which takes it out of DNS. Until \
+         then, they count it as failed, and may lack a quorum.",
         alike::few(&apps)
     ))
 }
@@ -163,7 +164,8 @@ impl Remains {
 
         let place = if *is_in_container { " in the container" } else { "" };
         format!(
-            "\nWARNING: picored's line stays in {files}{place}. {trust} To end that, take the line out, and reload {web_server}."
+            "\nWARNING: picored's line stays in {files}{place}. {trust} To end that, take the line out, and reload {web_server}.{}",
+            traces.advice()
         )
     }
 

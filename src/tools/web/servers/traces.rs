@@ -3,13 +3,19 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::adapter::is_picoreds;
+
 /// How a file begins that picored has put among the operator's.
 pub const HEADING: &str = "# picored has written this file";
+/// Caddy's placeholder for the visitor's address.
+const VISITOR: &str = "{picored_visitor}";
 
 #[derive(Clone, Default)]
 pub struct Traces {
     /// The files through which the web server trusts the other servers.
     pub with_line: BTreeSet<PathBuf>,
+    /// The files that use [`VISITOR`], which has a value only with the line.
+    pub with_visitor: BTreeSet<PathBuf>,
     /// The files that picored has put among the operator's, and that do nothing without the line.
     pub written: BTreeSet<PathBuf>,
 }
@@ -22,6 +28,23 @@ impl Traces {
         } else if has_line(text) {
             self.with_line.insert(path.into());
         }
+        if !is_picoreds(&path.to_string_lossy())
+            && text.lines().any(|line| line.contains(VISITOR) && !is_comment(line))
+        {
+            self.with_visitor.insert(path.into());
+        }
+    }
+
+    /// What else must go with the line. It is empty or begins with a space.
+    pub fn advice(&self) -> String {
+        if self.with_visitor.is_empty() {
+            return String::new();
+        }
+        let files =
+            Vec::from_iter(self.with_visitor.iter().map(|path| path.display().to_string())).join(", ");
+        format!(
+            " Before the reload, also delete each line with {VISITOR} in {files}, or your application gets that text as the visitor's address."
+        )
     }
 }
 
@@ -33,4 +56,20 @@ pub fn has_line(text: &str) -> bool {
 
 pub fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with('#')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_names_only_the_operators_files_that_use_the_placeholder() {
+        let mut traces = Traces::default();
+        traces.note("/etc/picored-web/Caddyfile".as_ref(), "header_up A {picored_visitor}");
+        traces.note("/etc/caddy/old".as_ref(), "# header_up A {picored_visitor}");
+        assert_eq!(traces.advice(), "");
+
+        traces.note("/etc/caddy/snippet".as_ref(), "header_up A {picored_visitor}");
+        assert!(traces.advice().contains("{picored_visitor} in /etc/caddy/snippet, or"));
+    }
 }
