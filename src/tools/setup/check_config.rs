@@ -291,7 +291,8 @@ mod tests {
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
-          "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%", "retired": ["osa1"] },
+          "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%", "retired": ["osa1"],
+          "without": ["relay"] },
         "status_page": { "folder": "/p", "show": ["servers"] },
         "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
 

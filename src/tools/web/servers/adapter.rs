@@ -20,8 +20,6 @@ use crate::tools::web::place::process::Process;
 use crate::tools::web::render::hand_over::{HandOver, Rendered};
 use crate::tools::web::render::relay::Relay;
 
-/// picored's line has this. The folder lies beside the configuration file, which need not be in /etc.
-pub const LINE: &str = "/picored-web/";
 pub const REFUSE_ADVICE: &str = "It has no hand-over either, so use the handler `refuse`; see refuse.md.";
 
 pub trait Adapter {
@@ -257,11 +255,6 @@ pub fn run(words: &[&str]) -> Result<String, String> {
         .map_err(|error| format!("{}: {error}", words[0]))?;
     let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).trim_end().to_owned();
     if done.status.success() { Ok(said) } else { Err(said) }
-}
-
-/// Whether an included file is one that picored has written.
-pub fn is_picoreds(path: &str) -> bool {
-    path.contains(LINE) || path.starts_with("/etc/picored")
 }
 
 /// The first three numbers in a text.

@@ -5,8 +5,9 @@ use core::str::Chars;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::adapter::{LINE, Served, is_picoreds};
+use super::adapter::Served;
 use super::reading::Reading;
+use super::traces::{LINE, is_picoreds};
 
 /// Of blocks and of included files.
 const DEPTH_MAX: usize = 24;

@@ -28,8 +28,9 @@ use super::place::front::{self, Front, Listener};
 use super::place::process::Process;
 use super::render::relay;
 use crate::driver::net::advertise;
-use adapter::{Adapter, Instance, LINE, Served, WebServer};
+use adapter::{Adapter, Instance, Served, WebServer};
 pub use adapter::{Line, LineRemoval, SiteEdit};
+use traces::LINE;
 pub use traces::Traces;
 
 pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy::Caddy, &traefik::Traefik];

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::adapter::is_picoreds;
-
+/// picored's line has this. The folder lies beside the configuration file, which need not be in /etc.
+pub const LINE: &str = "/picored-web/";
 /// How a file begins that picored has put among the operator's.
 pub const HEADING: &str = "# picored has written this file";
 /// Caddy's placeholder for the visitor's address.
@@ -48,10 +48,15 @@ impl Traces {
     }
 }
 
+/// Whether an included file is one that picored has written.
+pub fn is_picoreds(path: &str) -> bool {
+    path.contains(LINE) || path.starts_with("/etc/picored")
+}
+
 /// Whether the text names a file in one of picored's folders.
 pub fn has_line(text: &str) -> bool {
     let mut settings = text.lines().filter(|line| !is_comment(line));
-    settings.any(|line| line.contains("/picored-web/") || line.contains("/picored-acme/"))
+    settings.any(|line| line.contains(LINE) || line.contains("/picored-acme/"))
 }
 
 pub fn is_comment(line: &str) -> bool {

@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, is_picoreds,
-    outside_of, run,
+    Adapter, Changes, Instance, Line, Reloaded, Served, WebServer, is_header_name, outside_of, run,
 };
 use super::reading::Reading;
-use super::traces::Traces;
+use super::traces::{LINE, Traces, is_picoreds};
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;

@@ -6,8 +6,9 @@ use super::addresses::{is_fastcgi, proxies, sets, uses_connection};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::{Plan, Site};
 use crate::tools::web::render::relay;
-use crate::tools::web::servers::adapter::{Changes, LINE};
+use crate::tools::web::servers::adapter::Changes;
 use crate::tools::web::servers::directives::{Directive, FileLine};
+use crate::tools::web::servers::traces::LINE;
 
 const IMPORT: &str = "import /etc/picored-web/Caddyfile";
 const IMPORT_REQUESTS: &str = "import /etc/picored-web/caddy-requests";

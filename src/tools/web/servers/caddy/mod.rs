@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, LINE, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
+    Adapter, Changes, Instance, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::Reading;
-use super::traces::Traces;
+use super::traces::{LINE, Traces};
 use crate::tools::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;

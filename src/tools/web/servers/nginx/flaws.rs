@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use super::settings::{PROTOCOLS, in_effect, is_on, page_for, statuses, time, unset_timeouts};
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::servers::adapter::LINE;
 use crate::tools::web::servers::directives::Directive;
+use crate::tools::web::servers::traces::LINE;
 
 /// Visitors give up after about twice as long.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);

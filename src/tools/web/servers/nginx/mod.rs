@@ -11,12 +11,12 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, LINE, Line, LineRemoval, REFUSE_ADVICE, Reloaded, Served, SiteEdit,
-    WebServer, run, version_in,
+    Adapter, Changes, Instance, Line, LineRemoval, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run,
+    version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
 use super::reading::Reading;
-use super::traces::Traces;
+use super::traces::{LINE, Traces};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
