@@ -40,6 +40,8 @@ fn install_and_uninstall_leave_the_files_of_nginx_as_they_were() {
 
     let screen = converse(par1, "cd /; ~/picored uninstall --purge", &TAKE_OUT);
     assert!(screen.contains("you can delete them: /etc/picored-web /etc/picored-acme\n"));
+    // The manual asks for this in a location that has error pages of its own.
+    fra1.run("echo 'error_page 502 = @picored;' >>/etc/nginx/rules");
     let screen = converse(fra1, "picored uninstall --purge", &TAKE_OUT);
     assert!(screen.contains(&format!("nginx trust {PAR1}.")) && !screen.contains("WARNING"));
 

@@ -78,6 +78,9 @@ fn take_out(shell: &mut Shell, remains: &Remains, line: &LineRemoval) {
 
     match result {
         Ok(()) => say(&format!("Took picored's line out of {name}, and reloaded it.")),
-        Err(why) => say(&format!("\nWARNING: picored's line could not be taken out of {name}: {why}")),
+        Err(why) => {
+            say(&format!("\nWARNING: picored's line could not be taken out of {name}: {why}"));
+            say("To try again, run `uninstall` with the program that you downloaded.");
+        }
     }
 }

@@ -122,7 +122,7 @@ fn end_at_signal(shared: Arc<Mutex<Process>>) -> io::Result<()> {
         }
         let mut shell = locked(&shared);
         terminal::show_typing();
-        complain("interrupted. Unless picored runs with the new files already, the server stays as it was");
+        complain("interrupted. Unless the change is complete by now, the server stays as it was");
 
         if !shell.is_changing && shell.child.stdin.is_some() {
             let _ = kill_process_group(Pid::from_child(&shell.child), Signal::TERM);

@@ -9,6 +9,8 @@ pub const LINE: &str = "/picored-web/";
 pub const HEADING: &str = "# picored has written this file";
 /// Caddy's placeholder for the visitor's address.
 const VISITOR: &str = "{picored_visitor}";
+/// nginx's location that hands a request over.
+pub const NAMED_LOCATION: &str = "@picored";
 
 #[derive(Clone, Default)]
 pub struct Traces {
@@ -16,6 +18,8 @@ pub struct Traces {
     pub with_line: BTreeSet<PathBuf>,
     /// The files that use [`VISITOR`], which has a value only with the line.
     pub with_visitor: BTreeSet<PathBuf>,
+    /// The files that use [`NAMED_LOCATION`], which exists only with the line.
+    pub with_named_location: BTreeSet<PathBuf>,
     /// The files that picored has put among the operator's, and that do nothing without the line.
     pub written: BTreeSet<PathBuf>,
 }
@@ -28,23 +32,30 @@ impl Traces {
         } else if has_line(text) {
             self.with_line.insert(path.into());
         }
-        if !is_picoreds(&path.to_string_lossy())
-            && text.lines().any(|line| line.contains(VISITOR) && !is_comment(line))
-        {
+        if is_picoreds(&path.to_string_lossy()) {
+            return;
+        }
+        if mentions(text, VISITOR) {
             self.with_visitor.insert(path.into());
+        }
+        if mentions(text, NAMED_LOCATION) {
+            self.with_named_location.insert(path.into());
         }
     }
 
     /// What else must go with the line. It is empty or begins with a space.
     pub fn advice(&self) -> String {
-        if self.with_visitor.is_empty() {
-            return String::new();
+        let dependents = [
+            (&self.with_visitor, VISITOR, "your application gets that text as the visitor's address"),
+            (&self.with_named_location, NAMED_LOCATION, "visitors get a 500 when your application fails"),
+        ];
+        let mut advice = String::new();
+        for (paths, word, harm) in dependents.into_iter().filter(|(paths, ..)| !paths.is_empty()) {
+            let files = Vec::from_iter(paths.iter().map(|path| path.display().to_string())).join(", ");
+            advice +=
+                &format!(" Before the reload, also delete each line with {word} in {files}, or {harm}.");
         }
-        let files =
-            Vec::from_iter(self.with_visitor.iter().map(|path| path.display().to_string())).join(", ");
-        format!(
-            " Before the reload, also delete each line with {VISITOR} in {files}, or your application gets that text as the visitor's address."
-        )
+        advice
     }
 }
 
@@ -55,11 +66,15 @@ pub fn is_picoreds(path: &str) -> bool {
 
 /// Whether the text names a file in one of picored's folders.
 pub fn has_line(text: &str) -> bool {
-    let mut settings = text.lines().filter(|line| !is_comment(line));
-    settings.any(|line| line.contains(LINE) || line.contains("/picored-acme/"))
+    mentions(text, LINE) || mentions(text, "/picored-acme/")
 }
 
-pub fn is_comment(line: &str) -> bool {
+/// Whether a line that is no comment has the word.
+fn mentions(text: &str, word: &str) -> bool {
+    text.lines().any(|line| line.contains(word) && !is_comment(line))
+}
+
+fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with('#')
 }
 

@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::settings::{PROTOCOLS, in_effect, is_on, page_for, statuses, time, unset_timeouts};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::servers::directives::Directive;
-use crate::tools::web::servers::traces::LINE;
+use crate::tools::web::servers::traces::{LINE, NAMED_LOCATION};
 
 /// Visitors give up after about twice as long.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ fn hides_our_page(location: &Directive) -> bool {
     let pages = location.children("error_page");
     let for_502 = pages.iter().find(|page| statuses(page).contains(&"502".into()));
     let has_application = location.all().iter().any(|one| one.word(0).ends_with("_pass"));
-    has_application && !pages.is_empty() && !for_502.is_some_and(|page| page.mentions("@picored"))
+    has_application && !pages.is_empty() && !for_502.is_some_and(|page| page.mentions(NAMED_LOCATION))
 }
 
 fn is_front_controller(page: &Directive) -> bool {

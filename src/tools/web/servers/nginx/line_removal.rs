@@ -1,36 +1,59 @@
-//! Takes out of nginx's files what `site_edit.rs` has put in, byte for byte. It only makes the new texts.
+//! Takes picored's line out of nginx's files, and the directives that depend on it. What `site_edit.rs` has put in goes
+//! byte for byte. This file only makes the new texts.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
 use crate::tools::web::servers::adapter::{LineRemoval, SiteEdit};
-use crate::tools::web::servers::traces::{Traces, has_line, is_comment};
+use crate::tools::web::servers::traces::{NAMED_LOCATION, Traces, has_line};
 
-const LINE: &str = "include /etc/picored-web/nginx.conf;";
+const INCLUDED_FILES: [&str; 2] = ["/etc/picored-web/nginx.conf", "/etc/picored-acme/nginx.conf"];
 
-/// `None` if there is nothing to take out. A line in another form than picored's own stays, and then so do the pools.
+/// Whether a directive is to go, given its words without quotes.
+type IsUnwanted = fn(&[&str]) -> bool;
+
+/// `None` if there is nothing to take out. A line in an unknown form stays, and then so does everything that it may need.
 pub fn of(traces: &Traces, web_server: &str) -> Option<LineRemoval> {
-    // Several links may lead to one file.
-    let paths =
-        BTreeSet::from_iter(traces.with_line.iter().map(|path| path.canonicalize().unwrap_or_default()));
-    let files = paths.len();
-    let edits = Vec::from_iter(paths.into_iter().filter_map(|path| edit(path, web_server)));
+    let with_line = real_paths(&traces.with_line);
+    let mut edits = edit_all(&with_line, is_line, web_server);
+    let mut deletions = Vec::new();
 
-    let is_last = edits.len() == files && edits.iter().all(|edit| !has_line(&edit.after));
-    let deletions = if is_last { Vec::from_iter(traces.written.iter().cloned()) } else { Vec::new() };
+    if edits.len() == with_line.len() && edits.iter().all(|edit| !has_line(&edit.after)) {
+        let paths = &with_line | &real_paths(&traces.with_named_location);
+        edits = edit_all(&paths, is_line_or_needs_it, web_server);
+        deletions.extend(traces.written.iter().cloned());
+    }
     if edits.is_empty() && deletions.is_empty() {
         return None;
     }
     Some(LineRemoval { web_server: web_server.into(), edits, deletions })
 }
 
-fn edit(path: PathBuf, web_server: &str) -> Option<SiteEdit> {
+/// Several links may lead to one file.
+fn real_paths(paths: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
+    paths.iter().map(|path| path.canonicalize().unwrap_or_default()).collect()
+}
+
+fn is_line(words: &[&str]) -> bool {
+    matches!(words, ["include", file] if INCLUDED_FILES.contains(file))
+}
+
+/// Without the line, nginx accepts such an `error_page`, but answers 500 once the application fails.
+fn is_line_or_needs_it(words: &[&str]) -> bool {
+    is_line(words) || matches!(words, ["error_page", .., NAMED_LOCATION])
+}
+
+fn edit_all(paths: &BTreeSet<PathBuf>, is_unwanted: IsUnwanted, web_server: &str) -> Vec<SiteEdit> {
+    paths.iter().filter_map(|path| edit(path.clone(), is_unwanted, web_server)).collect()
+}
+
+fn edit(path: PathBuf, is_unwanted: IsUnwanted, web_server: &str) -> Option<SiteEdit> {
     let before = fs::read_to_string(&path).ok()?;
     let (mut after, mut diff) = (String::new(), String::new());
 
     for (line, number) in before.split_inclusive('\n').zip(1..) {
-        let rest = without_include(line);
+        let rest = without(line, is_unwanted);
         if rest != line {
             diff += &format!("{}, line {number}:\n- {}\n", path.display(), line.trim_end());
             diff.extend(rest.lines().map(|rest| format!("+ {rest}\n")));
@@ -47,15 +70,23 @@ fn edit(path: PathBuf, web_server: &str) -> Option<SiteEdit> {
     })
 }
 
-/// The `include` has a line to itself, or was put into one together with a space.
-fn without_include(line: &str) -> String {
-    if line.trim() == LINE {
-        String::new()
-    } else if is_comment(line) {
-        line.into()
-    } else {
-        line.replace(&format!(" {LINE}"), "").replace(LINE, "")
+/// One line without the unwanted directives. Each takes one space before it along, and a line that becomes blank goes.
+fn without(line: &str, is_unwanted: IsUnwanted) -> String {
+    let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
+    let mut rest = String::new();
+
+    for piece in code.split_inclusive([';', '{', '}']) {
+        let words = piece.strip_suffix(';').unwrap_or_default().split_whitespace();
+        if is_unwanted(&Vec::from_iter(words.map(|word| word.trim_matches(['"', '\''])))) {
+            let space = &piece[..piece.len() - piece.trim_start().len()];
+            rest += space.strip_suffix(' ').unwrap_or(space);
+        } else {
+            rest += piece;
+        }
     }
+    rest += comment;
+
+    if rest != line && rest.trim().is_empty() { String::new() } else { rest }
 }
 
 #[cfg(test)]
@@ -63,10 +94,12 @@ mod tests {
     use super::*;
     use crate::tools::web::servers::traces::HEADING;
 
+    const LINE: &str = "include /etc/picored-web/nginx.conf;";
+
     /// Returns the site's file without the line, and whether the pools go too.
     fn taken_out(name: &str, site: &str) -> Option<(String, bool)> {
         let path = std::env::temp_dir().join(format!("picored-removal-{name}-{}", std::process::id()));
-        let site = site.replace('@', LINE);
+        let site = site.replace('$', LINE);
         fs::write(&path, &site).unwrap();
 
         let mut traces = Traces::default();
@@ -76,21 +109,36 @@ mod tests {
         fs::remove_file(path).unwrap();
 
         let LineRemoval { mut edits, deletions, .. } = removal?;
-        Some((edits.pop().map_or(site, |edit| edit.after).replace(LINE, "@"), !deletions.is_empty()))
+        Some((edits.pop().map_or(site, |edit| edit.after).replace(LINE, "$"), !deletions.is_empty()))
     }
 
     #[test]
     fn only_the_line_goes_and_a_comment_stays() {
-        let site = "server { # é\r\n\t@\r\n\r\n\tlisten 80;\r\n}\n # @\nserver { @listen 81;} server { @ listen 82; }";
-        let rest = "server { # é\r\n\r\n\tlisten 80;\r\n}\n # @\nserver {listen 81;} server { listen 82; }";
+        let site = "server { # é\r\n\t$\r\n\r\n\tlisten 80;\r\n}\n # $\nserver { $listen 81;} server { $ listen 82; }";
+        let rest = "server { # é\r\n\r\n\tlisten 80;\r\n}\n # $\nserver {listen 81;} server { listen 82; }";
         assert_eq!(taken_out("all", site), Some((rest.into(), true)));
     }
 
     #[test]
-    fn the_pools_stay_as_long_as_any_line_does() {
-        let quoted = "server { include '/etc/picored-web/nginx.conf'; }\n";
-        assert_eq!(taken_out("quoted", quoted), None);
-        assert_eq!(taken_out("both", &format!("{quoted}@\n")), Some((quoted.into(), false)));
+    fn a_line_that_was_written_by_hand_goes_too() {
+        let site = "server { include  '/etc/picored-web/nginx.conf' ; # ours\n include \"/etc/picored-acme/nginx.conf\";\n}";
+        assert_eq!(taken_out("by-hand", site), Some(("server { # ours\n}".into(), true)));
+    }
+
+    #[test]
+    fn an_error_page_that_leads_to_picored_goes_with_the_last_line() {
+        let site = "$\nlocation / {\n error_page 502 504 = @picored;\n error_page 404 @picored2; }";
+        assert_eq!(
+            taken_out("page", site),
+            Some(("location / {\n error_page 404 @picored2; }".into(), true))
+        );
+    }
+
+    #[test]
+    fn the_pools_and_error_pages_stay_as_long_as_any_line_does() {
+        let unknown = "server { include /etc/picored-web/nginx.con[f]; error_page 502 = @picored; }\n";
+        assert_eq!(taken_out("unknown", unknown), None);
+        assert_eq!(taken_out("both", &format!("{unknown}$\n")), Some((unknown.into(), false)));
         assert_eq!(taken_out("none", "server { }"), Some(("server { }".into(), true)));
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::servers::directives::Directive;
+use crate::tools::web::servers::traces::NAMED_LOCATION;
 
 /// In the plan.
 pub const KEY: &str = "nginx";
@@ -137,8 +138,9 @@ pub fn in_effect<'a>(http: &'a Directive, server: &'a Directive, name: &str) -> 
 
 /// The words after the statuses of an `error_page`.
 pub fn page_for(page: &Directive, status: &str) -> Option<String> {
-    let is_meant =
-        page.word(0) == "error_page" && statuses(page).contains(&status.into()) && !page.mentions("@picored");
+    let is_meant = page.word(0) == "error_page"
+        && statuses(page).contains(&status.into())
+        && !page.mentions(NAMED_LOCATION);
     is_meant.then(|| page.words[1 + statuses(page).len()..].join(" "))
 }
 
