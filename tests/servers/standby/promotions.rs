@@ -28,7 +28,10 @@ fn there_and_back(app: App) {
     let mut entries = &stage.write(FRA1, 1) | &stage.write(PAR1, 1);
     stage.copy("par1");
     assert_eq!(stage.stored("par1"), entries);
-    assert!(stage.copy("par1").contains("is up to date with fra1"));
+    // WordPress writes now and then on its own, when the check visits it.
+    wait_for("a copy that changes nothing", || {
+        stage.copy("par1").contains("is up to date with fra1").then_some(())
+    });
     assert!(stage.at("fra1").run("picored status").contains("web on par1 is "));
     assert!(stage.at("par1").run("picored status --prometheus").contains("picored_app_copy_age_seconds{"));
     assert_eq!(["fra1", "par1"].map(|name| guard(&stage, name)), [0, 1]);
