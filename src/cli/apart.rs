@@ -15,11 +15,11 @@ use crate::driver::children::{AUDIT, COPY, HAND_OVER, PARSE, RESOLVE, STORE};
 use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::driver::parsers::Parsers;
-use crate::tools::copy;
 use crate::tools::dispatch;
-use crate::tools::release::visit;
 use crate::tools::setup::install::{Sources, remains};
 use crate::tools::setup::{check_config, doctor, last_run, phases, records};
+use crate::tools::standby;
+use crate::tools::visit;
 use crate::tools::web::{hand_over, includes, renewals, servers};
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 
@@ -148,7 +148,7 @@ impl Internal {
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
             Self::HandOver => hand_over::run(args),
-            Self::Copy => copy::run_internal(args),
+            Self::Copy => standby::run_internal(args),
             Self::Visit => visit::run(args),
             Self::Store => store::run(args),
             Self::ReadFile => version::run(&path(args)),

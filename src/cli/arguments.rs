@@ -16,7 +16,7 @@ use crate::driver::os::console::complain;
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::text::{parse_duration, shortened, typed};
 use crate::tools::dispatch::{Command, CommonOptions};
-use crate::tools::release::maint_run;
+use crate::tools::release;
 use crate::tools::setup::{doctor, init, install};
 
 /// RFC 1035, 2.3.4.
@@ -332,7 +332,7 @@ fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
 
 fn drain(args: &RawArgs) -> Result<Option<Duration>, String> {
     match args.value("drain") {
-        None => Ok(args.has("quick").then_some(maint_run::QUICK_DRAIN)),
+        None => Ok(args.has("quick").then_some(release::QUICK_DRAIN)),
         Some(text) if parse_duration(&text) == Some(Duration::ZERO) => Ok(Some(Duration::ZERO)),
         text => Ok(seconds("drain", text)?.map(Duration::from_secs)),
     }
@@ -359,13 +359,13 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         if node.is_some() {
             return Err("run cannot be used with --node; run the command on that server".into());
         }
-        let options = maint_run::Options {
+        let options = release::Options {
             command: command.into(),
             app: app.clone(),
-            wait: wait.unwrap_or(maint_run::WAIT_DEFAULT),
+            wait: wait.unwrap_or(release::WAIT_DEFAULT),
             drain: drain(args)?,
             is_quick: args.has("quick"),
-            reboots: args.has("reboot") || maint_run::is_reboot(command),
+            reboots: args.has("reboot") || release::is_reboot(command),
             force,
             any_page: args.has("any-page"),
         };

@@ -24,7 +24,7 @@ use crate::driver::os::exit;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::text::passwords::hidden;
 use crate::time::duration;
-use crate::tools::page::{Recorder, WITH_ANSWER};
+use crate::tools::host::page::{Recorder, WITH_ANSWER};
 use ring::digest;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;

@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::path::PathBuf;
 
 use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime, withdraw};
-use super::copy;
-use super::release::maint_run;
+use super::release;
 use super::setup::{check_config, doctor, init, install};
+use super::standby;
 use super::web::marks;
 use crate::control::Request;
 use crate::driver::os::console::{complain, fail, print, print_or_fail};
@@ -80,7 +80,7 @@ pub enum Command {
     /// `maint run`.
     MaintRun {
         turn: Request,
-        options: maint_run::Options,
+        options: release::Options,
     },
     /// A request to the daemon.
     Ask(Request),
@@ -119,8 +119,8 @@ pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) 
         Command::IsPrimary { app } => {
             requests::is_primary(&common.control_socket(), &app, &|| marks::is_primary_for_anyone(&app))
         }
-        Command::Copy { app, is_forced } => copy::copy(config, app.as_deref(), is_forced),
-        Command::Promote { app, is_forced } => copy::promote(config, &app, is_forced),
+        Command::Copy { app, is_forced } => standby::copy(config, app.as_deref(), is_forced),
+        Command::Promote { app, is_forced } => standby::promote(config, &app, is_forced),
         Command::Holds { app } => requests::holds(&common.control_socket(), app),
         Command::Prometheus => requests::prometheus(&common.control_socket(), config),
         Command::Uptime { page: None } => {
@@ -134,7 +134,7 @@ pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) 
             &request.with_operator(login()),
             wait,
         )),
-        Command::MaintRun { turn, options } => requests::finish(maint_run::run(
+        Command::MaintRun { turn, options } => requests::finish(release::run(
             &common.control_socket(),
             config,
             turn.with_operator(login()),

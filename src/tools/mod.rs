@@ -3,15 +3,13 @@
 //! It stays out of the daemon's resident memory as long as it is called only through `cli/apart.rs`.
 
 pub mod commands;
-pub mod copy;
 pub mod dispatch;
-mod exec_failure;
 mod history_files;
+pub mod host;
 pub mod lookup;
-pub mod page;
 pub mod release;
-mod sandbox;
 pub mod setup;
-mod users;
+pub mod standby;
+pub mod visit;
 pub mod web;
 pub mod workers;

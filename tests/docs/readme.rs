@@ -64,7 +64,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
         "safety/README",
         "safety/ranking/README",
         "safety/role/README",
-        "tools/copy/README",
+        "tools/standby/README",
     ];
     pages.extend(beside_code.map(|page| PathBuf::from(format!("src/{page}.md"))));
     for page in pages {

@@ -1,4 +1,4 @@
-//! Applies `safety/role/` to this server's apps, raises its alarms, and starts the children of `tools/copy/`.
+//! Applies `safety/role/` to this server's apps, raises its alarms, and starts the children of `tools/standby/`.
 
 use core::time::Duration;
 

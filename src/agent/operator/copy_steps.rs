@@ -1,4 +1,4 @@
-//! The request `copy`, by which `tools/copy/` learns this server's role, and reports what it has done.
+//! The request `copy`, by which `tools/standby/` learns this server's role, and reports what it has done.
 
 use crate::agent::operator::Result;
 use crate::agent::{Agent, ClientId};

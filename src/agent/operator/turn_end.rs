@@ -1,4 +1,4 @@
-//! How a turn goes on and ends. `rolling.rs` gives it, and `tools/release/maint_run/machine.rs` leads through it.
+//! How a turn goes on and ends. `rolling.rs` gives it, and `tools/release/machine.rs` leads through it.
 
 use core::time::Duration;
 

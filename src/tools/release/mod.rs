@@ -1,4 +1,31 @@
-//! Changes to a running site: `maint run` takes a server's turn, and `visit` asks what a visitor gets afterwards.
+//! `maint run`: takes this server's turn, waits until its visitors have gone, runs a command, and returns to DNS.
+//!
+//! It is two processes. The *worker* does all of that in a session of its own, and writes to a log. The one that the
+//! operator has started, the *viewer*, only shows that log. So whatever ends the viewer, from Control-C to a lost
+//! connection, never reaches the command. The worker sees it as one thing: its caller is gone.
 
-pub mod maint_run;
-pub mod visit;
+mod caller;
+mod command;
+mod comparison;
+mod log;
+mod machine;
+mod options;
+mod quick;
+mod server;
+mod standby;
+mod viewer;
+mod worker;
+
+use std::path::Path;
+
+use crate::control::Request;
+use crate::tools::commands::client::Failure;
+use caller::CallerWatch;
+pub use options::{Options, QUICK_DRAIN, WAIT_DEFAULT, is_reboot};
+
+pub fn run(socket: &Path, file: &Path, turn: Request, options: &Options) -> Result<u8, Failure> {
+    match CallerWatch::in_worker() {
+        Some(caller) => worker::run(socket, file, turn, options, caller),
+        None => viewer::run(socket, file, options),
+    }
+}

@@ -25,8 +25,8 @@ use crate::control::{Request, TestResult};
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::text::visible;
-use crate::tools::copy;
 use crate::tools::lookup::{self, Client};
+use crate::tools::standby;
 
 /// The old file, for a last run.
 const EARLIER: &str = "/etc/picored/.deploy/earlier.json";
@@ -102,13 +102,13 @@ pub fn finish_names(work: &Work) -> Result<Done, String> {
 
 /// After the start: lets the other servers copy this one's data.
 pub fn authorize_copy(work: &Work) -> Result<Done, String> {
-    let line = copy::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
+    let line = standby::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
     Ok(Done { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
 }
 
 /// Once the primary allows that: makes a standby's first copy, and a promotion that the file asks for.
 pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
-    Ok(copy::set_up::catch_up(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
+    Ok(standby::set_up::catch_up(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
 }
 
 fn installed_config() -> Result<Config, String> {

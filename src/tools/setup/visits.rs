@@ -8,10 +8,10 @@ use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::limits::PING_TIME_MAX;
-use crate::tools::copy::readiness::awaits_first_copy;
 use crate::tools::lookup::{self, Client};
-use crate::tools::release::visit::home_page::{Grade, HomePage};
-use crate::tools::release::visit::site::{OTHERS_MAX, Site};
+use crate::tools::standby::readiness::awaits_first_copy;
+use crate::tools::visit::home_page::{Grade, HomePage};
+use crate::tools::visit::site::{OTHERS_MAX, Site};
 
 objects! {
     pub struct Apps {

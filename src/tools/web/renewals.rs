@@ -18,7 +18,7 @@ use crate::driver::blocking;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::safety::Waiver;
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::answer_of;
 use crate::tools::web::names::names_of_app;

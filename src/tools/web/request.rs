@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::facts::plan::{Site, answer_of};
 use crate::check::attempt::{HttpTarget, Tls};
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 

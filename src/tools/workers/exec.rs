@@ -21,8 +21,8 @@ use crate::driver::children::EXEC;
 use crate::driver::disk::files;
 use crate::driver::net::lacks_resources;
 use crate::driver::os::console::fail;
-use crate::tools::exec_failure::{CANNOT_RUN, NOT_FOUND, TEMPORARY_FAILURE, cannot_run, is_temporary};
-use crate::tools::users::switch_user;
+use crate::tools::host::exec_failure::{CANNOT_RUN, NOT_FOUND, TEMPORARY_FAILURE, cannot_run, is_temporary};
+use crate::tools::host::users::switch_user;
 
 /// Makes the HTTPS request on standard input, and returns the exit code.
 pub type Https = fn() -> u8;

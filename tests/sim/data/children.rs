@@ -1,4 +1,4 @@
-//! The children of `tools/copy/`, step by step against the real daemons. The data is a set of numbered writes.
+//! The children of `tools/standby/`, step by step against the real daemons. The data is a set of numbered writes.
 
 use std::collections::BTreeSet;
 

@@ -103,7 +103,7 @@ def in_few_turns(missed: list[Job], *new: Job) -> list[Job]:
 
 
 def ends_with_reboot(command: str) -> bool:
-    """As `is_reboot` in src/tools/release/maint_run/options.rs."""
+    """As `is_reboot` in src/tools/release/options.rs."""
     return re.split("[ /;&]", command.rstrip())[-1] == "reboot"
 
 

@@ -9,7 +9,7 @@ from ..wanted import CONFIG
 
 
 class Page(NamedTuple):
-    """`Line` in src/tools/release/visit/mod.rs."""
+    """`Line` in src/tools/visit/mod.rs."""
 
     grade: int
     fails: bool

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::control::{CopyStep, Request, Why};
 use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
-use crate::tools::copy::readiness::{self, Finding};
+use crate::tools::standby::readiness::{self, Finding};
 
 pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
     for (app, finding) in readiness::findings(config, path, is_staged) {

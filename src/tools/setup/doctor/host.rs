@@ -13,7 +13,7 @@ use super::report::{Report, Test};
 use crate::config::Config;
 use crate::driver::disk::files;
 use crate::tools::commands::client;
-use crate::tools::users;
+use crate::tools::host::users;
 
 /// Reports the supervisor, and goes on as the daemon's user. Returns that user's name, or `None` if that has failed.
 pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> Option<String> {

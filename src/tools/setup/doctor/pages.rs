@@ -6,10 +6,10 @@ use crate::check;
 use crate::check::attempt::Body;
 use crate::config::Config;
 use crate::limits::HTTP_BODY_MAX;
-use crate::tools::page::Page;
-use crate::tools::release::visit::cache;
-use crate::tools::release::visit::release::{Folder, Running, STALE_ADVICE};
-use crate::tools::release::visit::site::{TIMEOUT, health_pages};
+use crate::tools::host::page::Page;
+use crate::tools::visit::cache;
+use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
+use crate::tools::visit::site::{TIMEOUT, health_pages};
 use crate::tools::web::servers::WebServers;
 
 pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {

@@ -7,7 +7,7 @@ use std::net::ToSocketAddrs;
 
 use crate::check::attempt::HttpTarget;
 use crate::encoding::json;
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 
 pub const SECRETS: &str = "/etc/picored/chat.env";
 /// For each address of a server that may be ntfy.

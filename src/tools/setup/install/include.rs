@@ -7,10 +7,10 @@ use super::terminal::{self, say};
 use super::web::{RELOAD_TIME, WebUpdate};
 use crate::check::attempt::HttpTarget;
 use crate::config::Config;
-use crate::tools::page::Page;
-use crate::tools::release::visit::home_page::{Grade, HomePage};
-use crate::tools::release::visit::site::{Site, TIMEOUT};
+use crate::tools::host::page::Page;
 use crate::tools::setup::facts::CONFIG;
+use crate::tools::visit::home_page::{Grade, HomePage};
+use crate::tools::visit::site::{Site, TIMEOUT};
 use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::servers::{LineRemoval, SiteEdit, WebServers};
 

@@ -13,14 +13,14 @@ use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
-use crate::tools::copy::{proposal, readiness};
+use crate::tools::host::page::Page;
 use crate::tools::lookup;
-use crate::tools::page::Page;
-use crate::tools::release::visit::site::{TIMEOUT, health_pages};
 use crate::tools::setup::doctor::pages;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::setup::records::TTL_GOOD;
+use crate::tools::standby::{proposal, readiness};
+use crate::tools::visit::site::{TIMEOUT, health_pages};
 use crate::tools::web::includes::Files;
 use crate::tools::web::servers::WebServers;
 

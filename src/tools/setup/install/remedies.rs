@@ -6,8 +6,8 @@ use super::terminal::{self, ask, ask_secret, say};
 use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::driver::blocking;
 use crate::encoding::json;
-use crate::tools::page::Page;
-use crate::tools::release::visit::site::TIMEOUT;
+use crate::tools::host::page::Page;
+use crate::tools::visit::site::TIMEOUT;
 use crate::wire::base64;
 
 pub const NONE: &str = "none";

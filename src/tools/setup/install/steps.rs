@@ -14,8 +14,6 @@ use super::wanted::Wanted;
 use super::web::WebUpdate;
 use super::{include, outcome, setup_folder};
 use crate::text::alike;
-use crate::tools::copy::readiness::awaits_first_copy;
-use crate::tools::copy::saves_folder;
 use crate::tools::setup::doctor::Test;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
@@ -23,6 +21,8 @@ use crate::tools::setup::plan::work::{self, Work};
 use crate::tools::setup::plan::{self, Plan, Request, Surveyed};
 use crate::tools::setup::verify::Expected;
 use crate::tools::setup::{apply, records, survey, visits};
+use crate::tools::standby::readiness::awaits_first_copy;
+use crate::tools::standby::saves_folder;
 use crate::tools::web::servers::SiteEdit;
 
 #[derive(Debug, PartialEq)]

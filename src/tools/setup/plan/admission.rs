@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::encoding::json::objects;
-use crate::tools::release::visit::home_page::{Grade, HomePage, Loss};
 use crate::tools::setup::doctor::{Finding, Test, Verdict};
+use crate::tools::visit::home_page::{Grade, HomePage, Loss};
 
 const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's firewall, and in its provider's. If the \
                        firewall is to admit only a CDN, write \"outside\": \"off\" in the app.";

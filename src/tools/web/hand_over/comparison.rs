@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::text::visible;
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 
 /// Any proxy may change these.
 const TRANSPORT: [&str; 10] = [

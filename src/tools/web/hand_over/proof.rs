@@ -11,7 +11,7 @@ use super::selinux;
 use super::standby::{self, Writes};
 use crate::check::attempt::HttpTarget;
 use crate::safety::hand_over::Protection;
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::{Peer, Plan, Site};
 use crate::tools::web::marks;

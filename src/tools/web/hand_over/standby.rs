@@ -1,6 +1,6 @@
 //! Tests that a read-only standby refuses writes, with an empty POST to a path that no application has.
 
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 use crate::tools::web::facts::plan::{Plan, Site};
 use crate::tools::web::marks;
 use crate::tools::web::request::{fetch_at_any_port, request, test_path};

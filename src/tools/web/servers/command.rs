@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use super::adapter::Reloaded;
 use super::{ADAPTERS, WebServers};
-use crate::tools::sandbox;
+use crate::tools::host::sandbox;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::plan::Plan;
 

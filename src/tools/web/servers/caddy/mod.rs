@@ -14,7 +14,7 @@ use super::adapter::{
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::Reading;
 use super::traces::{LINE, Traces};
-use crate::tools::users;
+use crate::tools::host::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;

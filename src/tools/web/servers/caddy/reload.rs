@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use crate::text::visible;
-use crate::tools::page::Page;
+use crate::tools::host::page::Page;
 use crate::tools::web::place::process::Process;
 use crate::tools::web::servers::adapter::{Reloaded, run};
 use crate::tools::web::servers::directives::Directive;

@@ -1,0 +1,73 @@
+//! Tells the worker whether anybody still wants its command.
+
+use core::time::Duration;
+use std::env;
+use std::io;
+
+use super::machine::Caller;
+use crate::driver::os::clock;
+use crate::time::Instant;
+use crate::tools::visit::release::Folder;
+
+/// Makes a process the worker. Its value is the viewer's process ID.
+pub const VIEWER: &str = "PICORED_TURN_VIEWER";
+/// `scripts/deploy` sets this, and keeps writing to standard input. sshd may need hours to notice a cut connection.
+pub const HEARTBEAT: &str = "PICORED_TURN_HEARTBEAT";
+/// `scripts/deploy` sets this to the number of the release that the server has if the turn succeeds.
+pub const RELEASE: &str = "PICORED_TURN_RELEASE";
+/// `deploy --publish` sets this to the folder in which the command switches to another release.
+pub const FOLDER: &str = "PICORED_TURN_FOLDER";
+/// It also sets this to a shell command that goes back to the release before.
+pub const UNDO: &str = "PICORED_TURN_UNDO";
+/// And this, if a private file that visitors get is a failure.
+pub const PRIVATE: &str = "PICORED_TURN_PRIVATE";
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+pub struct CallerWatch {
+    viewer: u32,
+    /// `None` if the caller sends no heartbeat.
+    last_beat: Option<Instant>,
+}
+
+impl CallerWatch {
+    /// Returns `None` in the viewer.
+    pub fn in_worker() -> Option<Self> {
+        let viewer = env::var(VIEWER).ok()?.parse().ok()?;
+        Some(Self { viewer, last_beat: env::var_os(HEARTBEAT).map(|_| clock::now()) })
+    }
+
+    pub fn look(&mut self, now: Instant) -> Caller {
+        if std::os::unix::process::parent_id() != self.viewer {
+            return Caller::Gone;
+        }
+        let Some(last_beat) = &mut self.last_beat else { return Caller::Present };
+
+        if discard_input() {
+            *last_beat = now;
+            return Caller::Present;
+        }
+        if now.since(*last_beat) < SILENCE_MAX { Caller::Silent } else { Caller::Gone }
+    }
+}
+
+pub fn release_number() -> Option<u64> {
+    env::var(RELEASE).ok()?.parse().ok().filter(|number| *number > 0)
+}
+
+pub fn switched_folder() -> Option<Folder> {
+    env::var_os(FOLDER).map(|root| Folder(root.into()))
+}
+
+pub fn tests_private_files() -> bool {
+    env::var_os(PRIVATE).is_some()
+}
+
+pub fn undo_command() -> Option<Vec<String>> {
+    env::var(UNDO).ok().map(|line| vec!["sh".into(), "-c".into(), line])
+}
+
+/// Returns whether there was any. Standard input is shared with a shell, so it must remain blocking.
+fn discard_input() -> bool {
+    let has_input = rustix::io::ioctl_fionread(io::stdin()).is_ok_and(|waiting| waiting > 0);
+    has_input && rustix::io::read(io::stdin(), &mut [0; 4096]).is_ok()
+}

@@ -1,0 +1,63 @@
+//! A standby's copy just before the command, which brings it the migrations that the primary has run.
+//!
+//! The turn goes on without a copy. The command then migrates this server's own data, and the next copy replaces that.
+
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use super::machine::Progress;
+use crate::config::Config;
+use crate::driver::children::trampoline;
+use crate::driver::os::console::print;
+use crate::tools::standby::turns::{self, BeforeCommand};
+
+/// Runs `picored copy` for one app after the other. That is a child, because the worker has to renew its lease.
+pub struct StandbyCopies<'a> {
+    file: &'a Path,
+    /// The next one is the last.
+    waiting: Vec<BeforeCommand>,
+    /// The app that is being copied.
+    running: Option<(String, Child)>,
+}
+
+impl<'a> StandbyCopies<'a> {
+    pub fn new(config: &Config, file: &'a Path, app: Option<&str>) -> Self {
+        let mut waiting = turns::before_command(config, file, app);
+        waiting.reverse();
+        Self { file, waiting, running: None }
+    }
+
+    pub fn progress(&mut self) -> Progress {
+        loop {
+            if let Some((app, child)) = &mut self.running {
+                match child.try_wait() {
+                    Ok(None) => return Progress::Pending(format!("the copy of {app} has not finished")),
+                    Ok(Some(status)) if status.success() => {}
+                    Ok(Some(_)) | Err(_) => go_on_without(app, "it has failed"),
+                }
+                self.running = None;
+            }
+
+            match self.waiting.pop() {
+                None => return Progress::Done,
+                Some(BeforeCommand::Skip { app, why }) => go_on_without(&app, &why),
+                Some(BeforeCommand::Copy { app }) => self.start(app),
+            }
+        }
+    }
+
+    fn start(&mut self, app: String) {
+        let mut copy = Command::new(trampoline());
+        copy.arg0("picored").args(["copy", "--config"]).arg(self.file).args(["--", &app]);
+
+        match copy.stdin(Stdio::null()).spawn() {
+            Ok(child) => self.running = Some((app, child)),
+            Err(error) => go_on_without(&app, &format!("it cannot start: {error}")),
+        }
+    }
+}
+
+fn go_on_without(app: &str, why: &str) {
+    print(&format!("{app}: going on without a new copy of the data, because {why}\n"));
+}

@@ -1,0 +1,105 @@
+//! What the loads so far have put into a standby's database. With it, the next load changes only what differs.
+//!
+//! Each statement here stays true when a load is killed, because it names what the standby's own database looked like.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::dump::{Dump, Piece};
+use crate::tools::standby::crypto;
+
+/// For each piece's name, a short text that changes whenever the rows of that table change on this server.
+pub type Fingerprints = BTreeMap<String, String>;
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Applied {
+    /// By the names of the pieces.
+    pub pieces: BTreeMap<String, Outcome>,
+    /// The last schema that was applied completely.
+    pub schema: Option<Outcome>,
+    /// A server may word a definition differently after it has loaded it. This leads from the digest of our wording to that of the source's.
+    rewordings: BTreeMap<String, String>,
+    /// For each right that the source has granted, the statement that takes it back.
+    revocations: BTreeSet<String>,
+}
+
+/// Something from the source, and what it has become here.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The digest on the source.
+    pub source: String,
+    /// The fingerprint here.
+    pub own: String,
+}
+
+/// The statements that create one object of a schema.
+pub trait Definition {
+    /// The object's kind and name.
+    fn key(&self) -> String;
+    fn sql(&self) -> &str;
+
+    fn digest(&self) -> String {
+        crypto::digest(format!("{}\n{}", self.key(), self.sql()))
+    }
+}
+
+impl Applied {
+    /// Whether the table here has exactly the rows of this piece.
+    pub fn has(&self, piece: &Piece, own: &Fingerprints) -> bool {
+        let Some(outcome) = self.pieces.get(&piece.name) else { return false };
+        outcome.source == piece.digest && own.get(&piece.name) == Some(&outcome.own)
+    }
+
+    /// Notes that the tables with these fingerprints have the rows of the dump.
+    pub fn note_rows(&mut self, dump: &Dump, mut fingerprints: Fingerprints) {
+        let mut earlier = core::mem::take(&mut self.pieces);
+        for piece in dump.index.data() {
+            let outcome = match fingerprints.remove(&piece.name) {
+                Some(own) => Some(Outcome { source: piece.digest.clone(), own }),
+                None => earlier.remove(&piece.name),
+            };
+            self.pieces.extend(outcome.map(|outcome| (piece.name.clone(), outcome)));
+        }
+    }
+
+    pub fn has_schema<D: Definition>(&self, source: &[D], own: &[D]) -> bool {
+        self.schema == Some(Outcome { source: digest_of_all(source), own: digest_of_all(own) })
+    }
+
+    /// Notes that applying the definitions `source` has resulted in `own`.
+    pub fn note_schema<D: Definition>(&mut self, source: &[D], own: &[D]) {
+        let by_key =
+            BTreeMap::from_iter(source.iter().map(|definition| (definition.key(), definition.digest())));
+        self.rewordings.clear();
+        for definition in own {
+            if let Some(digest) =
+                by_key.get(&definition.key()).filter(|digest| **digest != definition.digest())
+            {
+                self.rewordings.insert(definition.digest(), digest.clone());
+            }
+        }
+        self.schema = Some(Outcome { source: digest_of_all(source), own: digest_of_all(own) });
+    }
+
+    /// For each of our `own` definitions, the position of the same one in `source`.
+    pub fn matches<D: Definition>(&self, source: &[D], own: &[D]) -> Vec<Option<usize>> {
+        let positions = BTreeMap::from_iter(source.iter().map(D::digest).zip(0..));
+        let position = |digest: String| {
+            positions.get(&digest).or_else(|| positions.get(self.rewordings.get(&digest)?)).copied()
+        };
+        own.iter().map(D::digest).map(position).collect()
+    }
+
+    /// Takes the statements that would revoke all of the source's present rights. Returns those for the rights that it no longer has.
+    pub fn follow_rights(&mut self, revocations: BTreeSet<String>) -> Vec<String> {
+        let due = self.revocations.difference(&revocations).cloned().collect();
+        self.revocations = revocations;
+        due
+    }
+}
+
+fn digest_of_all<D: Definition>(definitions: &[D]) -> String {
+    crypto::digest(String::from_iter(definitions.iter().map(D::digest)))
+}

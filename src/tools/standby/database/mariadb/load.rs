@@ -1,0 +1,271 @@
+//! Loads a dump, so that a reader sees all tables change at one moment.
+//!
+//! Plain InnoDB tables get their new rows in one transaction, which blocks no reader. If a definition differs, or a table has
+//! triggers or another engine, the new tables are filled under other names, and one `RENAME` swaps them in.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use super::catalog::{self, Catalog};
+use super::client::{Client, identifier};
+use super::rows;
+use super::schema::{Kind, NEW_PREFIX, OLD_PREFIX, Object, Schema, Table};
+use crate::tools::standby::database::dump::Dump;
+use crate::tools::standby::database::interface::{Load, LoadReport};
+use crate::tools::standby::docker;
+
+/// A statement that waits for a table's lock holds up the readers behind it, so it waits only briefly.
+const SHORT_WAIT: &str = "SET lock_wait_timeout = 2;\n";
+const LOCK_TIMEOUT: &str = "ERROR 1205";
+/// The most that the protocol allows.
+const PACKET_BYTES_MAX: u64 = 1 << 30;
+/// Room for the words of an `INSERT` before its row.
+const STATEMENT_MARGIN: u64 = 256 << 10;
+
+/// What a load changes.
+struct Plan<'a> {
+    dump: &'a Dump,
+    /// The tables that get new rows.
+    refilled: Vec<&'a Table>,
+    /// The tables that are built anew and swapped in. Unless it is empty, it has all of `refilled`.
+    rebuilt: Vec<&'a Object>,
+    /// Our objects that go, or that are replaced.
+    stale: Vec<&'a Object>,
+    /// The source's objects that are created, without the tables.
+    missing: Vec<&'a Object>,
+}
+
+pub fn run(
+    client: &Client,
+    schema: &Schema,
+    Load { dump, applied, make_room, .. }: Load<'_>,
+) -> Result<LoadReport, String> {
+    let own = catalog::read(client)?;
+    let fingerprints = catalog::fingerprints(client, own.tables.iter())?;
+    let pieces = BTreeMap::from_iter(dump.index.data().map(|piece| (&*piece.name, piece)));
+    let differs =
+        |table: &Table| !pieces.get(&*table.piece()).is_some_and(|piece| applied.has(piece, &fingerprints));
+
+    let matches = applied.matches(&schema.objects, &own.objects);
+    let plan = Plan::new(dump, schema, &own, &matches, &differs);
+    let changes_schema = !(plan.rebuilt.is_empty()
+        && plan.stale.is_empty()
+        && plan.missing.is_empty()
+        && own.cleanup.is_empty());
+    if !changes_schema && plan.refilled.is_empty() {
+        set_counters(client, dump, &own)?;
+        return Ok(LoadReport::default());
+    }
+
+    // The rows need indexes, and room in the logs.
+    let bytes: u64 =
+        plan.refilled.iter().filter_map(|table| pieces.get(&*table.piece())).map(|piece| piece.bytes).sum();
+    make_room(&data_folder(client)?, 2 * bytes)?;
+    with_room_for_rows(client, &plan, &|| client.run(&|out| plan.write_rows(&own.cleanup, out)))?;
+    let errors = if changes_schema { client.run_all(&plan.switch())? } else { Vec::new() };
+
+    let own = catalog::read(client)?;
+    if let Some(error) =
+        errors.iter().find(|error| error.starts_with(LOCK_TIMEOUT) || !own.cleanup.is_empty())
+    {
+        let remedy =
+            if error.starts_with(LOCK_TIMEOUT) { "; a program here keeps a transaction open" } else { "" };
+        return Err(format!("mariadb: {error}{remedy}"));
+    }
+    applied.note_rows(dump, catalog::fingerprints(client, plan.refilled.iter().copied())?);
+    if errors.is_empty() && changes_schema {
+        applied.note_schema(&schema.objects, &own.objects);
+    }
+    set_counters(client, dump, &own)?;
+
+    let lacks = errors
+        .iter()
+        .take(1)
+        .map(|error| format!("a view, trigger or routine of the primary cannot be created here: {error}"));
+    Ok(LoadReport { has_changed: true, lacks: lacks.collect() })
+}
+
+impl<'a> Plan<'a> {
+    /// `matches` has, for each of our objects, the position of the same one in the source's schema.
+    fn new(
+        dump: &'a Dump,
+        schema: &'a Schema,
+        own: &'a Catalog,
+        matches: &[Option<usize>],
+        differs: &dyn Fn(&Table) -> bool,
+    ) -> Self {
+        let alike = BTreeSet::from_iter(matches.iter().flatten().copied());
+        let unlike = schema
+            .objects
+            .iter()
+            .enumerate()
+            .filter(|(position, _)| !alike.contains(position))
+            .map(|(_, object)| object);
+        let redefined =
+            BTreeSet::from_iter(unlike.filter(|object| object.kind == Kind::Table).map(|table| &*table.name));
+        let refilled = Vec::from_iter(
+            schema.tables.iter().filter(|table| redefined.contains(&*table.name) || differs(table)),
+        );
+
+        let is_gone =
+            |(object, found): &(&Object, &Option<usize>)| object.kind == Kind::Table && found.is_none();
+        let mut swapped = BTreeSet::from_iter(
+            own.objects.iter().zip(matches).filter(is_gone).map(|(table, _)| &*table.name),
+        );
+        swapped.extend(redefined);
+        let is_plain_here =
+            |table: &&Table| own.tables.iter().any(|own| own.name == table.name && own.is_plain_innodb);
+        if !swapped.is_empty() || !refilled.iter().all(is_plain_here) {
+            swapped.extend(refilled.iter().map(|table| &*table.name));
+        }
+
+        // Triggers would go away with the old table, and another table's foreign key would follow it.
+        let is_tied = |object: &Object| match object.kind {
+            Kind::Table | Kind::Triggers => swapped.contains(&*object.name),
+            Kind::Constraints => {
+                swapped.iter().any(|table| object.name == *table || object.sql.contains(&identifier(table)))
+            }
+            _ => false,
+        };
+        let stale =
+            own.objects.iter().zip(matches).filter(|(object, found)| found.is_none() || is_tied(object));
+        let due = schema
+            .objects
+            .iter()
+            .enumerate()
+            .filter(|(position, object)| !alike.contains(position) || is_tied(object));
+        let (rebuilt, missing) = due.map(|(_, object)| object).partition(|object| object.kind == Kind::Table);
+        Self { dump, refilled, rebuilt, stale: stale.map(|(object, _)| object).collect(), missing }
+    }
+
+    /// Replaces the rows in place, or fills the new tables. Readers notice nothing of the second.
+    fn write_rows(&self, cleanup: &str, out: &mut dyn Write) -> io::Result<()> {
+        write!(out, "{SHORT_WAIT}{cleanup}")?;
+        for sequence in
+            self.stale.iter().filter(|object| object.kind == Kind::Sequence && !self.is_replaced(object))
+        {
+            out.write_all(sequence.removal.as_bytes())?;
+        }
+        for object in self.missing.iter().filter(|object| object.kind < Kind::Table) {
+            out.write_all(object.sql.as_bytes())?;
+        }
+        for (position, table) in self.rebuilt.iter().enumerate() {
+            out.write_all(
+                table
+                    .create_table(&format!("{NEW_PREFIX}{position}"), counter(self.dump, &table.name))
+                    .as_bytes(),
+            )?;
+        }
+
+        // If the script breaks off, it lacks its `COMMIT`, and no row changes.
+        out.write_all(b"SET autocommit = 0;\n")?;
+        for table in &self.refilled {
+            match self.rebuilt.iter().position(|rebuilt| rebuilt.name == table.name) {
+                Some(position) => {
+                    rows::write_inserts(self.dump, table, &format!("{NEW_PREFIX}{position}"), out)?
+                }
+                None => {
+                    writeln!(out, "DELETE FROM {};", table.piece())?;
+                    rows::write_inserts(self.dump, table, &table.name, out)?;
+                }
+            }
+        }
+        out.write_all(b"COMMIT;\n")
+    }
+
+    /// The statements that swap the new tables in, and bring the other objects up to date.
+    fn switch(&self) -> String {
+        let (mut script, mut last) = (String::from(SHORT_WAIT), String::new());
+        let mut moves = Vec::new();
+
+        for (position, object) in self.stale.iter().enumerate() {
+            match object.kind {
+                Kind::Table => {
+                    moves.push(format!("{} TO {OLD_PREFIX}{position}", identifier(&object.name)));
+                    last += &format!("DROP TABLE `{OLD_PREFIX}{position}`;\n");
+                }
+                Kind::Constraints | Kind::Triggers => script += &object.removal,
+                Kind::Defaults | Kind::Sequence => {}
+                _ if self.is_replaced(object) => {}
+                // A new table may have its name.
+                Kind::View => script += &object.removal,
+                _ => last += &object.removal,
+            }
+        }
+        moves.extend(
+            self.rebuilt
+                .iter()
+                .enumerate()
+                .map(|(position, table)| format!("{NEW_PREFIX}{position} TO {}", identifier(&table.name))),
+        );
+
+        script += &self.creations(&[Kind::Package, Kind::PackageBody, Kind::Function, Kind::Procedure]);
+        if !moves.is_empty() {
+            // If the script breaks off here, the comment is not closed, so no part of the statement runs.
+            script += &format!("/*!50001 RENAME TABLE {} */;\n", moves.join(", "));
+        }
+        script
+            + &self.creations(&[Kind::View])
+            + &last
+            + &self.creations(&[Kind::Constraints, Kind::Triggers, Kind::Event])
+    }
+
+    fn creations(&self, kinds: &[Kind]) -> String {
+        self.missing.iter().filter(|object| kinds.contains(&object.kind)).map(|object| &*object.sql).collect()
+    }
+
+    fn is_replaced(&self, own: &Object) -> bool {
+        self.missing.iter().any(|object| object.kind == own.kind && object.name == own.name)
+    }
+}
+
+/// Lifts the server's limit on the size of a statement during the work, if a row is over it.
+fn with_room_for_rows(
+    client: &Client,
+    plan: &Plan<'_>,
+    work: &dyn Fn() -> Result<(), String>,
+) -> Result<(), String> {
+    let limit = client.server.packet_bytes_max;
+    let is_over =
+        |table: &&&Table| rows::has_row_over(plan.dump, table, limit.saturating_sub(STATEMENT_MARGIN));
+    let Some(table) = plan.refilled.iter().find(is_over) else { return work() };
+    if !client.server.is_admin {
+        return work().map_err(|why| {
+            format!("{} has a large row, so raise max_allowed_packet here: {why}", table.name)
+        });
+    }
+
+    client.query_server(&format!("SET GLOBAL max_allowed_packet = {PACKET_BYTES_MAX}"))?;
+    let result = work();
+    client.query_server(&format!("SET GLOBAL max_allowed_packet = {limit}")).and(result)
+}
+
+/// Sets each `AUTO_INCREMENT` that differs from the source's, so that a promoted server does not use the ID of a deleted row again.
+fn set_counters(client: &Client, dump: &Dump, own: &Catalog) -> Result<(), String> {
+    let mut script = String::new();
+    for table in &own.tables {
+        let wanted = counter(dump, &table.name).unwrap_or(1);
+        if wanted != own.counters.get(&table.name).copied().unwrap_or(1) {
+            script += &format!("ALTER TABLE {} AUTO_INCREMENT = {wanted};\n", table.piece());
+        }
+    }
+    if script.is_empty() {
+        return Ok(());
+    }
+    // It does not wait for a table that is being read. The next copy tries again.
+    client.run_all(&format!("SET lock_wait_timeout = 0;\n{script}")).map(drop)
+}
+
+/// The next value of the table's `AUTO_INCREMENT` on the source, if it has one.
+pub fn counter(dump: &Dump, table: &str) -> Option<u64> {
+    dump.index.counters.get(table).map(|counter| counter.value)
+}
+
+/// A folder of the host on the disk that has the database.
+fn data_folder(client: &Client) -> Result<PathBuf, String> {
+    match client.container() {
+        Some(container) => docker::disk_of(container, &client.server.data_folder),
+        None => Ok(client.server.data_folder.clone()),
+    }
+}

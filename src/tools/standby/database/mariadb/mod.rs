@@ -1,0 +1,197 @@
+//! A database of MariaDB or MySQL. It needs only the command-line client, and rights in that one database.
+
+mod accounts;
+mod catalog;
+mod client;
+mod load;
+mod rows;
+mod schema;
+mod statements;
+
+use std::fs::File;
+use std::io::{self, Write};
+
+use super::applied::Fingerprints;
+use super::dump::{Dump, DumpWriter, WHOLE};
+use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
+use crate::config::data::DatabaseName;
+use crate::tools::standby::state::State;
+use client::{Client, identifier, literal};
+use schema::{Kind, NEW_PREFIX, Schema};
+
+/// Version 0.9 loads what precedes this line into another database, and what follows it in a new session.
+const END_OF_TABLES: &str = "-- picored: views, triggers and routines\n";
+const BINARY_LOG_ADVICE: &str = "each load would add to the binary log until the disk is full; start the database server with \
+    --skip-log-bin, or give its container MYSQL_ROOT_PASSWORD";
+
+pub struct MariaDb {
+    client: Client,
+}
+
+impl MariaDb {
+    pub fn open(name: DatabaseName<'_>) -> Result<Self, String> {
+        Ok(Self { client: Client::connect(name)? })
+    }
+
+    /// Only an administrator can keep a load out of the binary log.
+    fn refuse_binary_log(&self) -> Result<(), String> {
+        let server = &self.client.server;
+        if server.has_binary_log && !server.is_admin { Err(BINARY_LOG_ADVICE.into()) } else { Ok(()) }
+    }
+
+    fn create_if_missing(&self) -> Result<(), String> {
+        let name = &self.client.database;
+        let select =
+            format!("SELECT 1 FROM information_schema.schemata WHERE schema_name = {}", literal(name));
+        if self.client.query_server(&select)?.is_empty() {
+            self.client.query_server(&format!("CREATE DATABASE {}", identifier(name)))?;
+        }
+        Ok(())
+    }
+}
+
+impl Database for MariaDb {
+    fn test(&self, is_source: bool) -> Result<(), String> {
+        if is_source {
+            self.client.query("DO 0")?;
+        }
+        // The primary becomes a standby after a promotion.
+        self.refuse_binary_log()
+    }
+
+    fn describe(&self) -> Result<State, String> {
+        Ok(State { version: Some(self.client.server.version.name()), ..State::default() })
+    }
+
+    fn births(&self) -> Result<Vec<String>, String> {
+        catalog::births(&self.client)
+    }
+
+    fn count_rows(&self) -> Result<u64, String> {
+        let tables = catalog::read(&self.client)?.tables;
+        let lasting = tables.iter().filter(|table| !table.is_in_memory);
+        let count = |table: &schema::Table| {
+            format!(
+                "SELECT COUNT(*) FROM {}{};\n",
+                table.piece(),
+                if table.has_history { " FOR SYSTEM_TIME ALL" } else { "" }
+            )
+        };
+        let counts = self.client.query(&format!("{}DO 0", String::from_iter(lasting.map(count))))?;
+        Ok(counts.iter().filter_map(|row| row[0].parse::<u64>().ok()).sum())
+    }
+
+    fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+        let before = export_tables(&self.client, dump)?;
+        dump.index.births = self.births()?;
+        let accounts = if self.client.server.is_admin { Some(accounts::read(&self.client)?) } else { None };
+        dump.add_schema(&Schema { accounts, ..before })
+    }
+
+    /// It loads the file into a database of its own, and dumps that.
+    fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+        let file = &dump.folder.join(WHOLE);
+        let scratch = self.client.for_database(&format!("{NEW_PREFIX}{}", self.client.database))?;
+        let name = identifier(&scratch.database);
+        (dump.make_room)(&scratch.server.data_folder, 2 * file.metadata().map_or(0, |found| found.len()))?;
+        scratch.query_server(&format!("DROP DATABASE IF EXISTS {name}; CREATE DATABASE {name}"))?;
+
+        let loaded = scratch.run(&|out| io::copy(&mut File::open(file)?, out).map(drop));
+        let schema = loaded.and_then(|()| export_tables(&scratch, dump));
+        scratch.query_server(&format!("DROP DATABASE {name}"))?;
+
+        // The file does not have the database's character set.
+        self.create_if_missing()?;
+        let mut schema = schema?;
+        schema.objects[0] = catalog::read(&self.client)?.objects.swap_remove(0);
+        dump.add_schema(&schema)
+    }
+
+    fn write_whole(&self, dump: &Dump, _: WholeReader, out: &mut dyn Write) -> io::Result<()> {
+        let schema: Schema = dump.schema().map_err(io::Error::other)?;
+        let settings = schema.version.dump_settings();
+        out.write_all(settings.as_bytes())?;
+
+        for object in schema.objects.iter().filter(|object| object.kind <= Kind::Table) {
+            match object.kind {
+                Kind::Table => out.write_all(
+                    object.create_table(&object.name, load::counter(dump, &object.name)).as_bytes(),
+                )?,
+                _ => out.write_all(object.sql.as_bytes())?,
+            }
+        }
+        for table in &schema.tables {
+            rows::write_inserts(dump, table, &table.name, out)?;
+        }
+
+        write!(out, "{END_OF_TABLES}{settings}")?;
+        let mut others = schema.objects.iter().filter(|object| object.kind > Kind::Table);
+        others.try_for_each(|object| out.write_all(object.sql.as_bytes()))
+    }
+
+    fn rescue_commands(&self, file: &str) -> String {
+        let name = if self.client.server.version.is_mariadb { "mariadb" } else { "mysql" };
+        let client = match self.client.container() {
+            Some(container) => format!("docker exec -i {container} {name} -uroot -pPASSWORD"),
+            None => name.into(),
+        };
+        format!(
+            "{client} -e 'CREATE DATABASE {RESCUE}'\nzcat {file} | {client} --binary-mode --max-allowed-packet=1G {RESCUE}\n"
+        )
+    }
+
+    fn fingerprints(&self) -> Result<Fingerprints, String> {
+        catalog::fingerprints(&self.client, catalog::read(&self.client)?.tables.iter())
+    }
+
+    fn load(&self, Load { dump, source, applied, make_room }: Load<'_>) -> Result<LoadReport, String> {
+        self.refuse_binary_log()?;
+        self.create_if_missing()?;
+        let schema: Schema = dump.schema()?;
+        let accounts = schema.accounts.as_deref().filter(|_| self.client.server.is_admin);
+
+        let mut lacks = match accounts {
+            Some(accounts) => accounts::create_missing(&self.client, accounts)?,
+            None => Vec::new(),
+        };
+        let report = load::run(&self.client, &schema, Load { dump, source, applied, make_room })?;
+        lacks.extend(report.lacks);
+        if let Some(accounts) = accounts {
+            lacks.extend(accounts::follow_rights(&self.client, accounts, applied)?);
+        }
+        if self.client.server.is_read_only {
+            lacks.push("the database server here refuses the site's writes; switch read_only off".into());
+        }
+        Ok(LoadReport { has_changed: report.has_changed, lacks })
+    }
+}
+
+/// Writes the pieces and the counters, and returns the schema without its accounts.
+fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, String> {
+    let before = catalog::read(client)?;
+    rows::export(client, &before.tables, dump)?;
+
+    // No transaction covers the definitions. The counters and sequences must not be older than the rows.
+    let after = catalog::read(client)?;
+    let is_steady = |object: &&schema::Object| object.kind != Kind::Sequence;
+    if !before.objects.iter().filter(is_steady).eq(after.objects.iter().filter(is_steady)) {
+        return Err("the schema has changed during the dump".into());
+    }
+
+    for table in &after.tables {
+        if table.is_in_memory {
+            dump.mark_volatile(&table.piece());
+            continue;
+        }
+        dump.index.table_births.insert(table.piece(), after.births[&table.name].clone());
+        if let Some(&value) = after.counters.get(&table.name) {
+            dump.add_counter(&table.name, value, Some(&table.piece()));
+        }
+    }
+    Ok(Schema {
+        version: client.server.version,
+        objects: after.objects,
+        tables: after.tables,
+        accounts: None,
+    })
+}

@@ -1,0 +1,127 @@
+//! A table's rows on their way: from `SELECT` to a piece, and from there to `INSERT`.
+//!
+//! mariadb-dump would round each `FLOAT`, and double the size of each BLOB. A piece has one line for each row, such as
+//! `('1',NULL,_binary'a\0')`, so a new row changes only that line.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+
+use super::client::{Client, identifier};
+use super::schema::{ColumnKind, Table};
+use crate::tools::standby::database::dump::{Dump, DumpWriter};
+
+/// A statement ends before it would grow past this size. A larger row has a statement of its own.
+const STATEMENT_BYTES_MAX: usize = 512 << 10;
+/// The line after a table's rows. Each row begins with a digit.
+const END_OF_TABLE: &[u8] = b"end\n";
+
+/// Writes a piece for each table, with the rows of one moment.
+pub fn export(client: &Client, tables: &[Table], dump: &mut DumpWriter<'_>) -> Result<(), String> {
+    let mut script = String::from(
+        "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT; SAVEPOINT start;\n",
+    );
+    for table in tables {
+        // Going back to the savepoint lets the site alter that table again.
+        script += &format!("{}; ROLLBACK TO SAVEPOINT start; SELECT 'end';\n", select(table));
+    }
+
+    let mut complete = 0;
+    client.stream(&|out| out.write_all(script.as_bytes()), &mut |printed| {
+        while complete < tables.len() && read_table(printed, &tables[complete], dump)? {
+            complete += 1;
+        }
+        Ok(())
+    })?;
+    if complete < tables.len() {
+        return Err(format!("the dump has ended in the table {}", tables[complete].name));
+    }
+    Ok(())
+}
+
+/// The client prints `NULL` for that word too. So the first value has a digit for each column, which is 1 for a real NULL.
+fn select(table: &Table) -> String {
+    let (mut nulls, mut values) = (String::from("CONCAT('0'"), String::new());
+    for column in &table.columns {
+        let name = identifier(&column.name);
+        nulls += &format!(", ISNULL({name})");
+        values += &match column.kind {
+            ColumnKind::Float => format!(", {name} + 0e0"),
+            ColumnKind::Text | ColumnKind::Bytes => format!(", {name}"),
+        };
+    }
+    let history = if table.has_history { " FOR SYSTEM_TIME ALL" } else { "" };
+    format!("SELECT {nulls}){values} FROM {}{history}", table.piece())
+}
+
+/// Returns false if the client's output ends first.
+fn read_table(printed: &mut dyn BufRead, table: &Table, dump: &mut DumpWriter<'_>) -> Result<bool, String> {
+    let mut piece = dump.begin(&table.piece())?;
+    let (mut line, mut row) = (Vec::new(), Vec::new());
+    loop {
+        line.clear();
+        printed.read_until(b'\n', &mut line).map_err(|error| error.to_string())?;
+        if line == END_OF_TABLE {
+            return dump.end(piece).map(|()| true);
+        }
+        let Some(line) = line.strip_suffix(b"\n") else { return Ok(false) };
+
+        row.clear();
+        write_row(table, line, &mut row)
+            .ok_or_else(|| format!("the client has printed a broken row of {}", table.name))?;
+        piece.write(&row)?;
+        piece.end_row();
+    }
+}
+
+/// The client's escapes mean the same in a string constant. Returns `None` unless the line has a value for each column.
+fn write_row(table: &Table, line: &[u8], row: &mut Vec<u8>) -> Option<()> {
+    let mut values = line.split(|byte| *byte == b'\t');
+    let nulls = values.next()?;
+
+    row.push(b'(');
+    for (position, column) in table.columns.iter().enumerate() {
+        let value = values.next()?;
+        if position > 0 {
+            row.push(b',');
+        }
+        if *nulls.get(position + 1)? == b'1' {
+            row.extend(b"NULL");
+            continue;
+        }
+
+        row.extend(if column.kind == ColumnKind::Bytes { &b"_binary'"[..] } else { b"'" });
+        for part in value.split_inclusive(|byte| *byte == b'\'') {
+            row.extend(part);
+            row.extend(part.last().filter(|last| **last == b'\''));
+        }
+        row.push(b'\'');
+    }
+    row.extend(b")\n");
+    values.next().is_none().then_some(())
+}
+
+/// Writes the statements that put the rows of a table's piece into the table `target`.
+pub fn write_inserts(dump: &Dump, table: &Table, target: &str, out: &mut dyn Write) -> io::Result<()> {
+    let columns = Vec::from_iter(table.columns.iter().map(|column| identifier(&column.name)));
+    let start = format!("INSERT INTO {} ({}) VALUES\n", identifier(target), columns.join(", "));
+    let mut statement_bytes = 0;
+
+    for row in BufReader::new(File::open(dump.path(&table.piece()))?).split(b'\n') {
+        let row = row?;
+        if statement_bytes > 0 && statement_bytes + row.len() > STATEMENT_BYTES_MAX {
+            out.write_all(b";\n")?;
+            statement_bytes = 0;
+        }
+        out.write_all(if statement_bytes == 0 { start.as_bytes() } else { b",\n" })?;
+        out.write_all(&row)?;
+        statement_bytes += row.len();
+    }
+    out.write_all(if statement_bytes > 0 { b";\n" } else { b"" })
+}
+
+/// Whether a row of the table's piece is longer than this.
+pub fn has_row_over(dump: &Dump, table: &Table, bytes: u64) -> bool {
+    let Ok(file) = File::open(dump.path(&table.piece())) else { return false };
+    let is_large = file.metadata().is_ok_and(|found| found.len() > bytes);
+    is_large && BufReader::new(file).split(b'\n').map_while(Result::ok).any(|row| row.len() as u64 > bytes)
+}

@@ -1,0 +1,108 @@
+//! The piece of a MariaDB dump that has all but the rows.
+
+use serde::{Deserialize, Serialize};
+
+use super::accounts::Account;
+use super::client::{Version, identifier};
+use crate::tools::standby::database::applied::Definition;
+
+/// A load fills new tables under names with the first of these, and gives the tables that they replace names with the second.
+pub const NEW_PREFIX: &str = "picored_new_";
+pub const OLD_PREFIX: &str = "picored_old_";
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Schema {
+    pub version: Version,
+    /// In an order in which they can be created.
+    pub objects: Vec<Object>,
+    /// The tables whose rows are in the dump. The name of a table's piece is its quoted name.
+    pub tables: Vec<Table>,
+    /// `None` if the source may not read its accounts.
+    pub accounts: Option<Vec<Account>>,
+}
+
+/// Something that can be created and removed by itself.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Object {
+    pub kind: Kind,
+    /// The name of the object, or of the table whose constraints or triggers it is.
+    pub name: String,
+    /// For a table, all that follows its name in `CREATE TABLE`. For the others, statements that create or replace them.
+    pub sql: String,
+    pub removal: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Kind {
+    /// The database's character set.
+    Defaults,
+    Sequence,
+    Table,
+    /// The constraints of a table whose names must be unique in the database, so that a second table cannot have them.
+    Constraints,
+    Package,
+    PackageBody,
+    Function,
+    Procedure,
+    View,
+    Triggers,
+    Event,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Table {
+    pub name: String,
+    /// The columns whose values are stored, and not computed.
+    pub columns: Vec<Column>,
+    /// Set if the rows include the history of a system-versioned table.
+    pub has_history: bool,
+    /// Set if a transaction can replace its rows without any other effect.
+    pub is_plain_innodb: bool,
+    /// Set if a restart empties it.
+    pub is_in_memory: bool,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Column {
+    pub name: String,
+    pub kind: ColumnKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum ColumnKind {
+    /// Its values travel as text, as numbers and dates do too.
+    Text,
+    Bytes,
+    /// The server prints only six digits of a `FLOAT`.
+    Float,
+}
+
+impl Definition for Object {
+    fn key(&self) -> String {
+        format!("{:?} {}", self.kind, self.name)
+    }
+
+    fn sql(&self) -> &str {
+        &self.sql
+    }
+}
+
+impl Object {
+    /// The statement that creates a table under this name, with this next value for `AUTO_INCREMENT`.
+    pub fn create_table(&self, name: &str, counter: Option<u64>) -> String {
+        let name = identifier(name);
+        let counter = counter.map(|value| format!("ALTER TABLE {name} AUTO_INCREMENT = {value};\n"));
+        format!("CREATE TABLE {name} {};\n{}", self.sql, counter.unwrap_or_default())
+    }
+}
+
+impl Table {
+    pub fn piece(&self) -> String {
+        identifier(&self.name)
+    }
+}
+
+pub fn is_leftover(table: &str) -> bool {
+    table.starts_with(NEW_PREFIX) || table.starts_with(OLD_PREFIX)
+}

@@ -1,0 +1,118 @@
+//! Runs PostgreSQL's tools: on the host as the user `postgres`, and in a container as the image's superuser.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Output};
+
+use serde::de::DeserializeOwned;
+
+use crate::config::data::DatabaseName;
+use crate::encoding::json;
+use crate::tools::host::program::{self, Input};
+use crate::tools::host::users;
+use crate::tools::standby::docker;
+
+/// The official image names its superuser in these variables.
+const LOGIN_IN_CONTAINER: &str = r#"user=$(value POSTGRES_USER); PGUSER=${user:-postgres} PGPASSWORD=$(value POSTGRES_PASSWORD) exec "$@""#;
+/// The database's owner chooses its settings, so each session sets those that matter.
+const SESSION: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET client_min_messages = error; \
+    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET ROLE NONE;\n";
+
+pub struct Client {
+    pub database: String,
+    pub container: Option<String>,
+    /// The user `postgres` of the host.
+    host_user: Option<users::User>,
+}
+
+/// A script that PostgreSQL has refused.
+pub struct Refusal {
+    /// The SQLSTATE. `None` if the connection has failed.
+    pub code: Option<String>,
+    pub text: String,
+}
+
+impl Client {
+    pub fn new(DatabaseName { name, container }: DatabaseName<'_>) -> Result<Self, String> {
+        let host_user = match container {
+            Some(_) => None,
+            None => Some(users::find("postgres").ok_or(
+                "there is no user postgres; install PostgreSQL here, or name its container as in \"postgresql:NAME@CONTAINER\"",
+            )?),
+        };
+        Ok(Self { database: name.into(), container: container.map(Into::into), host_user })
+    }
+
+    pub fn tool(&self, name: &str) -> Command {
+        let mut command = match &self.container {
+            Some(container) => docker::script(container, LOGIN_IN_CONTAINER),
+            None => program::command(name),
+        };
+        match &self.host_user {
+            Some(user) => command.uid(user.uid).gid(user.gid).env("HOME", &user.home),
+            None => command.arg(name),
+        };
+        command
+    }
+
+    /// Returns one line for each row, with `|` between the values.
+    pub fn query(&self, script: &str) -> Result<String, String> {
+        self.query_in(&self.database, script)
+    }
+
+    pub fn query_in(&self, database: &str, script: &str) -> Result<String, String> {
+        let input = format!("SET client_encoding = 'UTF8';\n{script}\n");
+        self.run_in(database, &|out| out.write_all(input.as_bytes())).map_err(|refusal| refusal.text)
+    }
+
+    /// Reads each row of a query into a struct with the columns' names.
+    pub fn rows<T: DeserializeOwned>(&self, select: &str) -> Result<Vec<T>, String> {
+        let said = self.query(&format!("SELECT COALESCE(json_agg(found), '[]') FROM ({select}) found;"))?;
+        json::read(&said).map_err(|error| format!("psql has printed no list: {error}"))
+    }
+
+    /// Runs a script up to its first error.
+    pub fn run(&self, script: Input<'_>) -> Result<String, Refusal> {
+        self.run_in(&self.database, script)
+    }
+
+    fn run_in(&self, database: &str, script: Input<'_>) -> Result<String, Refusal> {
+        let mut psql = self.tool("psql");
+        psql.args(["--no-psqlrc", "--no-password", "--quiet", "--tuples-only", "--no-align"]);
+        psql.args(["--set=ON_ERROR_STOP=1", "--set=VERBOSITY=verbose", "--dbname", database]);
+
+        let output =
+            program::feed(&mut psql, &|out| out.write_all(SESSION.as_bytes()).and_then(|()| script(out)));
+        match output {
+            Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into()),
+            Ok(output) => Err(Refusal::of(&output)),
+            Err(text) => Err(Refusal { code: None, text }),
+        }
+    }
+}
+
+impl Refusal {
+    /// An error looks like `ERROR:  42P01: relation "a" does not exist`, in the server's language.
+    fn of(output: &Output) -> Self {
+        let is_code = |word: &str| {
+            word.len() == 5
+                && word.contains(|c: char| c.is_ascii_digit())
+                && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        };
+        let said = String::from_utf8_lossy(&output.stderr);
+        let mut errors = said.lines().filter_map(|line| line.split_once(":  ")?.1.split_once(": "));
+
+        match errors.find(|(code, _)| is_code(code)) {
+            Some((code, text)) => Self { code: Some(code.into()), text: format!("PostgreSQL: {text}") },
+            None => Self { code: None, text: program::failure("psql", output) },
+        }
+    }
+}
+
+/// A string constant, for a session with `standard_conforming_strings`.
+pub fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+pub fn identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}

@@ -1,0 +1,249 @@
+//! Loads a dump in one transaction. While the schema stays the same, it takes no lock that blocks a reader.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::thread;
+
+use super::catalog::{self, Relation};
+use super::client::{Client, Refusal, literal};
+use super::migration::{self, Extent, Migration};
+use super::schema::{Filling, LARGE_OBJECTS, SEQUENCES, Schema};
+use crate::tools::standby::database::dump::{Dump, Piece};
+use crate::tools::standby::database::interface::Load;
+use crate::tools::standby::docker;
+
+/// The settings that pg_dump's statements need. The first line of a dump must not be a comment, or version 0.9 hashes it in another way.
+pub const DUMP_SETTINGS: &str = "SET client_encoding = 'UTF8';
+SET standard_conforming_strings = on;
+SET search_path = '';
+SET check_function_bodies = false;
+SET xmloption = content;
+SET client_min_messages = error;
+SET statement_timeout = 0;
+SET row_security = off;
+";
+/// As a replica, the session fires no trigger and checks no foreign key. A reader looks for a deadlock after a second, so with
+/// these timeouts it is always the load that gives way.
+const LOAD_SETTINGS: &str = "SET session_replication_role = replica; SET default_transaction_read_only = off; \
+    SET deadlock_timeout = '20ms'; SET lock_timeout = '900ms';\n";
+/// Switches off what would get in the way even of a replica, and deletes the old rows. The statements that switch it on again
+/// go into a setting. A publication forbids deletions from a table without a key, and an extension keeps its own rows.
+const EMPTY_TABLES: &str = "DECLARE tables regclass[] := ARRAY[TABLES]::regclass[]; item record; resume text := ''; BEGIN
+    FOR item IN SELECT tgrelid::regclass AS name, tgname, tgenabled FROM pg_trigger WHERE tgrelid = ANY (tables) AND tgenabled IN ('A', 'R') LOOP
+        EXECUTE format('ALTER TABLE %s DISABLE TRIGGER %I', item.name, item.tgname);
+        resume := resume || format('ALTER TABLE %s ENABLE %s TRIGGER %I;',
+            item.name, CASE item.tgenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, item.tgname);
+    END LOOP;
+    FOR item IN SELECT * FROM pg_publication WHERE pubdelete LOOP
+        EXECUTE format('ALTER PUBLICATION %I SET (publish = insert)', item.pubname);
+        resume := resume || format('ALTER PUBLICATION %I SET (publish = %L);', item.pubname, concat_ws(',', CASE WHEN item.pubinsert THEN 'insert' END,
+            CASE WHEN item.pubupdate THEN 'update' END, 'delete', CASE WHEN item.pubtruncate THEN 'truncate' END));
+    END LOOP;
+    PERFORM set_config('picored.resume', resume, false);
+
+    FOR item IN SELECT name, (SELECT extcondition[array_position(extconfig, name::oid)] FROM pg_extension WHERE name::oid = ANY (extconfig)) AS filter
+        FROM unnest(tables) name LOOP
+        EXECUTE format('DELETE FROM ONLY %s %s', item.name, item.filter);
+    END LOOP;
+END";
+const RESUME: &str = "DO $$ BEGIN EXECUTE current_setting('picored.resume'); END $$;\n";
+/// A view that has a unique index can be refreshed while others read it.
+const REFRESH: &str = "BEGIN REFRESH MATERIALIZED VIEW CONCURRENTLY NAME;
+    EXCEPTION WHEN object_not_in_prerequisite_state OR feature_not_supported THEN REFRESH MATERIALIZED VIEW NAME; END";
+const REMOVE_LARGE_OBJECTS: &str = "SELECT count(lo_unlink(oid)) FROM pg_largeobject_metadata;\n";
+/// How often a load is tried while readers hold the locks that it needs.
+const ATTEMPTS_MAX: u32 = 10;
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// What one transaction does.
+struct Work<'a> {
+    dump: &'a Dump,
+    schema: &'a Schema,
+    migration: Migration,
+    /// The pieces to load.
+    pieces: Vec<&'a Piece>,
+    /// Unset for an empty database, which nobody can be reading. One transaction can lock only some thousands of objects.
+    is_atomic: bool,
+}
+
+/// Returns whether anything had to be changed.
+pub fn run(
+    client: &Client,
+    schema: &Schema,
+    Load { dump, applied, make_room, .. }: Load<'_>,
+) -> Result<bool, String> {
+    let relations = catalog::relations(client)?;
+    let fingerprints = catalog::fingerprints(client, relations.iter())?;
+    let own = catalog::entries(client, &schema.client_encoding)?;
+    let has_schema = applied.has_schema(&schema.entries, &own);
+    if has_schema && dump.index.data().all(|piece| applied.has(piece, &fingerprints)) {
+        return Ok(false);
+    }
+
+    let matches = applied.matches(&schema.entries, &own);
+    let plan = |migration: Migration| {
+        let is_dropped = |relation: &&Relation| migration.dropped_relations.contains(&relation.oid);
+        let dropped =
+            BTreeSet::from_iter(relations.iter().filter(is_dropped).map(|relation| &*relation.name));
+        let is_due = |piece: &&Piece| {
+            piece.name == SEQUENCES || dropped.contains(&*piece.name) || !applied.has(piece, &fingerprints)
+        };
+        Work {
+            dump,
+            schema,
+            pieces: dump.index.data().filter(is_due).collect(),
+            migration,
+            is_atomic: !relations.is_empty(),
+        }
+    };
+    let migrate = |extent| migration::plan(&schema.entries, &own, &matches, extent);
+
+    let mut work = plan(if has_schema { Migration::default() } else { migrate(Extent::Differences) });
+    make_room(&data_folder(client)?, work.bytes_needed(&relations))?;
+    let mut result = work.commit(client);
+    let must_rebuild = work.is_atomic && result.as_ref().is_err_and(is_about_the_plan);
+    if must_rebuild {
+        work = plan(migrate(Extent::AllTables));
+        make_room(&data_folder(client)?, work.bytes_needed(&relations))?;
+        result = work.commit(client);
+    }
+    result.map_err(with_remedy)?;
+
+    let loaded = BTreeSet::from_iter(work.pieces.iter().map(|piece| &*piece.name));
+    let relations = catalog::relations(client)?;
+    let mut fingerprints =
+        catalog::fingerprints(client, relations.iter().filter(|relation| loaded.contains(&*relation.name)))?;
+    fingerprints.retain(|name, _| loaded.contains(&**name));
+    applied.note_rows(dump, fingerprints);
+    if !has_schema || must_rebuild {
+        applied.note_schema(&schema.entries, &catalog::entries(client, &schema.client_encoding)?);
+    }
+
+    // The next load can then reuse the space of the old rows. A failure costs only that space.
+    let _ =
+        client.query(&String::from_iter(work.tables().map(|table| format!("VACUUM (ANALYZE) {table};\n"))));
+    Ok(true)
+}
+
+impl Work<'_> {
+    /// Runs the transaction, and repeats it while it fails only for want of a lock.
+    fn commit(&self, client: &Client) -> Result<(), Refusal> {
+        let mut attempts = 1;
+        loop {
+            match client.run(&|out| self.write(out)) {
+                Err(refusal) if is_about_locks(&refusal) && self.is_atomic && attempts < ATTEMPTS_MAX => {
+                    thread::sleep(PAUSE)
+                }
+                result => return result.map(drop),
+            }
+            attempts += 1;
+        }
+    }
+
+    /// If the script breaks off, it lacks its `COMMIT`, and nothing changes.
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let (begin, commit) = if self.is_atomic { ("BEGIN;\n", "COMMIT;\n") } else { ("", "") };
+        write!(out, "{DUMP_SETTINGS}{LOAD_SETTINGS}{begin}{}", self.migration.before_rows)?;
+
+        if self.is_atomic {
+            let tables = Vec::from_iter(self.tables().map(literal)).join(",");
+            writeln!(out, "DO {};", literal(&EMPTY_TABLES.replace("TABLES", &tables)))?;
+        }
+        if self.pieces.iter().any(|piece| piece.name == LARGE_OBJECTS) {
+            out.write_all(REMOVE_LARGE_OBJECTS.as_bytes())?;
+        }
+        write_rows(self.dump, self.schema, &self.pieces, self.is_atomic, out)?;
+        if self.is_atomic {
+            out.write_all(RESUME.as_bytes())?;
+        }
+
+        out.write_all(self.migration.after_rows.as_bytes())?;
+        for view in views(self.schema, &self.pieces) {
+            writeln!(out, "DO {};", literal(&REFRESH.replace("NAME", view)))?;
+        }
+        out.write_all(commit.as_bytes())
+    }
+
+    fn tables(&self) -> impl Iterator<Item = &str> {
+        let names = self.pieces.iter().map(|piece| &*piece.name);
+        names.filter(|name| matches!(self.schema.fillings.get(*name), Some(Filling::Copy(_))))
+    }
+
+    /// The new rows with their indexes, and the same again for the WAL. The old rows stay until the end.
+    fn bytes_needed(&self, relations: &[Relation]) -> u64 {
+        let size_here = |piece: &Piece| {
+            relations.iter().find(|relation| relation.name == piece.name).map_or(0, |found| found.bytes)
+        };
+        self.pieces
+            .iter()
+            .map(|piece| size_here(piece).clamp(2 * piece.bytes, 4 * piece.bytes) + piece.bytes)
+            .sum()
+    }
+}
+
+/// Writes the statements that fill the tables, and those for sequences and large objects.
+pub fn write_rows(
+    dump: &Dump,
+    schema: &Schema,
+    pieces: &[&Piece],
+    is_in_transaction: bool,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    writeln!(out, "SET client_encoding = {};", literal(&schema.client_encoding))?;
+    for piece in pieces {
+        match schema.fillings.get(&piece.name) {
+            Some(Filling::Copy(statement)) => {
+                out.write_all(statement.as_bytes())?;
+                dump.copy_piece(&piece.name, out)?;
+                out.write_all(b"\\.\n")?;
+            }
+            Some(Filling::Statements) if is_in_transaction => dump.copy_piece(&piece.name, out)?,
+            // A large object can be written only in a transaction.
+            Some(Filling::Statements) => {
+                out.write_all(b"BEGIN;\n")?;
+                dump.copy_piece(&piece.name, out)?;
+                out.write_all(b"COMMIT;\n")?;
+            }
+            Some(Filling::Refresh) | None => {}
+        }
+    }
+    writeln!(out, "SET client_encoding = 'UTF8';")
+}
+
+/// The materialized views among these pieces.
+pub fn views<'a>(schema: &'a Schema, pieces: &'a [&Piece]) -> impl Iterator<Item = &'a str> {
+    let names = pieces.iter().map(|piece| &*piece.name);
+    names.filter(|name| matches!(schema.fillings.get(*name), Some(Filling::Refresh)))
+}
+
+/// A folder of the host on the disk that has the database.
+fn data_folder(client: &Client) -> Result<PathBuf, String> {
+    let folder = PathBuf::from(catalog::settings(client)?.data_folder);
+    match &client.container {
+        Some(container) => docker::disk_of(container, &folder),
+        None => Ok(folder),
+    }
+}
+
+/// The codes are those of PostgreSQL's appendix A.
+fn is_about_locks(refusal: &Refusal) -> bool {
+    matches!(refusal.code.as_deref(), Some("55P03" | "40P01"))
+}
+
+/// Whether other statements could succeed. They cannot if the connection, a resource or the system has failed.
+fn is_about_the_plan(refusal: &Refusal) -> bool {
+    let is_external = |code: &String| ["08", "53", "57", "58"].iter().any(|class| code.starts_with(class));
+    !is_about_locks(refusal) && refusal.code.as_ref().is_some_and(|code| !is_external(code))
+}
+
+fn with_remedy(refusal: Refusal) -> String {
+    let remedy = match refusal.code.as_deref() {
+        _ if is_about_locks(&refusal) => "; a program here keeps a transaction open",
+        Some("53200") => "; raise max_locks_per_transaction here, and restart PostgreSQL",
+        Some("58P01" | "0A000") => "; install the primary's extensions here",
+        _ => "",
+    };
+    refusal.text + remedy
+}

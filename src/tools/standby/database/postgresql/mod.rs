@@ -1,0 +1,187 @@
+//! A PostgreSQL database, from version 12 on. pg_dump makes the dump, and `reader.rs` splits that into pieces.
+
+mod catalog;
+mod client;
+mod lexer;
+mod load;
+mod migration;
+mod reader;
+mod roles;
+mod schema;
+
+use std::fs::File;
+use std::io::{self, BufReader, Write};
+
+use super::applied::Fingerprints;
+use super::dump::{Dump, DumpWriter, WHOLE};
+use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
+use crate::config::data::DatabaseName;
+use crate::tools::host::program;
+use crate::tools::standby::disk;
+use crate::tools::standby::state::State;
+use client::{Client, literal};
+use reader::Contents;
+use schema::{Entry, Filling, Schema};
+
+pub struct PostgreSql {
+    client: Client,
+}
+
+impl PostgreSql {
+    pub fn open(name: DatabaseName<'_>) -> Result<Self, String> {
+        if name.container.is_none() {
+            program::require("pg_dump", "postgresql-client")?;
+        }
+        Ok(Self { client: Client::new(name)? })
+    }
+
+    /// Fails if the server does not answer.
+    fn exists(&self) -> Result<bool, String> {
+        let select = format!("SELECT 1 FROM pg_database WHERE datname = {};", literal(&self.client.database));
+        Ok(self.client.query("").is_ok() || !self.client.query_in("template1", &select)?.is_empty())
+    }
+
+    fn run_pg_dump(&self, encoding: &str, dump: &mut DumpWriter<'_>) -> Result<Contents, String> {
+        let mut pg_dump = self.client.tool("pg_dump");
+        pg_dump.args(catalog::DUMP_OPTIONS).args(["--encoding", encoding, &self.client.database]);
+
+        let mut contents = Contents::default();
+        let output = program::stream(&mut pg_dump, &|_| Ok(()), &mut |text| {
+            contents = reader::read_dump(text, dump)?;
+            Ok(())
+        })?;
+        if output.status.success() && contents.is_complete {
+            Ok(contents)
+        } else {
+            Err(program::failure("pg_dump", &output))
+        }
+    }
+}
+
+impl Database for PostgreSql {
+    fn test(&self, _is_source: bool) -> Result<(), String> {
+        if !self.exists()? {
+            return Err(format!(
+                "PostgreSQL has no database {0}; create it with `createdb {0}`",
+                self.client.database
+            ));
+        }
+        catalog::settings(&self.client).map(drop)
+    }
+
+    fn describe(&self) -> Result<State, String> {
+        let version = format!("PostgreSQL {}", catalog::settings(&self.client)?.major_version);
+        Ok(State { version: Some(version), ..State::default() })
+    }
+
+    fn births(&self) -> Result<Vec<String>, String> {
+        if !self.exists()? {
+            return Ok(Vec::new());
+        }
+        Ok(catalog::births(&catalog::settings(&self.client)?, &catalog::relations(&self.client)?))
+    }
+
+    fn count_rows(&self) -> Result<u64, String> {
+        let mut script = String::new();
+        for table in
+            catalog::relations(&self.client)?.iter().filter(|found| !found.is_view && !found.is_unlogged)
+        {
+            script += &format!("SELECT count(*) FROM ONLY {};\n", table.name);
+        }
+        Ok(self.client.query(&script)?.lines().filter_map(|count| count.parse::<u64>().ok()).sum())
+    }
+
+    fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+        let client = &self.client;
+        let (settings, relations) = (catalog::settings(client)?, catalog::relations(client)?);
+        // A view that is refreshed during the dump then differs again in the next.
+        let stamps = catalog::fingerprints(client, relations.iter().filter(|relation| relation.is_view))?;
+
+        // SQL_ASCII may have any bytes, and all other encodings can be converted.
+        let encoding = if settings.encoding == "SQL_ASCII" { "SQL_ASCII" } else { "UTF8" };
+        let mut contents = self.run_pg_dump(encoding, dump)?;
+        contents.schema.entries.push(catalog::database_entry(client)?);
+        contents.schema.roles = Some(roles::read(client)?);
+
+        for sequence in catalog::sequences(client)? {
+            dump.add_counter(&sequence.name, sequence.value, sequence.table.as_deref());
+        }
+        for table in relations.iter().filter(|relation| relation.is_unlogged) {
+            dump.mark_volatile(&table.name);
+        }
+        let tables = relations.iter().filter(|relation| !relation.is_view);
+        dump.index.table_births = tables.map(|table| (table.name.clone(), table.oid.to_string())).collect();
+        dump.index.births = catalog::births(&settings, &relations);
+        contents.schema.server_encoding = Some(settings.encoding);
+        add_schema(contents, &stamps, dump)
+    }
+
+    fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+        let file = &dump.folder.join(WHOLE);
+        let contents =
+            reader::read_dump(&mut BufReader::new(File::open(file).map_err(disk::error(file))?), dump)?;
+        if !contents.is_complete {
+            return Err(format!("{} is incomplete", file.display()));
+        }
+        // Such a dump does not tell when a view was refreshed, so any change counts.
+        let stamp = super::dump::digest_of(file)?;
+        let stamps = contents.views_to_refresh.iter().map(|view| (view.clone(), stamp.clone())).collect();
+        add_schema(contents, &stamps, dump)
+    }
+
+    fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()> {
+        let schema: Schema = dump.schema().map_err(io::Error::other)?;
+        let pieces = Vec::from_iter(dump.index.data());
+        let (late, early): (Vec<&Entry>, _) = schema.entries.iter().partition(|entry| entry.follows_rows);
+
+        out.write_all(load::DUMP_SETTINGS.as_bytes())?;
+        early.iter().try_for_each(|entry| writeln!(out, "{}", migration::creation(entry)))?;
+        load::write_rows(dump, &schema, &pieces, reader == WholeReader::Version0_9, out)?;
+        late.iter().try_for_each(|entry| writeln!(out, "{}", entry.sql))?;
+        load::views(&schema, &pieces).try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))
+    }
+
+    fn rescue_commands(&self, file: &str) -> String {
+        let psql = |arguments: &str| match &self.client.container {
+            Some(container) => format!(
+                "docker exec -i {container} sh -c 'psql -U \"${{POSTGRES_USER:-postgres}}\" {arguments}'"
+            ),
+            None => format!("(cd / && su postgres -c 'psql {arguments}')"),
+        };
+        let (create, load) = (psql("template1"), psql(&format!("-q -v ON_ERROR_STOP=1 {RESCUE}")));
+        format!("echo 'CREATE DATABASE {RESCUE}' | {create}\nzcat {file} | {load}\n")
+    }
+
+    fn fingerprints(&self) -> Result<Fingerprints, String> {
+        catalog::fingerprints(&self.client, catalog::relations(&self.client)?.iter())
+    }
+
+    fn load(&self, load: Load<'_>) -> Result<LoadReport, String> {
+        let schema: Schema = load.dump.schema()?;
+        let mut lacks = match &schema.roles {
+            Some(roles) => roles::follow(&self.client, roles, load.applied)?,
+            None => Vec::new(),
+        };
+        let has_changed = load::run(&self.client, &schema, load)?;
+
+        let (name, settings) = (&self.client.database, catalog::settings(&self.client)?);
+        if settings.is_read_only {
+            lacks.push("PostgreSQL here refuses writes; switch default_transaction_read_only off".into());
+        }
+        if let Some(encoding) = schema.server_encoding.filter(|encoding| *encoding != settings.encoding) {
+            let own = settings.encoding;
+            lacks.push(format!("the database {name} is in {own} here, and in {encoding} on the primary; create it again with that encoding"));
+        }
+        Ok(LoadReport { has_changed, lacks })
+    }
+}
+
+/// `stamps` has a text for each materialized view, which changes when that is refreshed.
+fn add_schema(contents: Contents, stamps: &Fingerprints, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+    let mut schema = contents.schema;
+    for view in contents.views_to_refresh {
+        dump.add_text(&view, stamps.get(&view).map_or("", String::as_str))?;
+        schema.fillings.insert(view, Filling::Refresh);
+    }
+    dump.add_schema(&schema)
+}

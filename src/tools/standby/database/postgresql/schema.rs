@@ -1,0 +1,78 @@
+//! The piece of a PostgreSQL dump that has all but the rows.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::roles::Role;
+use crate::tools::standby::database::applied::Definition;
+
+/// The piece that sets all sequences.
+pub const SEQUENCES: &str = "sequences";
+/// The piece that creates all large objects.
+pub const LARGE_OBJECTS: &str = "large objects";
+/// The kind of the entry for the database's own owner, rights and settings, which pg_dump leaves out.
+pub const DATABASE: &str = "DATABASE";
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Schema {
+    /// The encoding of the rows.
+    pub client_encoding: String,
+    /// The encoding of the database. `None` if version 0.9 has made the dump.
+    pub server_encoding: Option<String>,
+    /// In an order in which they can be created.
+    pub entries: Vec<Entry>,
+    /// How each piece is loaded, by its name. That of a table or a view is qualified, and quoted where necessary.
+    pub fillings: BTreeMap<String, Filling>,
+    /// `None` if version 0.9 has made the dump.
+    pub roles: Option<Vec<Role>>,
+}
+
+/// An entry of pg_dump's table of contents, which creates or changes one object.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Entry {
+    /// In pg_dump's words, such as `TABLE` or `FK CONSTRAINT`.
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+    pub sql: String,
+    /// Set for an entry that comes after the rows, such as an index.
+    pub follows_rows: bool,
+    /// Only the entries of this server's own schema have it.
+    #[serde(skip)]
+    pub origin: Origin,
+}
+
+/// What `pg_restore --verbose` tells about an entry.
+#[derive(Clone, Default)]
+pub struct Origin {
+    /// The number in the table of contents.
+    pub number: u32,
+    /// The numbers of the entries that it depends on.
+    pub dependencies: Vec<u32>,
+    /// The OID of the object's catalog, such as `pg_class`, or 0.
+    pub catalog: u32,
+    pub oid: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Filling {
+    /// The piece has the rows for this `COPY` statement.
+    Copy(String),
+    /// The piece has statements.
+    Statements,
+    /// It is a materialized view. The piece has only a fingerprint, which changes when the source refreshes it.
+    Refresh,
+}
+
+impl Definition for Entry {
+    fn key(&self) -> String {
+        format!("{} {} {}", self.kind, self.namespace, self.name)
+    }
+
+    fn sql(&self) -> &str {
+        &self.sql
+    }
+}

@@ -1,0 +1,114 @@
+//! Finds the networks and ports at which a site's visitors arrive.
+
+use core::net::{IpAddr, Ipv4Addr};
+use std::collections::BTreeSet;
+
+use super::obstacle::Obstacle;
+use crate::check::attempt::Target;
+use crate::driver::net::advertise;
+use crate::tools::standby::site::Site;
+use crate::tools::web::facts::plan::{self, Container};
+use crate::tools::web::place::front::{self, Front};
+use crate::tools::web::place::network::Network;
+use crate::tools::web::place::process::Process;
+
+const HTTPS: u16 = 443;
+const HTTP: u16 = 80;
+
+/// Where a site is served, according to the configuration.
+pub struct Ports {
+    addr: IpAddr,
+    public: BTreeSet<u16>,
+    /// The port for HTTPS inside the web server's container, if it has one.
+    in_container: Option<u16>,
+}
+
+/// A network with its own numbers of the site's ports.
+pub struct Entrance {
+    pub network: Network,
+    pub ports: BTreeSet<u16>,
+}
+
+#[derive(Default)]
+pub struct Entrances {
+    pub found: Vec<Entrance>,
+    /// Why there may be more.
+    pub blind_spot: Option<Obstacle>,
+}
+
+impl Ports {
+    pub fn of(site: &Site<'_>, web_site: &plan::Site, container: Option<&Container>) -> Self {
+        let mut public = BTreeSet::from([HTTPS, HTTP]);
+        let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
+        for check in apps.flat_map(|app| &app.check.checks) {
+            if let Target::Http(http) = &check.target
+                && (http.is_published || http.addr.ip() == web_site.addr)
+            {
+                public.insert(http.addr.port());
+            }
+        }
+        Self { addr: web_site.addr, public, in_container: container.map(|container| container.port) }
+    }
+}
+
+impl Entrances {
+    pub fn find(ports: &Ports) -> Self {
+        let mut entrances = Self::default();
+        for &port in &ports.public {
+            if let Err(obstacle) = entrances.add_public_port(ports, port) {
+                entrances.blind_spot.get_or_insert(obstacle);
+            }
+        }
+        entrances
+    }
+
+    fn add_public_port(&mut self, ports: &Ports, port: u16) -> Result<(), Obstacle> {
+        // Even in front of a container, a proxy on the host may take some of the connections.
+        self.add(Network::own()?, port);
+
+        match (find_front(ports.addr, port), ports.in_container) {
+            (Front::Found(listener), _) => self.add(listener.process.network()?, listener.port),
+            (Front::Hidden, _) => return Err(Obstacle::HiddenServer { port }),
+            (Front::Nobody, Some(inner_port)) if port == HTTPS => self.add_all_networks(inner_port),
+            (Front::Nobody, _) => {}
+        }
+        Ok(())
+    }
+
+    /// A container that is stopping or overloaded takes no connection, but still finishes its requests.
+    fn add_all_networks(&mut self, port: u16) {
+        let own = Network::own().ok();
+        for process in Process::all() {
+            if let Some(network) = process.network().ok().filter(|network| Some(network) != own.as_ref()) {
+                self.add(network, port);
+            }
+        }
+    }
+
+    fn add(&mut self, network: Network, port: u16) {
+        match self.found.iter_mut().find(|entrance| entrance.network == network) {
+            Some(entrance) => _ = entrance.ports.insert(port),
+            None => self.found.push(Entrance { network, ports: [port].into() }),
+        }
+    }
+}
+
+/// Behind NAT, no interface has the site's address, and the web server may listen at any of the others.
+fn find_front(addr: IpAddr, port: u16) -> Front {
+    let mut candidates = advertise::interface_addresses();
+    if candidates.contains(&addr) {
+        candidates = vec![addr];
+    } else {
+        candidates.insert(0, Ipv4Addr::LOCALHOST.into());
+    }
+
+    let mut result = Front::Nobody;
+    for candidate in candidates {
+        match front::find((candidate, port).into(), &[]) {
+            Front::Nobody => {}
+            Front::Hidden => result = Front::Hidden,
+            found @ Front::Found(_) => return found,
+        }
+    }
+    result
+}

@@ -1,0 +1,109 @@
+//! What the copies of all entries share during one copy.
+
+use std::path::Path;
+
+use crate::tools::standby::link::{Link, Manifest, Step};
+use crate::tools::standby::record::{Inheritance, Inherited, Loaded, Record};
+use crate::tools::standby::rules::{self, DataAge};
+use crate::tools::standby::site::Site;
+use crate::tools::standby::state::State;
+use crate::tools::standby::store::{SaveKind, Store};
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Occasion {
+    Routine,
+    /// The operator accepts that the data has shrunk, or that a volume is gone.
+    Forced,
+    /// The source is another standby, because the primary is dead.
+    FromStandby,
+}
+
+pub struct Context<'a> {
+    pub link: &'a Link<'a>,
+    pub site: &'a Site<'a>,
+    pub manifest: &'a Manifest,
+    pub occasion: Occasion,
+    pub store: &'a Store,
+    /// What this server gave last as the primary.
+    pub served: DataAge,
+    /// Set if some of the data here is from another primary.
+    pub has_turned: bool,
+    /// The entries that this server has never copied.
+    pub new_entries: Vec<&'a str>,
+    pub record: Record,
+}
+
+/// One entry of `copy`.
+pub struct Part<'a> {
+    pub position: usize,
+    pub entry: &'a str,
+    /// What the source says about it.
+    pub source: &'a State,
+}
+
+/// What has become of one entry.
+#[derive(Default)]
+pub struct PartReport {
+    pub has_changed: bool,
+    /// What this server would lack as the primary, each with its remedy.
+    pub lacks: Vec<String>,
+}
+
+/// What becomes of this server's data if the source's does not descend from it.
+pub struct Turnover {
+    /// The kind of the save that gets the data.
+    pub kind: SaveKind,
+    /// What the new primary got of it. `None` if no write can be missing there, or if that cannot be told.
+    pub inherited: Option<Inherited>,
+}
+
+impl<'a> Context<'a> {
+    /// What this server has of an entry, if that is from the source's term.
+    pub fn loaded(&self, entry: &str) -> Option<&Loaded> {
+        self.record.parts.get(entry).filter(|loaded| loaded.term == self.manifest.term)
+    }
+
+    /// For an entry whose data here is no copy of the source's. It is from another primary, from before the first copy, or from
+    /// a volume that was mounted after the last copy.
+    pub fn turnover(&self, entry: &str) -> Result<Turnover, String> {
+        let loaded =
+            self.record.parts.get(entry).map(|loaded| DataAge { term: loaded.term, serial: loaded.serial });
+        if !self.manifest.has_pieces || (loaded.is_none() && !self.has_turned) {
+            return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
+        }
+
+        let own = loaded.filter(|loaded| loaded.term > self.served.term).unwrap_or(self.served);
+        let inherited = self.link.ask::<Inheritance>(Step::Inheritance)?.remove(entry).unwrap_or_default();
+        Ok(Turnover {
+            kind: SaveKind::LastState,
+            inherited: (!rules::is_superseded(own, &inherited)).then_some(inherited),
+        })
+    }
+
+    /// The kind of save for an entry whose data goes on from the last copy. `None` for an ordinary copy.
+    pub fn exceptional_save(&self) -> Option<SaveKind> {
+        (self.occasion != Occasion::Routine).then_some(SaveKind::LastState)
+    }
+
+    /// Stores what this server has of an entry now.
+    pub fn note(&mut self, entry: &str, loaded: Loaded) -> Result<(), String> {
+        let (term, boot) = (self.manifest.term, self.manifest.boot.clone());
+        self.record.parts.insert(entry.into(), Loaded { term, boot, ..loaded });
+        self.record.write(self.site)
+    }
+
+    /// The serial of this copy. Another standby's copy has none, and counts as this server's last.
+    pub fn serial(&self, before: &Loaded) -> u64 {
+        self.manifest.serial.unwrap_or(before.serial)
+    }
+
+    pub fn make_room(&self) -> impl Fn(&Path, u64) -> Result<(), String> + use<'a> {
+        let store = self.store;
+        move |path, bytes| store.make_room(path, bytes)
+    }
+
+    /// How the operator accepts a loss on the source.
+    pub fn force_command(&self) -> String {
+        format!("`picored copy {} --force` on {}", self.site.app, self.site.node())
+    }
+}

@@ -1,0 +1,81 @@
+//! Fetches a database's dump into a new folder. rsync sends only what differs from the dump that this server has.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::Path;
+
+use super::context::{Context, Part};
+use crate::tools::host::program;
+use crate::tools::standby::database::dump::{self, Dump, INDEX, WHOLE};
+use crate::tools::standby::database::{self, Database};
+use crate::tools::standby::disk;
+
+/// `folder` is empty, and `basis` is the dump that this server has.
+pub fn run(
+    context: &Context<'_>,
+    part: &Part<'_>,
+    database: &dyn Database,
+    basis: Option<&Dump>,
+    folder: &Path,
+) -> Result<Dump, String> {
+    if !context.manifest.has_pieces {
+        link(&context.site.dump_folder(part.entry).join(WHOLE), folder);
+        context.store.make_room(folder, part.source.bytes)?;
+        fetch_files(context, part, &[WHOLE.into()], folder)?;
+        return database::convert(database, folder, &context.make_room());
+    }
+
+    // rsync replaces a file by renaming, so the basis stays as it is.
+    for path in basis.iter().flat_map(|basis| disk::children(&basis.folder)) {
+        link(&path, folder);
+    }
+    fetch_files(context, part, &[INDEX.into()], folder)?;
+    verify(part, &folder.join(INDEX), &part.source.digest)?;
+    let dump = Dump::open(folder)?;
+    dump.remove_strays();
+
+    let known = BTreeMap::from_iter(
+        basis.iter().flat_map(|basis| &basis.index.pieces).map(|piece| (&piece.name, &piece.digest)),
+    );
+    let mut changed = Vec::from_iter(&dump.index.pieces);
+    changed
+        .retain(|piece| known.get(&piece.name) != Some(&&piece.digest) || !dump.path(&piece.name).exists());
+
+    context.store.make_room(folder, changed.iter().map(|piece| piece.bytes).sum())?;
+    fetch_files(
+        context,
+        part,
+        &Vec::from_iter(changed.iter().map(|piece| dump::file_name(&piece.name))),
+        folder,
+    )?;
+    changed.iter().try_for_each(|piece| verify(part, &dump.path(&piece.name), &piece.digest))?;
+    Ok(dump)
+}
+
+fn link(file: &Path, folder: &Path) {
+    // Without it, rsync only sends more.
+    let _ = fs::hard_link(file, folder.join(file.file_name().unwrap_or_default()));
+}
+
+fn fetch_files(
+    context: &Context<'_>,
+    part: &Part<'_>,
+    names: &[String],
+    folder: &Path,
+) -> Result<(), String> {
+    let list = String::from_iter(names.iter().map(|name| format!("/{name}\n")));
+    let list_path = context.link.scratch().join("wanted");
+    fs::write(&list_path, list).map_err(disk::error(&list_path))?;
+
+    let mut rsync = context.link.rsync(part.position);
+    rsync.args(["--recursive", "--ignore-times", "--include-from"]).arg(list_path).arg("--exclude=*");
+    program::run(rsync.arg("--temp-dir").arg(context.link.scratch()).arg(folder.join(""))).map(drop)
+}
+
+/// It also writes the file to the disk, because a later copy trusts it without reading it.
+fn verify(part: &Part<'_>, path: &Path, digest: &str) -> Result<(), String> {
+    if dump::digest_of(path)? != digest {
+        return Err(format!("the dump of {} has changed on its way", part.entry));
+    }
+    File::open(path).and_then(|file| file.sync_all()).map_err(disk::error(path))
+}

@@ -1,0 +1,97 @@
+//! Brings a standby's databases back to its last dumps while the primary cannot give a new copy.
+
+use crate::config::data::Data;
+use crate::tools::standby::database::dump::WHOLE;
+use crate::tools::standby::database::{self, Database, Load};
+use crate::tools::standby::disk::Scratch;
+use crate::tools::standby::folder::survey::Folder;
+use crate::tools::standby::record::{Loaded, Record};
+use crate::tools::standby::rules;
+use crate::tools::standby::site::Site;
+use crate::tools::standby::state::{SHRINK_MARGIN, State};
+use crate::tools::standby::store::{SaveKind, Store};
+
+/// Which databases are loaded again, besides those whose load was killed.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Threshold {
+    /// Those that have lost half of their rows. While a standby serves, its application may delete a few.
+    HalfLost,
+    /// Those that have lost any row, because the standby is about to be promoted.
+    AnyLost,
+}
+
+/// Fails if the standby still lacks much of what it had copied.
+pub fn run(site: &Site<'_>, threshold: Threshold) -> Result<(), String> {
+    let (mut record, term) = (Record::read(site), site.daemon().role()?.term);
+    let mut result = Ok(());
+
+    for (entry, data) in site.parts() {
+        // A former primary has newer data than its record.
+        let Some(loaded) = record.parts.get_mut(entry).filter(|loaded| loaded.term == term) else { continue };
+        result = result.and(match data {
+            Data::Folder(_) if threshold == Threshold::HalfLost => Ok(()),
+            Data::Folder(path) => require_files(site, path, loaded),
+            _ => database::open(data).and_then(|database| reload(site, entry, &*database, loaded, threshold)),
+        });
+    }
+    record.write(site).and(result)
+}
+
+fn require_files(site: &Site<'_>, path: &str, loaded: &Loaded) -> Result<(), String> {
+    let (before, now) = (loaded.item_count, Folder::open(site, path)?.inspect()?.item_count);
+    if rules::has_shrunk(before, now, SHRINK_MARGIN) {
+        return Err(format!(
+            "{path} has only {now} of the {before} files of the last copy; is its volume mounted?"
+        ));
+    }
+    Ok(())
+}
+
+fn reload(
+    site: &Site<'_>,
+    entry: &str,
+    database: &dyn Database,
+    loaded: &mut Loaded,
+    threshold: Threshold,
+) -> Result<(), String> {
+    let rows = if database.births()?.is_empty() { 0 } else { database.count_rows()? };
+    let has_lost_rows = match threshold {
+        Threshold::HalfLost => rules::has_shrunk(loaded.item_count, rows, 0),
+        Threshold::AnyLost => rows < loaded.item_count,
+    };
+    if !has_lost_rows && !loaded.digest.is_empty() {
+        return Ok(());
+    }
+
+    let (store, folder) = (Store::of(site), site.dump_folder(entry));
+    let make_room = |path: &_, bytes| store.make_room(path, bytes);
+    let dump = match loaded.last_dump(&folder) {
+        Some(dump) => dump,
+        None if folder.join(WHOLE).exists() => database::convert(database, &folder, &make_room)?,
+        None if has_lost_rows => {
+            return Err(format!(
+                "{entry} has only {rows} of the {} rows of the last copy",
+                loaded.item_count
+            ));
+        }
+        None => return Ok(()),
+    };
+
+    if has_lost_rows && rows > 0 {
+        let scratch = Scratch::new(site.folder().join("tmp"))?;
+        let own = database::export(database, &scratch.0, &make_room)?;
+        store.add_dump(&store.name(SaveKind::LastState), entry, database, &own)?;
+    }
+
+    let source = State { owner: loaded.owner.clone(), mode: loaded.mode, ..State::default() };
+    database.load(Load {
+        dump: &dump,
+        source: &source,
+        applied: &mut loaded.applied,
+        make_room: &make_room,
+    })?;
+    loaded.own_births = database.births()?;
+    loaded.digest = dump.digest();
+    loaded.item_count = dump.index.row_count();
+    Ok(())
+}

@@ -1,0 +1,225 @@
+//! Copies one database: fetches its dump, saves what that replaces, and loads it.
+
+use std::fs;
+
+use super::context::{Context, Occasion, Part, PartReport};
+use super::download;
+use crate::tools::standby::database::dump::{Dump, WHOLE};
+use crate::tools::standby::database::{self, Applied, Database, Load};
+use crate::tools::standby::disk::{self, Scratch};
+use crate::tools::standby::record::{Doubt, Loaded};
+use crate::tools::standby::rules::{self, Direction, ROUTINE_ROWS};
+use crate::tools::standby::state::{self, SHRINK_MARGIN, State};
+use crate::tools::standby::store::SaveKind;
+
+const DAY_SECS: u64 = 86_400;
+/// A doubtful change gets a dump of its own, but at most this often a day for one table. Some sites empty a table every minute.
+const DOUBTFUL_SAVES_MAX: usize = 3;
+/// How many tables a notice names.
+const NAMED_TABLES_MAX: usize = 20;
+
+/// A dump that is to go into the store.
+struct DueSave {
+    kind: SaveKind,
+    /// Which writes the primary lacks, as a sentence. `None` if it lacks none.
+    loss: Option<String>,
+}
+
+/// Makes the source's dump this server's last one, after it has saved what that replaces. It does not change the database.
+pub fn fetch(context: &mut Context<'_>, part: &Part<'_>, database: &dyn Database) -> Result<(), String> {
+    let folder = context.site.dump_folder(part.entry);
+    let mut earlier = context.loaded(part.entry).cloned();
+    let mut last = earlier.as_ref().and_then(|loaded| loaded.last_dump(&folder));
+    if let Some(loaded) = &earlier {
+        refuse_shrunk_data(context, part, loaded, last.as_ref())?;
+        if loaded.is_displaced(&database.births()?) {
+            earlier = None;
+            last = None;
+        } else if last
+            .as_ref()
+            .is_some_and(|last| loaded.digest == part.source.digest || last.digest() == part.source.digest)
+        {
+            return Ok(());
+        }
+    }
+
+    // Without a last dump, only the database itself can tell what is replaced.
+    let mut loaded = earlier.clone().unwrap_or_default();
+    let own_folder = Scratch::new(context.link.scratch().join("own"))?;
+    let own = match last {
+        Some(_) => None,
+        None => dump_own(context, database, &own_folder, &mut loaded.applied)
+            .map_err(|why| format!("cannot save the data here: {why}"))?,
+    };
+    let old = last.as_ref().or(own.as_ref());
+
+    let new_folder = Scratch::new(context.link.scratch().join("new"))?;
+    let new = download::run(context, part, database, old, &new_folder.0)?;
+
+    if let Some(old) = old.filter(|old| has_other_data(old, &new)) {
+        let direction = last.as_ref().map(|last| rules::direction(&last.index, &new.index));
+        let due = match earlier {
+            Some(_) => save_in_term(context, &mut loaded, direction),
+            None => Some(save_at_turnover(context, part.entry, old)?),
+        };
+        if let Some(due) = due {
+            save(context, part.entry, database, old, &due)?;
+            loaded.saved_at = Some(context.store.unix_secs());
+        }
+    }
+
+    // In this order, an interruption cannot leave a dump of the old primary under a record of the new.
+    let _ = fs::remove_dir_all(&folder);
+    context.note(part.entry, Loaded { digest: String::new(), ..loaded })?;
+    fs::create_dir_all(&folder)
+        .and_then(|()| fs::rename(&new_folder.0, &folder))
+        .map_err(disk::error(&folder))
+}
+
+/// Makes the database equal to the last dump. That also undoes what this server has written itself.
+pub fn load(
+    context: &mut Context<'_>,
+    part: &Part<'_>,
+    database: &dyn Database,
+) -> Result<PartReport, String> {
+    let dump = Dump::open(&context.site.dump_folder(part.entry))?;
+    let mut loaded = context.loaded(part.entry).cloned().unwrap_or_default();
+    let load = Load {
+        dump: &dump,
+        source: part.source,
+        applied: &mut loaded.applied,
+        make_room: &context.make_room(),
+    };
+    let report = database.load(load)?;
+
+    let is_new = loaded.digest != part.source.digest;
+    if is_new {
+        loaded.serial = context.serial(&loaded);
+        loaded.digest.clone_from(&part.source.digest);
+    }
+    let State { item_count, owner, mode, .. } = part.source.clone();
+    context.note(part.entry, Loaded { item_count, owner, mode, own_births: database.births()?, ..loaded })?;
+    Ok(PartReport { has_changed: is_new || report.has_changed, lacks: report.lacks })
+}
+
+/// What is wrong if the two servers' databases may not load each other's dumps.
+pub fn version_lack(context: &Context<'_>, part: &Part<'_>, database: &dyn Database) -> Option<String> {
+    let (source, own) = (part.source.version.as_ref()?, database.describe().ok()?.version?);
+    let (server, me) = (&context.link.server, context.site.node());
+    (own != *source).then(|| {
+        format!("{server} has {source} and {me} has {own}, so a copy can fail in either direction; install the same version on both")
+    })
+}
+
+fn refuse_shrunk_data(
+    context: &Context<'_>,
+    part: &Part<'_>,
+    earlier: &Loaded,
+    last: Option<&Dump>,
+) -> Result<(), String> {
+    let source = part.source;
+    let is_recreated = last.is_some_and(|last| state::is_recreated(&last.index.births, &source.births));
+    let is_routine = earlier.boot == context.manifest.boot && !is_recreated && source.item_count > 0;
+    let margin = if is_routine { ROUTINE_ROWS } else { SHRINK_MARGIN };
+
+    if context.occasion != Occasion::Forced
+        && rules::has_shrunk(earlier.item_count, source.item_count, margin)
+    {
+        let (entry, server) = (part.entry, &context.link.server);
+        return Err(format!(
+            "{entry} on {server} has shrunk by half; if that is intended, run {}",
+            context.force_command()
+        ));
+    }
+    Ok(())
+}
+
+/// Dumps this server's database, unless it is empty. `applied` then knows its tables, so those that are alike are not loaded.
+fn dump_own(
+    context: &Context<'_>,
+    database: &dyn Database,
+    folder: &Scratch,
+    applied: &mut Applied,
+) -> Result<Option<Dump>, String> {
+    if database.births()?.is_empty() {
+        return Ok(None);
+    }
+    let fingerprints = database.fingerprints()?;
+    let dump = database::export(database, &folder.0, &context.make_room())?;
+    applied.note_rows(&dump, fingerprints);
+    Ok(Some(dump))
+}
+
+fn has_other_data(old: &Dump, new: &Dump) -> bool {
+    !old.index.pieces.iter().map(|piece| &piece.digest).eq(new.index.pieces.iter().map(|piece| &piece.digest))
+}
+
+/// The save for data that the same primary has given. `direction` is `None` if its last dump is not here.
+fn save_in_term(
+    context: &Context<'_>,
+    earlier: &mut Loaded,
+    direction: Option<Direction>,
+) -> Option<DueSave> {
+    if direction == Some(Direction::Back) && context.occasion != Occasion::FromStandby {
+        let loss = format!(
+            "The database on {} has gone back in time. This is its last state before that.",
+            context.link.server
+        );
+        return Some(DueSave { kind: SaveKind::LastState, loss: Some(loss) });
+    }
+    if let Some(kind) = context.exceptional_save() {
+        return Some(DueSave { kind, loss: None });
+    }
+
+    let now = context.store.unix_secs();
+    earlier.doubts.retain(|doubt| now.abs_diff(doubt.at) < DAY_SECS);
+    let mut doubted = match direction {
+        Some(Direction::Forward) => Vec::new(),
+        Some(Direction::Doubtful(tables)) => tables,
+        Some(Direction::Back) | None => vec![WHOLE.into()],
+    };
+    doubted.retain(|table| {
+        earlier.doubts.iter().filter(|doubt| doubt.table == *table).count() < DOUBTFUL_SAVES_MAX
+    });
+    let is_doubtful = !doubted.is_empty();
+    earlier.doubts.extend(doubted.into_iter().map(|table| Doubt { table, at: now }));
+
+    // The primary may have come back with an old volume.
+    let has_rebooted = earlier.boot != context.manifest.boot;
+    let is_first_of_day = earlier.saved_at.is_none_or(|saved_at| now / DAY_SECS != saved_at / DAY_SECS);
+    let is_due = is_first_of_day || is_doubtful || has_rebooted;
+    (is_due && context.store.has_retention()).then_some(DueSave { kind: SaveKind::Ordinary, loss: None })
+}
+
+fn save_at_turnover(context: &Context<'_>, entry: &str, own: &Dump) -> Result<DueSave, String> {
+    let turnover = context.turnover(entry)?;
+    let tables = turnover
+        .inherited
+        .map(|inherited| rules::tables_with_later_writes(&own.index, &inherited))
+        .unwrap_or_default();
+
+    let mut loss = format!("It has changed here after the last copy that {} got.", context.link.server);
+    if tables != [WHOLE] {
+        loss +=
+            &format!(" Look at these tables:\n{}", tables[..tables.len().min(NAMED_TABLES_MAX)].join(", "));
+    }
+    Ok(DueSave { kind: turnover.kind, loss: (!tables.is_empty()).then_some(loss) })
+}
+
+fn save(
+    context: &Context<'_>,
+    entry: &str,
+    database: &dyn Database,
+    dump: &Dump,
+    due: &DueSave,
+) -> Result<(), String> {
+    let name = context.store.name(due.kind);
+    let path = context.store.add_dump(&name, entry, database, dump)?;
+
+    let Some(loss) = &due.loss else { return Ok(()) };
+    let commands = database.rescue_commands(&format!("'{}'", path.display()));
+    context.store.add_notice(
+        &name,
+        &format!("{entry}\n{loss}\nTo read it, load it into a database of its own:\n\n{commands}"),
+    )
+}

@@ -1,0 +1,63 @@
+//! Links that lead out of a folder. They are never followed, because the site's user could then choose what root reads.
+//!
+//! The operator must list the target in `copy`. Until then, a standby keeps what it has in the link's place.
+
+use std::path::{Path, PathBuf};
+
+use crate::tools::standby::state::OutwardLink;
+
+/// How many links of a folder a standby is told of.
+const LINKS_MAX: usize = 200;
+/// Packages and settings are below these, and each server has its own.
+const SYSTEM_FOLDERS: [&str; 2] = ["/usr", "/etc"];
+
+/// On the source: adds the link at `path` unless an entry of `copy` has its target. `within` is its path in the folder.
+pub fn note(links: &mut Vec<OutwardLink>, path: &Path, within: &Path, listed: &[PathBuf]) {
+    let target = path.canonicalize().ok();
+    if target.as_ref().is_some_and(|target| listed.iter().any(|entry| target.starts_with(entry))) {
+        return;
+    }
+    let link = OutwardLink {
+        path: within.to_string_lossy().into(),
+        leads_to_folder: target.as_ref().is_some_and(|target| target.is_dir()),
+        target: target.map(|target| target.to_string_lossy().into()),
+    };
+
+    if links.len() == LINKS_MAX && leads_to_data(&link) {
+        links.iter().position(|known| !leads_to_data(known)).map(|position| links.remove(position));
+    }
+    if links.len() < LINKS_MAX {
+        links.push(link);
+    }
+}
+
+/// On a standby: whether the link must be left out, because it would replace files here with something that is not copied.
+pub fn would_replace_data(link: &OutwardLink, root: &Path) -> bool {
+    let is_real = root.join(&link.path).symlink_metadata().is_ok_and(|found| !found.is_symlink());
+    is_real && lack(link, root).is_some()
+}
+
+/// On a standby: what it lacks because of this link, with the remedy.
+pub fn lack(link: &OutwardLink, root: &Path) -> Option<String> {
+    let here = root.join(&link.path);
+    let path = here.display();
+
+    match &link.target {
+        Some(target) if leads_to_data(link) => {
+            Some(format!("{path} is a link to {target}, which is not copied; add that to \"copy\""))
+        }
+        Some(target) if !Path::new(target).exists() => {
+            Some(format!("{path} is a link to {target}, which is missing here; put it there"))
+        }
+        None if here.is_dir() && !here.is_symlink() => Some(format!(
+            "{path} has become a link that leads nowhere, so it stays as it was here; repair or delete the link"
+        )),
+        Some(_) | None => None,
+    }
+}
+
+fn leads_to_data(link: &OutwardLink) -> bool {
+    let is_system =
+        |target: &String| SYSTEM_FOLDERS.iter().any(|folder| Path::new(target).starts_with(folder));
+    link.leads_to_folder && !link.target.as_ref().is_some_and(is_system)
+}

@@ -1,0 +1,140 @@
+//! Runs rsync on a standby's folder. What that deletes or overwrites goes into a save.
+
+use core::time::Duration;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::survey::Folder;
+use crate::tools::host::program;
+use crate::tools::standby::disk::{self, MakeRoom};
+
+/// rsync's exit code if a file was deleted on the primary during the run.
+const VANISHED: i32 = 24;
+/// How often the free space is checked while rsync runs.
+const ROOM_POLL: Duration = Duration::from_millis(30);
+
+pub struct Receipt<'a> {
+    pub folder: &'a Folder,
+    /// The paths in the folder that stay as they are.
+    pub untouched: Vec<PathBuf>,
+    pub deletes: bool,
+    pub copies_acls: bool,
+    pub copies_attributes: bool,
+    pub has_numeric_owners: bool,
+    /// The folder that gets what is replaced. `None` if nothing is saved.
+    pub save: Option<&'a Path>,
+}
+
+impl Receipt<'_> {
+    /// `rsync` has its source already.
+    pub fn run(&self, mut rsync: Command, make_room: MakeRoom<'_>) -> Result<(), String> {
+        let root = &self.folder.root;
+        disk::create_readable(root)?;
+        self.add_options(&mut rsync);
+        if let Some(save) = self.save {
+            fs::create_dir_all(save).map_err(disk::error(save))?;
+            rsync.args(["--backup", "--backup-dir"]).arg(save);
+        }
+
+        let has_room =
+            || [Some(&**root), self.save].into_iter().flatten().try_for_each(|path| make_room(path, 0));
+        let output = has_room().and_then(|()| run_while(rsync.arg(root.join("")), &has_room));
+        if let Some(save) = self.save {
+            drop_what_is_still_there(save, root);
+        }
+        match output? {
+            output if output.status.code() == Some(VANISHED) => Ok(()),
+            output => program::result(&rsync, &output).map(drop),
+        }
+    }
+
+    fn add_options(&self, rsync: &mut Command) {
+        // The primary must not bring devices or set-user-ID programs. Two writes within a second must not look like one.
+        rsync.args(["-rlptgo", "--chmod=Fug-s", "--modify-window=-1"]);
+        if self.deletes {
+            rsync.arg("--delete-delay");
+        }
+        if self.copies_acls {
+            rsync.arg("--acls");
+        }
+        if self.copies_attributes {
+            rsync.args(["--xattrs", "--filter=+x user.*", "--filter=-x *"]);
+        }
+        if self.has_numeric_owners {
+            rsync.arg("--numeric-ids");
+        }
+        for path in self.folder.excluded.iter().chain(&self.untouched) {
+            let name = path.strip_prefix(&self.folder.root).unwrap_or(path).to_string_lossy();
+            rsync.arg(format!("--exclude=/{}", name.replace(['*', '?', '[', '\\'], "?")));
+        }
+    }
+}
+
+/// Runs a program, and ends it as soon as `may_go_on` fails. Nobody knows beforehand how much rsync will write.
+fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) -> Result<Output, String> {
+    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let child = child.map_err(|error| program::not_started(command, &error))?;
+    let (pid, (sender, ended)) = (Pid::from_child(&child), mpsc::channel());
+    thread::spawn(move || sender.send(child.wait_with_output()));
+
+    let mut permission = Ok(());
+    loop {
+        match ended.recv_timeout(ROOM_POLL) {
+            Ok(output) => {
+                return permission.and(output.map_err(|error| program::not_started(command, &error)));
+            }
+            Err(RecvTimeoutError::Disconnected) => unreachable!("the thread sends before it ends"),
+            Err(RecvTimeoutError::Timeout) if permission.is_ok() => {
+                // rsync then removes its temporary file.
+                permission = may_go_on().inspect_err(|_| _ = kill_process(pid, Signal::TERM));
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+    }
+}
+
+/// Removes the saved files that have only grown or been touched, as a log is every minute, and then the empty folders.
+fn drop_what_is_still_there(save: &Path, root: &Path) {
+    let mut folders = Vec::new();
+    let _ = disk::walk(save, &[], &mut |path, found| {
+        let current = root.join(path.strip_prefix(save).unwrap_or(path));
+        if found.is_dir() {
+            folders.push(path.to_owned());
+        } else if found.is_file() && begins_with(&current, path).unwrap_or(false) {
+            let _ = fs::remove_file(path);
+        }
+    });
+    for folder in folders.iter().rev() {
+        let _ = fs::remove_dir(folder);
+    }
+}
+
+/// Whether `file` begins with all that the file `start` has.
+fn begins_with(file: &Path, start: &Path) -> io::Result<bool> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let mut file = File::from(rustix::fs::open(file, flags, Mode::empty())?);
+    let (mut start, mut other) = (BufReader::with_capacity(64 << 10, File::open(start)?), Vec::new());
+    if !file.metadata()?.is_file() {
+        return Ok(false);
+    }
+
+    loop {
+        let part = start.fill_buf()?;
+        if part.is_empty() {
+            return Ok(true);
+        }
+        other.resize(part.len(), 0);
+        file.read_exact(&mut other)?;
+        if other != part {
+            return Ok(false);
+        }
+        start.consume(other.len());
+    }
+}

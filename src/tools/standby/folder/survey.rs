@@ -1,0 +1,194 @@
+//! Describes a folder on this server, without changing it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, Metadata};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{lgetxattr, llistxattr};
+
+use super::links;
+use crate::config::data::Data;
+use crate::driver::disk::files;
+use crate::encoding::json;
+use crate::tools::standby::crypto::Digest;
+use crate::tools::standby::database::SQLITE_ENDINGS;
+use crate::tools::standby::site::Site;
+use crate::tools::standby::state::{BIRTHS_MAX, Rights, State, Volume};
+use crate::tools::standby::{disk, rights};
+
+const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
+/// The files in a folder of this name come and go, so they are not counted.
+const CACHE: &str = "cache";
+/// The limit of Linux for the value of an extended attribute, and for the list of their names.
+const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
+
+/// An entry of `copy` that is a folder.
+pub struct Folder {
+    /// Its path, without links on the way.
+    pub root: PathBuf,
+    /// The files of the SQLite databases in it, which are copied as dumps.
+    pub excluded: Vec<PathBuf>,
+    /// The paths of all entries of `copy`.
+    listed: Vec<PathBuf>,
+}
+
+/// What a walk through a folder adds up.
+struct Tally {
+    state: State,
+    digest: Digest,
+    uids: BTreeSet<u32>,
+    gids: BTreeSet<u32>,
+    /// Room for the names of a file's extended attributes, and for one value.
+    buffer: Vec<u8>,
+}
+
+impl Folder {
+    pub fn open(site: &Site<'_>, path: &str) -> Result<Self, String> {
+        let mut folder = Self { root: disk::resolve(path)?, excluded: Vec::new(), listed: Vec::new() };
+        for (_, data) in site.parts() {
+            let (Data::Folder(path) | Data::Sqlite(path)) = data else { continue };
+            let real = disk::resolve(path).ok();
+            if matches!(data, Data::Sqlite(_)) {
+                // A link that may not be followed must not turn the database into an ordinary file.
+                let (parent, name) = path.rsplit_once('/').unwrap_or_default();
+                folder
+                    .exclude_database(real.clone().or_else(|| Some(disk::resolve(parent).ok()?.join(name))));
+            }
+            folder.listed.extend(real);
+        }
+        Ok(folder)
+    }
+
+    /// Describes the folder for a standby.
+    pub fn describe(&self) -> Result<State, String> {
+        if !self.root.is_dir() {
+            return Err(format!("{} is no folder", self.root.display()));
+        }
+        let Tally { state, digest, uids, gids, .. } = self.tally()?;
+        let Rights { has_acls, has_attributes, .. } = state.rights;
+        let rights = Rights { has_acls, has_attributes, ..rights::describe(&self.root, &uids, &gids) };
+        Ok(State { digest: digest.text(), rights, births: self.births(), ..state })
+    }
+
+    /// The same without the owners and the births. With the digest, an unchanged folder costs no list of its files on the wire.
+    pub fn inspect(&self) -> Result<State, String> {
+        let Tally { state, digest, .. } = self.tally()?;
+        Ok(State { digest: digest.text(), ..state })
+    }
+
+    /// See [`State::births`].
+    pub fn births(&self) -> Vec<String> {
+        let mut births =
+            Vec::from_iter(disk::children(&self.root).iter().filter_map(|child| disk::birth(child)));
+        births.sort_unstable();
+        births.truncate(BIRTHS_MAX);
+        births
+    }
+
+    /// Fails if the folder has a database, which rsync would tear while it is in use.
+    pub fn test(&self) -> Result<(), String> {
+        let root = self.root.display();
+        if self.root.exists() && !self.root.is_dir() {
+            return Err(format!("{root} is no folder; for a SQLite database, write \"sqlite:{root}\""));
+        }
+
+        let mut advice = None;
+        disk::walk(&self.root, &self.excluded, &mut |path, found| {
+            if found.is_file() && is_sqlite(path) {
+                advice = Some(format!("{0} is a database; add \"sqlite:{0}\" to \"copy\"", path.display()));
+            }
+        })?;
+        advice.map_or(Ok(()), Err)
+    }
+
+    fn exclude_database(&mut self, file: Option<PathBuf>) {
+        if let Some(file) = file.filter(|file| file.starts_with(&self.root)) {
+            self.excluded
+                .extend(SQLITE_ENDINGS.map(|ending| PathBuf::from(format!("{}{ending}", file.display()))));
+        }
+    }
+
+    fn tally(&self) -> Result<Tally, String> {
+        let (state, uids, gids) = Default::default();
+        let mut tally =
+            Tally { state, digest: Digest::start(), uids, gids, buffer: vec![0; 2 * ATTRIBUTE_BYTES_MAX] };
+
+        disk::walk(&self.root, &self.excluded, &mut |path, found| {
+            let within = path.strip_prefix(&self.root).unwrap_or(path);
+            tally.add(path, found);
+            if found.is_file() && within.iter().all(|name| name != CACHE) {
+                tally.state.item_count += 1;
+            }
+            if found.is_symlink() {
+                links::note(&mut tally.state.outward_links, path, within, &self.listed);
+            }
+        })?;
+
+        tally.state.volumes = volumes(&self.root);
+        // A standby that has left a link out must copy again once its target is listed.
+        let links = &tally.state.outward_links;
+        if !links.is_empty() {
+            tally.digest.add(json::text(links).as_bytes());
+        }
+        Ok(tally)
+    }
+}
+
+impl Tally {
+    fn add(&mut self, path: &Path, found: &Metadata) {
+        let time = if found.is_dir() { (0, 0, 0) } else { (found.len(), found.mtime(), found.mtime_nsec()) };
+        self.digest.add(path.as_os_str().as_bytes());
+        self.digest.add(format!("\0{time:?} {} {} {}\0", found.mode(), found.uid(), found.gid()).as_bytes());
+        if found.is_file() {
+            self.state.bytes += found.len();
+        }
+        if !found.is_symlink() {
+            self.uids.insert(found.uid());
+            self.gids.insert(found.gid());
+            self.add_attributes(path);
+        }
+    }
+
+    /// The other attributes are one server's business, such as labels of SELinux, or are dangerous, such as capabilities.
+    fn add_attributes(&mut self, path: &Path) {
+        let (names, value) = self.buffer.split_at_mut(ATTRIBUTE_BYTES_MAX);
+        let length = llistxattr(path, &mut *names).unwrap_or(0);
+
+        for name in names[..length].split(|byte| *byte == 0) {
+            let (is_acl, is_users) = (name.starts_with(b"system.posix_acl_"), name.starts_with(b"user."));
+            if is_acl || is_users {
+                self.state.rights.has_acls |= is_acl;
+                self.state.rights.has_attributes |= is_users;
+                let length = lgetxattr(path, name, &mut *value).unwrap_or(0);
+                self.digest.add(name);
+                self.digest.add(&value[..length]);
+            }
+        }
+    }
+}
+
+/// The file systems that are mounted at the folder, above it or in it, without the root file system.
+fn volumes(root: &Path) -> Vec<Volume> {
+    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    let points = BTreeSet::from_iter(
+        table.lines().filter_map(|line| Some(line.split(' ').nth(4)?.replace(r"\040", " "))),
+    );
+
+    let matters =
+        |point: &String| point != "/" && (root.starts_with(point) || Path::new(point).starts_with(root));
+    points
+        .into_iter()
+        .filter(matters)
+        .map(|point| Volume { birth: disk::birth(point.as_ref()), mount_point: point })
+        .collect()
+}
+
+fn is_sqlite(path: &Path) -> bool {
+    let has_name = path
+        .extension()
+        .is_some_and(|ending| ["db", "sqlite", "sqlite3"].iter().any(|known| ending == *known));
+    has_name && files::head_of(path, SQLITE_MAGIC.len()).is_ok_and(|head| head.starts_with(SQLITE_MAGIC))
+}

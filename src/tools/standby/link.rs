@@ -1,0 +1,200 @@
+//! A standby's SSH connection to another server, and what the two say to each other. `serve.rs` is the other end.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io::{Read, Write};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::disk::Scratch;
+use super::key::Key;
+use super::site::Site;
+use super::sshd;
+use super::state::State;
+use crate::encoding::json;
+use crate::text::shortened;
+use crate::tools::host::program;
+use crate::wire::base64;
+
+/// The first word of the two remote commands. The first reads a [`Question`], and the second is rsync's sender.
+pub const ASK: &str = "ask";
+pub const SEND: &str = "send";
+const POLL: Duration = Duration::from_millis(20);
+/// ssh's own timeout does not cover a login that hangs.
+const LOGIN_POLLS_MAX: u32 = 3_000;
+/// `Link::open` knows the server by its proof instead of its host key, which changes when a server is reinstalled. A man
+/// in the middle cannot get that proof, because a login's signature is valid for one session.
+const LOGIN: &str = "-F /dev/null -M -N -l root -o BatchMode=yes -o IdentitiesOnly=yes -o LogLevel=ERROR \
+    -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null -o Compression=yes \
+    -o ConnectTimeout=10 -o ServerAliveInterval=10 -o KexAlgorithms=^curve25519-sha256";
+/// A session must never open a connection of its own, which would lack the proof.
+const SESSION: &str = "-F /dev/null -o ProxyCommand=false -o LogLevel=ERROR";
+
+#[derive(Serialize, Deserialize)]
+pub struct Question {
+    pub app: String,
+    /// The asking server.
+    pub node: String,
+    pub step: Step,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Step {
+    /// The answer has a proof for each key.
+    Prove {
+        challenge: String,
+    },
+    /// Makes the dumps. The answer is a [`Manifest`]. The numbers say which data the standby has.
+    Export {
+        entries: Vec<Box<str>>,
+        term: u64,
+        serial: u64,
+        asks_standby: bool,
+        /// Version 0.9 lacks it, and gets each dump as one file.
+        #[serde(default)]
+        takes_pieces: bool,
+    },
+    /// Asks a promoted server what it had copied last. The answer is an [`Inheritance`](super::record::Inheritance).
+    Inheritance,
+    /// Removes the dumps.
+    End,
+    /// Waits until the primary's writes have ended. The answer is the number of that freeze.
+    Drain,
+    /// The same for `--force`. The answer is a `drain::Drained`. Version 0.9 does not know this step.
+    ForcedDrain,
+    Resign {
+        freeze: u64,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Manifest {
+    pub term: u64,
+    /// Only the primary numbers its copies.
+    pub serial: Option<u64>,
+    pub boot: String,
+    /// How old a standby's data is.
+    pub age_secs: u64,
+    /// In the order of `copy`.
+    pub parts: Vec<State>,
+    /// Version 0.9 lacks it. It sends each dump as one file, and knows no other options of rsync than its own.
+    #[serde(default)]
+    pub has_pieces: bool,
+}
+
+pub struct Link<'a> {
+    pub site: &'a Site<'a>,
+    pub server: String,
+    master: Child,
+    /// It has the connection's socket, whose path must be short.
+    scratch: Scratch,
+}
+
+impl<'a> Link<'a> {
+    pub fn open(site: &'a Site<'a>, server: &str) -> Result<Self, String> {
+        let members = site.daemon().members()?;
+        let member = members.iter().find(|member| member.name == server);
+        let addr: SocketAddr =
+            member.and_then(|member| member.address.parse().ok()).ok_or(format!("{server} is no member"))?;
+
+        let key = Key::all(site.config)?.remove(0);
+        let scratch = Scratch::new(site.folder().join("tmp"))?;
+        let mut ssh = program::command("ssh");
+        ssh.args(LOGIN.split_whitespace()).args([
+            "-S",
+            "socket",
+            "-p",
+            &sshd::port_of(site, server).to_string(),
+            "-i",
+        ]);
+        ssh.arg(key.write()?).arg(addr.ip().to_canonical().to_string());
+        let master = ssh.current_dir(&scratch.0).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+
+        let master = master.map_err(|error| program::not_started(&ssh, &error))?;
+        let mut link = Self { site, server: server.into(), master, scratch };
+        link.wait_for_login()?;
+
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(|error| error.to_string())?;
+        let challenge = base64::encode(&random);
+        let proofs: Vec<String> = link.ask(Step::Prove { challenge: challenge.clone() })?;
+        if !proofs.contains(&key.proof(&challenge)) {
+            return Err(format!("the server at the address of {server} does not have the cluster's key"));
+        }
+        Ok(link)
+    }
+
+    fn wait_for_login(&mut self) -> Result<(), String> {
+        for _ in 0..LOGIN_POLLS_MAX {
+            if self.scratch.0.join("socket").exists() {
+                return Ok(());
+            }
+            if !matches!(self.master.try_wait(), Ok(None)) {
+                let mut said = Vec::new();
+                let _ = self.master.stderr.take().map(|mut stderr| stderr.read_to_end(&mut said));
+                let (server, cause) = (&self.server, program::cause(&said).unwrap_or_default());
+                return Err(format!(
+                    "no SSH login at {server}; run `picored doctor` there ({})",
+                    shortened(&cause, 120)
+                ));
+            }
+            thread::sleep(POLL);
+        }
+        Err(format!("the SSH login at {} hangs", self.server))
+    }
+
+    pub fn ask<T: DeserializeOwned>(&self, step: Step) -> Result<T, String> {
+        let question = Question { app: self.site.app.into(), node: self.site.node().into(), step };
+        let mut ssh = self.command("ssh");
+        ssh.args(SESSION.split(' ')).args(["-S", "socket", "source", ASK]);
+
+        let mut exchange = || {
+            let mut child =
+                ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+            let _ = child.stdin.take().expect("it is piped").write_all(json::text(&question).as_bytes());
+            child.wait_with_output()
+        };
+        let output = exchange().map_err(|error| program::not_started(&ssh, &error))?;
+
+        // A login script may have printed something before the answer.
+        let said = String::from_utf8_lossy(&output.stdout);
+        match json::read::<Result<T, String>>(said.lines().next_back().unwrap_or_default()) {
+            Ok(answer) => answer.map_err(|why| format!("on {}: {why}", self.server)),
+            Err(_) => {
+                let cause = program::cause(&output.stderr).unwrap_or("the connection was lost".into());
+                Err(format!("no answer from {}: {cause}", self.server))
+            }
+        }
+    }
+
+    /// rsync with its source, which is the entry of `copy` at this position. Add the options and the destination.
+    pub fn rsync(&self, position: usize) -> Command {
+        let mut rsync = self.command("rsync");
+        let node = base64::encode(self.site.node().as_bytes());
+        rsync.arg(format!("--rsh=ssh {SESSION} -S socket"));
+        rsync.arg(format!("--rsync-path={SEND} {} {node} {position}", self.site.app)).arg("source:.");
+        rsync
+    }
+
+    /// A folder for files that end with this connection.
+    pub fn scratch(&self) -> &PathBuf {
+        &self.scratch.0
+    }
+
+    fn command(&self, name: &str) -> Command {
+        let mut command = program::command(name);
+        command.current_dir(&self.scratch.0);
+        command
+    }
+}
+
+impl Drop for Link<'_> {
+    fn drop(&mut self) {
+        let _ = self.master.kill();
+        let _ = self.master.wait();
+    }
+}

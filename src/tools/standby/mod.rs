@@ -1,0 +1,156 @@
+//! Copies a primary's data to its read-only standbys, and promotes one. `README.md` beside this file has the steps.
+
+mod crypto;
+mod daemon;
+mod database;
+mod disk;
+mod docker;
+mod drain;
+mod fetch;
+mod folder;
+mod key;
+mod link;
+mod look_up;
+mod loss;
+mod promotion;
+pub mod proposal;
+pub mod readiness;
+mod record;
+mod rights;
+mod rules;
+mod serve;
+pub mod set_up;
+mod site;
+mod sshd;
+mod state;
+mod store;
+pub mod turns;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::Mode;
+
+use crate::agent::StandbyJob;
+use crate::config::Config;
+use crate::control::CopyStep;
+use crate::driver::disk::files;
+use crate::driver::os::console::{print, print_or_fail};
+use crate::driver::os::exit;
+use crate::safety::ranking::backup::Copying;
+use crate::text::{typed, visible};
+use set_up::Caller;
+use site::Site;
+pub use site::saves_folder;
+
+/// The site's visitors come first.
+const NICE: i32 = 10;
+
+/// `__copy STEP CONFIG`, for the daemon, sshd and the uninstaller.
+pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let step = args.next().unwrap_or_default();
+    let path = PathBuf::from(args.next().unwrap_or_default());
+
+    let result = match (StandbyJob::parse(&step.to_string_lossy()), step.to_str()) {
+        (Some(StandbyJob::Copy), _) => load(&path).map(|config| copy_all(&config, &path)),
+        (Some(StandbyJob::LookUp), _) => load(&path).map(|config| look_up::lines(&config)),
+        (Some(StandbyJob::Inspect), _) => load(&path).map(|config| inspect_all(&config, &path)),
+        (None, Some(key::SERVE)) => load(&path).and_then(|config| serve::run(&config, &path)),
+        (None, Some("remove")) => set_up::remove(),
+        (None, _) => Err("there is no such step".into()),
+    };
+    print_or_fail(result, exit::REFUSED)
+}
+
+/// `picored copy`.
+pub fn copy(path: &Path, app: Option<&str>, is_forced: bool) -> u8 {
+    let result = load(path).and_then(|config| {
+        let mut sites = named_sites(&config, path, app)?;
+        sites.retain(|site| site.copying() != Copying::Unknown);
+        if sites.is_empty() {
+            return Err("there is nothing to copy; list the data in the app's \"copy\"".into());
+        }
+
+        let results = Vec::from_iter(sites.iter().map(|site| with_app(site, catch_up(site, is_forced))));
+        results.into_iter().collect::<Result<(), _>>().map(|()| String::new())
+    });
+    print_or_fail(result, exit::REFUSED)
+}
+
+/// `picored promote`.
+pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
+    let result = load(path).and_then(|config| {
+        let site = named_sites(&config, path, Some(app))?.remove(0);
+        let _lock = record::lock(&site)?;
+        with_app(&site, promotion::run(&site, is_forced, &|line| say(&site, line)))?;
+
+        let (me, named) = (site.node(), site.policy.named_primary().unwrap_or_default());
+        Ok(if me == named {
+            String::new()
+        } else {
+            format!("Name {me} first in \"prefer\", and install that file on all servers.\n")
+        })
+    });
+    print_or_fail(result, exit::REFUSED)
+}
+
+fn load(path: &Path) -> Result<Config, String> {
+    rustix::process::umask(Mode::from_raw_mode(0o077));
+    files::load_parts(path).map(|(config, _)| config).map_err(|error| error.text(""))
+}
+
+fn named_sites<'a>(config: &'a Config, path: &'a Path, app: Option<&str>) -> Result<Vec<Site<'a>>, String> {
+    let sites = Vec::from_iter(Site::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)));
+    match app {
+        Some(app) if sites.is_empty() => {
+            Err(format!("this server has no app {} with \"standby\": \"read-only\"", typed(app)))
+        }
+        _ => Ok(sites),
+    }
+}
+
+/// The daemon has each failure already. A site that the operator is working on is left out.
+fn copy_all(config: &Config, path: &Path) -> String {
+    // The daemon then ends this process together with its children.
+    let _ = rustix::process::setsid();
+    let _ = rustix::process::setpriority_process(None, NICE);
+
+    for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+        match record::try_lock(&site) {
+            Ok(None) => {}
+            Ok(Some(_lock)) if turns::is_paused(&site) => {}
+            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, Caller::Daemon, &|_| {})),
+            Err(why) => drop(site.daemon().report(CopyStep::Fail, &why)),
+        }
+    }
+    String::new()
+}
+
+fn catch_up(site: &Site<'_>, is_forced: bool) -> Result<(), String> {
+    let _lock = record::lock(site)?;
+    let caller = if is_forced { Caller::ForcingOperator } else { Caller::Operator };
+    let lacks = set_up::follow_primary(site, caller, &|line| say(site, line))?;
+    if lacks.is_empty() { Ok(()) } else { Err(lacks.join("; also, ")) }
+}
+
+/// For the apps whose primary this server is: reports whether their data is there, and lets what it saved as a standby expire.
+fn inspect_all(config: &Config, path: &Path) -> String {
+    for site in Site::all(config, path).filter(|site| site.copying() == Copying::Made) {
+        if site.daemon().role().is_ok_and(|role| role.primary.as_deref() == Some(site.node())) {
+            let _ = loss::inspect(&site);
+            if let Ok(Some(_lock)) = record::try_lock(&site) {
+                let _ = std::fs::remove_dir_all(site.folder().join("dumps"));
+                store::Store::of(&site).review(&site);
+            }
+        }
+    }
+    String::new()
+}
+
+fn with_app(site: &Site<'_>, result: Result<(), String>) -> Result<(), String> {
+    result.map_err(|why| format!("{}: {}", site.app, visible(&why)))
+}
+
+fn say(site: &Site<'_>, line: &str) {
+    print(&format!("{}: {}\n", site.app, visible(line)));
+}

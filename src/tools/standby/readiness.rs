@@ -1,0 +1,163 @@
+//! What `doctor` finds about the copy, and about a promotion that a new file asks for. It changes nothing.
+
+use std::path::Path;
+
+use super::folder::survey::Folder;
+use super::key::{self, Key};
+use super::site::{Site, saves_folder};
+use super::store::{NOTICE, SaveKind, Store};
+use super::{database, disk, promotion, sshd};
+use crate::config::Config;
+use crate::config::data::Data;
+use crate::control::Role;
+use crate::safety::ranking::backup::Copying;
+use crate::tools::host::program;
+
+pub enum Finding {
+    Ok(String),
+    Note(String),
+    Fail(String),
+}
+
+/// Whether the app's data has yet to come from another server. Its checks and its home page say nothing until then.
+pub fn awaits_first_copy(config: &Config, app: &str) -> bool {
+    let Some(site) =
+        Site::all(config, Path::new("")).find(|site| site.app == app && site.copying() == Copying::Made)
+    else {
+        return false;
+    };
+    match site.daemon().role() {
+        Ok(role) => role.age_secs.is_none() && role.primary.as_deref() != Some(site.node()),
+        Err(_) => site.policy.named_primary() != Some(site.node()),
+    }
+}
+
+/// By app. `is_staged` is set for a file that is not installed yet.
+pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<(&'a str, Finding)> {
+    let mut all = Vec::new();
+    for site in Site::all(config, path) {
+        let role = site.daemon().role().ok();
+        let mut found = Vec::new();
+
+        if site.copying() == Copying::Made {
+            found.extend(obstacles(&site, role.as_ref(), is_staged).into_iter().map(Finding::Fail));
+            found.extend(sshd::obstacles(&site, role.as_ref()).into_iter().map(|obstacle| {
+                if obstacle.is_certain { Finding::Fail(obstacle.text) } else { Finding::Note(obstacle.text) }
+            }));
+        }
+        match &role {
+            Some(role) if is_staged => found.extend(of_new_file(&site, role)),
+            Some(role) => found.extend(of_copy(&site, role)),
+            None => {}
+        }
+        if !is_staged {
+            found.extend(of_store(&site));
+        }
+        all.extend(found.into_iter().map(|finding| (site.app, finding)));
+    }
+    all
+}
+
+fn obstacles(site: &Site<'_>, role: Option<&Role>, is_staged: bool) -> Vec<String> {
+    if !rustix::process::geteuid().is_root() {
+        return vec!["\"copy\" needs a picored that runs as root".into()];
+    }
+    let mut found = Vec::new();
+    match Key::all(site.config) {
+        Err(why) => return vec![why],
+        Ok(keys) if !is_staged && !key::is_authorized(&keys[0]) => {
+            found.push("root's authorized_keys lacks the key of the copy; run `picored install`".into());
+        }
+        Ok(_) => {}
+    }
+
+    if !program::is_installed("rsync") {
+        found.push("rsync is not installed; install the package rsync".into());
+    }
+    if program::run(program::command("ssh").args(["-Q", "kex"])).is_err() {
+        found.push("OpenSSH's ssh is not installed; install the package openssh-client".into());
+    }
+
+    let primary = role.and_then(|role| role.primary.as_deref()).or(site.policy.named_primary());
+    let is_source = primary == Some(site.node());
+    found.extend(site.parts().into_iter().filter_map(|(_, data)| test_entry(site, data, is_source).err()));
+    found
+}
+
+/// Fails unless this server could give the data, or else take it.
+fn test_entry(site: &Site<'_>, data: Data<'_>, is_source: bool) -> Result<(), String> {
+    match data {
+        Data::Folder(path) if is_source && !Path::new(path).exists() => Err(format!("{path} does not exist")),
+        Data::Folder(path) => Folder::open(site, path)?.test(),
+        _ => {
+            program::require("gzip", "gzip")?;
+            database::open(data)?.test(is_source)?;
+            disk::require_room(&site.folder(), 0)
+        }
+    }
+}
+
+/// Names each save that does not expire, and says how far the others go back.
+fn of_store(site: &Site<'_>) -> Vec<Finding> {
+    let (saves, mut found) = (Store::of(site).saves(), Vec::new());
+    if let Some(oldest) = saves.first().filter(|save| save.kind == SaveKind::Ordinary) {
+        let (folder, day) = (saves_folder(site.app), oldest.stamp.split('T').next().unwrap_or_default());
+        found.push(Finding::Ok(format!("{} has what copies have replaced since {day}", folder.display())));
+    }
+    for save in saves.iter().filter(|save| save.kind == SaveKind::Lasting) {
+        let (notice, path) = (save.path.join(NOTICE), save.path.display());
+        found.push(Finding::Note(match notice.exists() {
+            true => format!("this server has saved writes that the primary lacks; read {}", notice.display()),
+            false => format!("{path} has data that a copy has replaced; delete it when you like"),
+        }));
+    }
+    found
+}
+
+fn of_copy(site: &Site<'_>, role: &Role) -> Option<Finding> {
+    if site.copying() == Copying::Unknown || role.primary.as_deref() == Some(site.node()) {
+        return None;
+    }
+    Some(match role.age_secs {
+        _ if !role.failure.is_empty() => {
+            Finding::Fail(format!("{}; `picored copy` tries again", role.failure))
+        }
+        None => Finding::Fail("this server has no copy of the data yet; run `picored copy`".into()),
+        Some(_) => Finding::Ok(promotion::describe_age(site.node(), role)),
+    })
+}
+
+fn of_new_file(site: &Site<'_>, role: &Role) -> Option<Finding> {
+    let (app, new) = (site.app, site.policy.named_primary()?);
+    let old = role.primary.as_deref().unwrap_or("no server");
+    if new == old {
+        return None;
+    }
+    if new == role.named && !role.is_called {
+        return Some(Finding::Note(format!(
+            "the file names {new}, but {old} is the primary; to change that, run `picored promote {app}` on {new}"
+        )));
+    }
+
+    let change = format!("{new} becomes the primary, in place of {old}");
+    Some(match site.copying() {
+        Copying::Made if new != site.node() => Finding::Note(format!("{change}, once {new} has this file")),
+        Copying::Made if role.has_writes && role.failure.is_empty() => {
+            Finding::Note(format!("{change}. Writes pause for the last copy"))
+        }
+        Copying::Made if role.has_writes => Finding::Fail(format!(
+            "{new} cannot become the primary until `picored copy` works: {}",
+            role.failure
+        )),
+        _ if role.has_writes => Finding::Fail(format!(
+            "{new} lacks the latest writes to {old}; run `picored maint on` there and copy its data, or name {old} \
+             first in \"prefer\""
+        )),
+        _ if new != site.node() => Finding::Note(change),
+        copying => match promotion::obstacle(site, role) {
+            Some(obstacle) => Finding::Fail(obstacle),
+            None if copying == Copying::Unknown => Finding::Note(change),
+            None => Finding::Note(format!("{change}; {}", promotion::describe_age(new, role))),
+        },
+    })
+}

@@ -1,0 +1,190 @@
+//! What `install` and deploy do for the copy once picored runs with the new file, and what the daemon repeats.
+
+use core::time::Duration;
+use std::path::Path;
+use std::time::Instant;
+use std::{fs, thread};
+
+use super::fetch::repair::{self, Threshold};
+use super::fetch::{self, Occasion};
+use super::key::{self, Key};
+use super::link::Link;
+use super::record::Record;
+use super::site::{FOLDER, Say, Site};
+use super::store::Store;
+use super::{promotion, record};
+use crate::config::Config;
+use crate::config::data::Data;
+use crate::control::{CopyStep, Role};
+use crate::driver::disk::files;
+use crate::safety::ranking::backup::Copying;
+use crate::text::duration;
+use crate::tools::host::program;
+use crate::tools::host::sandbox;
+
+/// The operator's own copy counts as failing at this age.
+const AGE_MAX: Duration = Duration::from_secs(15 * 60);
+/// For `settle`, and for the news of the primary.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The shipped unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
+const DROP_IN: &str = "copy.conf";
+const DROP_IN_TEXT: &str =
+    "# picored has written this, because the copy of the data must keep its owners and modes.
+[Service]
+ProtectSystem=no
+ProtectHome=no
+RestrictSUIDSGID=no
+CapabilityBoundingSet=CAP_FSETID
+";
+
+/// Who has asked for a copy.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Caller {
+    Daemon,
+    Operator,
+    /// The operator, with `--force`.
+    ForcingOperator,
+}
+
+/// Lets the other servers copy from this one, or no longer. Every server may become the primary.
+pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&'static str>, String> {
+    let is_needed = Site::all(config, path).any(|site| site.copying() == Copying::Made);
+    let keys = if is_needed { Key::all(config)? } else { Vec::new() };
+
+    if is_needed {
+        sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
+    } else {
+        remove_work();
+    }
+    let has_changed = key::authorize(&keys, program, &path.to_string_lossy())?;
+    Ok(has_changed.then_some(match is_needed {
+        true => "added a key to root's authorized_keys, which opens no shell, and serves only to copy the data and to promote a standby",
+        false => "removed the key of the copy from root's authorized_keys",
+    }))
+}
+
+/// Makes the first copy of each site, and any promotion that the file asks for. Returns the failures.
+pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
+    let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    let mut faults = Vec::new();
+
+    for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+        let Some(role) = settled_role(&site) else { continue };
+        if role.has_writes || role.is_called || role.primary.as_deref() == Some(site.node()) {
+            let say = |line: &str| say(&format!("{}: {line}", site.app));
+            let result = record::lock(&site).and_then(|_lock| follow_primary(&site, Caller::Operator, &say));
+            match result {
+                Ok(lacks) => lacks.iter().for_each(|lack| {
+                    say(&format!("WARNING: this standby could not take over fully: {lack}"))
+                }),
+                Err(why) if role.is_called => {
+                    faults.push(format!("{} was not promoted for {}: {why}", site.node(), site.app))
+                }
+                Err(why) => faults.push(format!("the data of {} was not copied: {why}", site.app)),
+            }
+        }
+    }
+    rustix::process::umask(umask);
+    faults
+}
+
+/// `None` while this server waits for the others.
+fn settled_role(site: &Site<'_>) -> Option<Role> {
+    let began = Instant::now();
+    loop {
+        let role = site.daemon().role().ok();
+        let is_alone = site.daemon().members().is_ok_and(|members| members.len() == 1);
+        let is_known =
+            |role: &Role| role.has_settled && (role.has_writes || role.is_called || role.age_secs.is_some());
+        if is_alone || role.as_ref().is_some_and(is_known) || began.elapsed() > PATIENCE {
+            return role.filter(|_| !is_alone);
+        }
+        thread::sleep(PATIENCE / 100);
+    }
+}
+
+/// The caller has the lock. The daemon is told of a failure. Returns what this standby would lack as the primary.
+pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> Result<Vec<String>, String> {
+    let role = site.daemon().role()?;
+    if role.primary.as_deref() == Some(site.node()) {
+        say(&format!("{} is the primary", site.node()));
+        return Ok(Vec::new());
+    }
+    let record = Record::read(site);
+    let refusal = record.refusal.clone().filter(|_| role.is_called);
+    if refusal.is_none() && record.refusal.is_some() {
+        Record { refusal: None, ..record }.write(site)?;
+    }
+    if role.is_called && !(refusal.is_some() && caller == Caller::Daemon && role.has_writes) {
+        return promotion::run(site, false, say).map(|()| Vec::new());
+    }
+
+    let result = match (&site.parts()[..], &role.primary) {
+        ([(_, Data::Age(program))], _) => return report_age(site, program, say).map(|()| Vec::new()),
+        (_, None) => Err("no server is the primary; see `picored status`".into()),
+        (_, Some(primary)) => {
+            let occasion =
+                if caller == Caller::ForcingOperator { Occasion::Forced } else { Occasion::Routine };
+            Link::open(site, primary).and_then(|link| fetch::run(&link, occasion, say))
+        }
+    };
+    if let Err(why) = &result {
+        let _ = site.daemon().report(CopyStep::Fail, why);
+        Store::of(site).review(site);
+        if !role.has_writes {
+            let _ = repair::run(site, Threshold::HalfLost);
+        }
+    }
+    result
+}
+
+fn report_age(site: &Site<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
+    let age = read_age(program).inspect_err(|why| drop(site.daemon().report(CopyStep::Fail, why)))?;
+    let text = format!("the data here is {} old", duration(age));
+
+    site.daemon().report_age(age.as_secs(), if age > AGE_MAX { &text } else { "" })?;
+    if age > AGE_MAX {
+        return Err(text);
+    }
+    say(&text);
+    Ok(())
+}
+
+fn read_age(program: &str) -> Result<Duration, String> {
+    files::check_program(program.as_ref())?;
+    let said = program::run(program::command("timeout").args(["30", program]));
+    let said = said.map_err(|why| format!("{program}{}", why.trim_start_matches("timeout")))?;
+
+    let whole = said.trim().split('.').next().unwrap_or_default();
+    whole.parse().map(Duration::from_secs).map_err(|_| format!("{program} prints no number of seconds"))
+}
+
+/// For the uninstaller.
+pub(super) fn remove() -> Result<String, String> {
+    key::authorize(&[], "", "")?;
+    remove_work();
+    Ok(if Path::new(FOLDER).exists() {
+        format!("kept the data that copies have replaced, in {FOLDER}\n")
+    } else {
+        String::new()
+    })
+}
+
+/// The saves stay, because they may be the only copy of some writes.
+fn remove_work() {
+    let apps = Path::new(FOLDER).join("apps");
+    for app in fs::read_dir(&apps).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        for name in ["dumps", "out", "tmp"] {
+            let _ = fs::remove_dir_all(app.join(name));
+        }
+        for name in ["record.json", "served.json"] {
+            let _ = fs::remove_file(app.join(name));
+        }
+        let _ = fs::remove_dir(app.join("saved"));
+        let _ = fs::remove_dir(app);
+    }
+    let _ = fs::remove_file(Path::new(FOLDER).join("key"));
+    sandbox::narrow(DROP_IN);
+    let _ = fs::remove_dir(apps);
+    let _ = fs::remove_dir(FOLDER);
+}

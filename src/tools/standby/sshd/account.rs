@@ -1,0 +1,115 @@
+//! What sshd requires of root's account and of its `authorized_keys`, whichever server connects.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::obstacle::Obstacle;
+use super::rules::ONLY_COMMANDS;
+use super::server::Settings;
+use crate::driver::os::clock::unix_now;
+use crate::tools::standby::disk;
+
+pub fn obstacles(settings: &Settings) -> Vec<Obstacle> {
+    let has_pam = settings.get("usepam") == Some("yes");
+    let mut found = Vec::from_iter(of_shell());
+    found.extend(of_password(has_pam));
+
+    if settings.get("strictmodes") == Some("yes") {
+        found.extend(of_modes());
+    }
+    found
+}
+
+/// sshd starts the command of a key with the user's shell.
+fn of_shell() -> Option<Obstacle> {
+    let shell = roots_entry("/etc/passwd").get(6).filter(|shell| !shell.is_empty())?.clone();
+    let is_program = fs::metadata(&shell).is_ok_and(|found| found.is_file() && found.mode() & 0o111 != 0);
+    if is_program && !["/nologin", "/false", "/true"].iter().any(|name| shell.ends_with(name)) {
+        return None;
+    }
+
+    let mut obstacle = disabled(&format!("root's shell {shell} runs no commands"), "usermod -s /bin/sh root");
+    obstacle.text += ". If root has a password, that also lets it log in at the console";
+    Some(obstacle)
+}
+
+/// Without PAM, sshd reads /etc/shadow itself (`platform_locked_account`). With PAM, that depends on the modules.
+fn of_password(has_pam: bool) -> Vec<Obstacle> {
+    let entry = roots_entry("/etc/shadow");
+    let [changed, age_max, expiry] = [2, 4, 7].map(|field| entry.get(field)?.parse::<u64>().ok());
+    let today = unix_now().as_secs() / DAY_SECS;
+    let mut found = Vec::new();
+
+    if !has_pam && entry.get(1).is_some_and(|hash| hash.starts_with('!')) {
+        // No password matches `*`, but it is no lock.
+        found.push(disabled("root's account is locked, and sshd does not use PAM", "usermod -p '*' root"));
+    }
+    if expiry.is_some_and(|expiry| expiry < today) {
+        found.push(Obstacle {
+            is_certain: !has_pam,
+            ..disabled("root's account has expired", "chage -E -1 root")
+        });
+    }
+
+    let is_too_old =
+        changed.zip(age_max).is_some_and(|(changed, age_max)| changed.saturating_add(age_max) < today);
+    if has_pam && (changed == Some(0) || is_too_old) {
+        let cause = "root's password has expired, so sshd may run no command";
+        found.push(Obstacle::possible(format!(
+            "{cause} for the copy. Change the password with `passwd root`. If root has none, set `{ONLY_COMMANDS}` in \
+             sshd_config, reload sshd, and run `chage -d -1 -M -1 root`"
+        )));
+    }
+    found
+}
+
+/// An obstacle that keeps root from logging in at all. So restricting root first locks nobody out.
+fn disabled(cause: &str, command: &str) -> Obstacle {
+    let text = format!(
+        "no other server can log in here as root to copy the data, because {cause}. First set `{ONLY_COMMANDS}` in \
+         sshd_config and reload sshd, so that root gets no shell over SSH. Then run `{command}`"
+    );
+    Obstacle { text, is_certain: true }
+}
+
+/// The fields of root's line in /etc/passwd or /etc/shadow.
+fn roots_entry(path: &str) -> Vec<String> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let line = text.lines().find(|line| line.starts_with("root:")).unwrap_or_default();
+    line.split(':').map(String::from).collect()
+}
+
+/// Only root may write to the file, and to each folder above it up to root's home (`safe_path` in misc.c).
+fn of_modes() -> Vec<Obstacle> {
+    let folder = disk::roots_ssh_folder();
+    let home = folder.parent().and_then(|home| home.canonicalize().ok());
+    let file = folder.join("authorized_keys");
+    let real = file.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
+
+    let mut found = Vec::new();
+    for path in real.ancestors() {
+        found.extend(of_mode(path, &file));
+        if Some(path) == home.as_deref() {
+            break;
+        }
+    }
+    found
+}
+
+fn of_mode(path: &Path, keys: &Path) -> Option<Obstacle> {
+    let found = path.metadata().ok()?;
+    if found.uid() == 0 && found.mode() & 0o022 == 0 {
+        return None;
+    }
+
+    let (path, keys) = (path.display(), keys.display());
+    let text = format!(
+        "other users than root can change {path}, so sshd's StrictModes can refuse the key of the copy. Remove any key \
+         that you don't trust from {keys}, and then run `chown root {path}; chmod go-w {path}`"
+    );
+    // Debian's sshd lets a group write if root is its only member. `install` replaces the file with one of its own.
+    Some(Obstacle { text, is_certain: found.is_dir() && (found.uid() != 0 || found.mode() & 0o002 != 0) })
+}
+
+const DAY_SECS: u64 = 24 * 3_600;

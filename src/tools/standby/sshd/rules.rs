@@ -1,0 +1,199 @@
+//! The settings of sshd that refuse the copy's login, each with the line that overrides it in a `Match` block.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::patterns::{matches, matches_client};
+use super::server::{Connection, Settings};
+use crate::tools::host::program;
+use crate::tools::host::users;
+use crate::tools::standby::disk;
+
+/// It lets root log in only with a key that has a fixed command.
+pub const ONLY_COMMANDS: &str = "PermitRootLogin forced-commands-only";
+
+/// One setting that refuses the login.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Refusal {
+    /// Such as "AllowUsers does not list root".
+    pub cause: String,
+    /// A line for sshd_config.
+    pub remedy: String,
+    pub is_certain: bool,
+    /// Set for `DenyUsers` and `DenyGroups`. A `Match` block replaces the global list, but adds to those of other blocks.
+    pub is_denial: bool,
+}
+
+pub fn refusals(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
+    let mut found = switches(settings);
+    found.extend(of_users(settings, connection));
+    found.extend(of_groups(settings));
+    found.extend(of_methods(settings));
+    found.extend(of_algorithms(settings));
+    found.extend(of_key_files(settings));
+    found.extend(of_session(settings));
+
+    for refusal in &mut found {
+        refusal.is_certain &= !settings.depends_on_connection;
+    }
+    found
+}
+
+impl Refusal {
+    fn new(cause: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { cause: cause.into(), remedy: remedy.into(), is_certain: true, is_denial: false }
+    }
+
+    fn certain_if(self, is_certain: bool) -> Self {
+        Self { is_certain, ..self }
+    }
+
+    fn denial(self) -> Self {
+        Self { is_denial: true, ..self }
+    }
+}
+
+/// The settings that have one value which refuses the login.
+fn switches(settings: &Settings) -> Vec<Refusal> {
+    let mut found = Vec::new();
+    for (keyword, bad, remedy) in [
+        ("PermitRootLogin", "no", ONLY_COMMANDS),
+        ("PubkeyAuthentication", "no", "PubkeyAuthentication yes"),
+        ("RefuseConnection", "yes", "RefuseConnection no"),
+        ("MaxSessions", "0", "MaxSessions 10"),
+    ] {
+        if settings.get(&keyword.to_ascii_lowercase()) == Some(bad) {
+            found.push(Refusal::new(format!("{keyword} is \"{bad}\""), remedy));
+        }
+    }
+    found
+}
+
+/// An entry like `root@HOST` is never certain, because NAT may change the address that sshd sees.
+fn of_users(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
+    let mut found = Vec::new();
+
+    let denied = clients_of_root(settings, "denyusers");
+    if denied.iter().any(|clients| matches_client(clients, &connection.host, connection.remote)) {
+        let refusal = Refusal::new("DenyUsers lists root", "DenyUsers none").denial();
+        found.push(refusal.certain_if(denied.contains(&"*")));
+    }
+
+    let allowed = clients_of_root(settings, "allowusers");
+    let is_allowed =
+        allowed.iter().any(|clients| matches_client(clients, &connection.host, connection.remote));
+    if settings.get("allowusers").is_some() && !is_allowed {
+        found.push(if allowed.is_empty() {
+            Refusal::new("AllowUsers does not list root", "AllowUsers root")
+        } else {
+            Refusal::new("AllowUsers lists root only for other hosts", "AllowUsers root").certain_if(false)
+        });
+    }
+    found
+}
+
+/// The host part of each entry that matches root. It is `*` for an entry without one.
+fn clients_of_root<'a>(settings: &'a Settings, keyword: &str) -> Vec<&'a str> {
+    let entries = settings.all(keyword).map(|entry| entry.rsplit_once('@').unwrap_or((entry, "*")));
+    entries.filter(|(user, _)| matches(user, "root")).map(|(_, clients)| clients).collect()
+}
+
+fn of_groups(settings: &Settings) -> Vec<Refusal> {
+    let mut found = Vec::new();
+    if settings.get("denygroups").is_none() && settings.get("allowgroups").is_none() {
+        return found;
+    }
+    // Unlike /etc/group, `id` also knows the groups from LDAP.
+    let Ok(groups) = program::run(program::command("id").args(["-Gn", "root"])) else { return found };
+
+    if let Some(group) = listed_group(settings, "denygroups", &groups) {
+        found.push(Refusal::new(format!("DenyGroups lists the group {group}"), "DenyGroups none").denial());
+    }
+    if settings.get("allowgroups").is_some() && listed_group(settings, "allowgroups", &groups).is_none() {
+        found.push(Refusal::new("AllowGroups lists none of root's groups", "AllowGroups *"));
+    }
+    found
+}
+
+fn listed_group<'a>(settings: &Settings, keyword: &str, groups: &'a str) -> Option<&'a str> {
+    groups.split_whitespace().find(|group| settings.all(keyword).any(|pattern| matches(pattern, group)))
+}
+
+fn of_methods(settings: &Settings) -> Option<Refusal> {
+    let mut lists = settings.get("authenticationmethods")?.split(' ');
+    if lists.any(|list| list == "any" || list == "publickey") {
+        return None;
+    }
+    Some(Refusal::new("AuthenticationMethods does not accept a key alone", "AuthenticationMethods publickey"))
+}
+
+/// OpenSSH 8.5 has renamed the keyword.
+fn of_algorithms(settings: &Settings) -> Option<Refusal> {
+    for keyword in ["PubkeyAcceptedAlgorithms", "PubkeyAcceptedKeyTypes"] {
+        let accepted = settings.get(&keyword.to_ascii_lowercase());
+        if accepted.is_some_and(|list| !list.split(',').any(|pattern| matches(pattern, ALGORITHM))) {
+            return Some(Refusal::new(
+                format!("{keyword} lacks {ALGORITHM}"),
+                format!("{keyword} {ALGORITHM}"),
+            ));
+        }
+    }
+    None
+}
+
+fn of_key_files(settings: &Settings) -> Option<Refusal> {
+    let ours = disk::roots_ssh_folder().join("authorized_keys");
+    let files = Vec::from_iter(settings.get("authorizedkeysfile")?.split(' ').map(key_file));
+    if files.iter().any(|file| provides_key(file, &ours)) {
+        return None;
+    }
+
+    // A command or a pattern may find the key too, and a link may lead to a file that `install` has yet to create.
+    let has_other_way = settings.unless_none("authorizedkeyscommand").is_some()
+        || files.iter().any(|file| file.is_symlink() || file.to_string_lossy().contains(['*', '?', '[']));
+    let cause = format!("AuthorizedKeysFile does not name {}", ours.display());
+    Some(Refusal::new(cause, "AuthorizedKeysFile .ssh/authorized_keys").certain_if(!has_other_way))
+}
+
+/// An entry of `AuthorizedKeysFile`, with its tokens replaced for root.
+fn key_file(entry: &str) -> PathBuf {
+    let home = users::find("root").map_or("/".into(), |root| root.home);
+    let parts =
+        entry.split("%%").map(|part| part.replace("%h", &home).replace("%u", "root").replace("%U", "0"));
+    Path::new(&home).join(Vec::from_iter(parts).join("%"))
+}
+
+/// Whether `file` is the one that picored writes, or the operator has copied picored's line into it.
+fn provides_key(file: &Path, ours: &Path) -> bool {
+    matches(&file.to_string_lossy(), &ours.to_string_lossy())
+        || real_path(file) == real_path(ours)
+        || String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).contains(KEY_COMMENT)
+}
+
+/// The path without links. Its end need not exist.
+fn real_path(path: &Path) -> PathBuf {
+    match (path.canonicalize(), path.parent().zip(path.file_name())) {
+        (Ok(real), _) => real,
+        (Err(_), Some((folder, name))) => real_path(folder).join(name),
+        (Err(_), None) => path.into(),
+    }
+}
+
+/// The operator's command may start picored's, and a chroot may contain picored and the data.
+fn of_session(settings: &Settings) -> Vec<Refusal> {
+    let mut found = Vec::new();
+    if let Some(command) = settings.unless_none("forcecommand") {
+        let refusal = Refusal::new("ForceCommand replaces the command of the key", "ForceCommand none");
+        found.push(refusal.certain_if(command.starts_with("internal-sftp")));
+    }
+    if let Some(folder) = settings.unless_none("chrootdirectory").filter(|folder| *folder != "/") {
+        let refusal =
+            Refusal::new(format!("ChrootDirectory confines root to {folder}"), "ChrootDirectory none");
+        found.push(refusal.certain_if(false));
+    }
+    found
+}
+
+const ALGORITHM: &str = "ssh-ed25519";
+/// The end of picored's lines in `authorized_keys`.
+const KEY_COMMENT: &str = "picored-copy";

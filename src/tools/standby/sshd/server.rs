@@ -1,0 +1,209 @@
+//! Finds this server's sshd, and reads its effective settings with `sshd -T`.
+
+use core::net::{IpAddr, SocketAddr};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use crate::tools::host::program;
+
+/// An OpenSSH server.
+pub struct Sshd {
+    program: String,
+    /// Its command line, which may name another file or override settings.
+    arguments: Vec<String>,
+    /// False for the sshd on the PATH, which may not be in use.
+    pub is_running: bool,
+}
+
+/// A login as root, for sshd's `Match` blocks and host patterns.
+pub struct Connection {
+    pub remote: IpAddr,
+    /// The name of `remote`, or its address as text.
+    pub host: String,
+    pub local: Option<IpAddr>,
+    pub port: u16,
+}
+
+/// The output of `sshd -T`.
+pub struct Settings {
+    /// Each keyword is in lower case. OpenSSH prints them in mixed case since 10.4.
+    lines: Vec<(String, String)>,
+    /// Set if a `Match` block tests more than the user. Behind NAT, other blocks may apply than picored expects.
+    pub depends_on_connection: bool,
+}
+
+impl Sshd {
+    /// Returns the sshd that listens at this address if there is one, and its settings outside of any `Match` block.
+    pub fn find(local: Option<IpAddr>, port: u16) -> Result<(Self, Settings), String> {
+        let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let mut all = Vec::from_iter(processes.filter_map(|process| Self::of_process(&process.path())));
+        if all.is_empty() {
+            // systemd or inetd may start it for each connection.
+            all.push(Self { program: "sshd".into(), arguments: Vec::new(), is_running: false });
+        }
+
+        let mut best = Err(String::new());
+        for sshd in all {
+            match sshd.settings(None) {
+                Ok(settings) if settings.listens_at(local, port) => return Ok((sshd, settings)),
+                Ok(settings) => best = Ok((sshd, settings)),
+                Err(why) => best = best.or(Err(why)),
+            }
+        }
+        best
+    }
+
+    /// picored runs the program of this process, so only one that root has started outside of any container counts.
+    fn of_process(folder: &Path) -> Option<Self> {
+        let link = fs::read_link(folder.join("exe")).ok()?;
+        let program = link.to_str()?.trim_end_matches(" (deleted)");
+        if !program.ends_with("/sshd") || !is_roots(folder) || !shares_our_system(folder) {
+            return None;
+        }
+
+        let arguments = listener_arguments(&fs::read_to_string(folder.join("cmdline")).ok()?)?;
+        Some(Self { program: program.into(), arguments, is_running: true })
+    }
+
+    pub fn settings(&self, connection: Option<&Connection>) -> Result<Settings, String> {
+        let mut sshd = program::command(&self.program);
+        sshd.arg("-T");
+        if let Some(Connection { remote, host, local, port }) = connection {
+            let local = local.map_or("0.0.0.0".into(), |local| local.to_string());
+            // Only the debug log shows the `Match` lines, in whichever file they are.
+            sshd.args(["-ddd", "-C"])
+                .arg(format!("user=root,host={host},addr={remote},laddr={local},lport={port}"));
+        }
+
+        let output =
+            sshd.args(&self.arguments).output().map_err(|error| program::not_started(&sshd, &error))?;
+        let printed = program::result(&sshd, &output)?;
+        Ok(Settings::parse(&printed, &String::from_utf8_lossy(&output.stderr)))
+    }
+}
+
+impl Settings {
+    fn parse(printed: &str, debug_log: &str) -> Self {
+        let pairs = printed.lines().filter_map(|line| line.split_once(' '));
+        Self {
+            lines: pairs.map(|(keyword, value)| (keyword.to_ascii_lowercase(), value.into())).collect(),
+            depends_on_connection: debug_log.lines().any(tests_connection),
+        }
+    }
+
+    /// The value of a keyword in lower case. It is `None` if this version or build of sshd lacks the keyword.
+    pub fn get(&self, keyword: &str) -> Option<&str> {
+        self.all(keyword).next()
+    }
+
+    /// The same, and also `None` for the value "none".
+    pub fn unless_none(&self, keyword: &str) -> Option<&str> {
+        self.get(keyword).filter(|value| !value.eq_ignore_ascii_case("none"))
+    }
+
+    /// The values of a list that has a line for each entry.
+    pub fn all(&self, keyword: &str) -> impl Iterator<Item = &str> {
+        self.lines.iter().filter(move |(other, _)| other == keyword).map(|(_, value)| &**value)
+    }
+
+    pub fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
+        self.all("listenaddress").filter_map(|value| value.split(' ').next()?.parse().ok())
+    }
+
+    /// Only the port is compared if `local` is unknown.
+    pub fn listens_at(&self, local: Option<IpAddr>, port: u16) -> bool {
+        self.sockets().filter(|socket| socket.port() == port).any(|socket| match local {
+            Some(local) if socket.ip().is_unspecified() => socket.is_ipv4() == local.is_ipv4(),
+            Some(local) => socket.ip() == local,
+            None => true,
+        })
+    }
+
+    /// The name by which sshd knows a client. It looks the name up only with `UseDNS yes`.
+    pub fn host_name(&self, remote: IpAddr) -> String {
+        let address = remote.to_string();
+        if self.get("usedns") != Some("yes") {
+            return address;
+        }
+        let entry = program::run(program::command("getent").args(["hosts", &address])).unwrap_or_default();
+        entry.split_whitespace().nth(1).map_or(address, str::to_ascii_lowercase)
+    }
+}
+
+/// Whether the real, effective and saved user of a process are all root.
+fn is_roots(process: &Path) -> bool {
+    let status = fs::read_to_string(process.join("status")).unwrap_or_default();
+    let ids = status.lines().find_map(|line| line.strip_prefix("Uid:"));
+    ids.is_some_and(|ids| ids.split_whitespace().all(|id| id == "0"))
+}
+
+/// Whether a process has the same root folder and the same network as this one.
+fn shares_our_system(process: &Path) -> bool {
+    ["root", "ns/net"].iter().all(|part| {
+        let theirs = identity(&process.join(part));
+        theirs.is_some() && theirs == identity(&Path::new("/proc/self").join(part))
+    })
+}
+
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    path.metadata().ok().map(|found| (found.dev(), found.ino()))
+}
+
+/// The arguments of a listening sshd, or `None` for one that serves a single connection or only tests its file.
+///
+/// Since OpenSSH 8.2, a listener's title is like `sshd: /usr/sbin/sshd -D [listener] 0 of 10-100 startups`.
+fn listener_arguments(command_line: &str) -> Option<Vec<String>> {
+    let words = Vec::from_iter(command_line.split(['\0', ' ']).filter(|word| !word.is_empty()));
+    let words = match words.split_first()? {
+        (&"sshd:", title) => title.get(1..title.iter().position(|word| *word == "[listener]")?)?,
+        (_, words) => words,
+    };
+    if words.iter().any(|word| ["-i", "-R", "-T", "-t"].contains(word)) {
+        return None;
+    }
+
+    // A title does not show where an argument ends. sshd takes only options, so a second plain word continues a value.
+    let mut arguments: Vec<String> = Vec::new();
+    for word in words {
+        match arguments.last_mut() {
+            Some(value) if !word.starts_with('-') && (!value.starts_with('-') || value.starts_with("-o")) => {
+                *value += &format!(" {word}");
+            }
+            _ => arguments.push((*word).into()),
+        }
+    }
+    Some(arguments)
+}
+
+/// Whether a line of the debug log quotes a `Match` line that tests an address, a port or a host.
+fn tests_connection(line: &str) -> bool {
+    let quoted = line.split('\'').nth(1).unwrap_or_default().to_ascii_lowercase();
+    let mut words = quoted.split([' ', '\t', '=']);
+    words.next() == Some("match") && words.any(|word| CONNECTION_CRITERIA.contains(&word))
+}
+
+const CONNECTION_CRITERIA: [&str; 5] = ["address", "host", "localaddress", "localport", "rdomain"];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_listener_has_arguments_and_a_value_keeps_its_spaces() {
+        for (command_line, arguments) in [
+            ("sshd: /usr/sbin/sshd [listener] 0 of 10-100 startups\0\0", Some("")),
+            ("/usr/sbin/sshd\0-D\0-f\0/etc/other\0", Some("-D|-f|/etc/other")),
+            (
+                "sshd: /usr/sbin/sshd -D -o AuthorizedKeysCommand /bin/keys %u -oPort 23 [listener] 0 of 10-100 startups",
+                Some("-D|-o AuthorizedKeysCommand /bin/keys %u|-oPort 23"),
+            ),
+            ("sshd: root@pts/0", None),
+            ("sshd: [listener]", None),
+            ("/usr/sbin/sshd\0-i\0", None),
+        ] {
+            let found = listener_arguments(command_line).map(|words| words.join("|"));
+            assert_eq!(found.as_deref(), arguments, "{command_line}");
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! When a standby copies during a release. A copy brings the primary's schema, which must fit the code that runs here.
+//!
+//! The primary has its turn first. Its standbys make no routine copy while it migrates, because they then serve the readers
+//! with the old code. Each standby copies in its own turn instead, just before the command (`release/`).
+
+use std::path::Path;
+
+use super::site::Site;
+use crate::config::Config;
+use crate::control::{Member, Role};
+use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
+use crate::safety::copies::CopyState;
+use crate::safety::ranking::backup::Copying;
+use crate::tags::Name;
+
+/// What a standby does about one app's data before the command of its turn.
+pub enum BeforeCommand {
+    Copy { app: String },
+    Skip { app: String, why: String },
+}
+
+/// Why a standby makes no routine copy now.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Pause {
+    /// The primary runs the command of its turn, or that has failed. Its schema may be too new, or half migrated.
+    PrimaryInTurn,
+    /// A copy would undo the migration of a release that the primary has not had yet.
+    PrimaryLacksRelease,
+    /// This server's own turn makes the copy, and its command may change the schema.
+    OwnTurn,
+}
+
+/// What a standby knows about itself and its primary.
+struct ReleaseFacts {
+    role: Role,
+    is_primary_running: bool,
+    primary_turn: Option<Stage>,
+    /// How the primary's code compares with that of the other servers.
+    primary_code: CopyState,
+    own_turn: Option<Stage>,
+}
+
+/// Whether the daemon's routine copy leaves this site out for now. `picored copy` and a promotion never pause.
+pub(super) fn is_paused(site: &Site<'_>) -> bool {
+    ReleaseFacts::of(site).is_some_and(|facts| facts.pause().is_some())
+}
+
+/// Has an entry for each app of which this server is a standby, or only for `app`.
+pub fn before_command(config: &Config, path: &Path, app: Option<&str>) -> Vec<BeforeCommand> {
+    let mut steps = Vec::new();
+    for site in Site::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)) {
+        let Some(facts) = ReleaseFacts::of(&site) else { continue };
+        let app = site.app.into();
+
+        steps.push(match facts.why_turn_skips() {
+            Some(why) => BeforeCommand::Skip { app, why: why.into() },
+            None => BeforeCommand::Copy { app },
+        });
+    }
+    steps
+}
+
+impl ReleaseFacts {
+    /// Returns `None` unless picored copies the site's data to this server from a known primary.
+    fn of(site: &Site<'_>) -> Option<Self> {
+        if site.copying() != Copying::Made {
+            return None;
+        }
+        let (role, members) = (site.daemon().role().ok()?, site.daemon().members().ok()?);
+        let own = members.iter().find(|member| member.is_self)?;
+        let primary =
+            members.iter().find(|member| !member.is_self && role.primary.as_ref() == Some(&member.name))?;
+
+        let code = primary.tags.get(&Name::Copy(site.app).to_string());
+        Some(Self {
+            role,
+            is_primary_running: primary.state.known().is_some_and(|state| state.is_running()),
+            primary_turn: turn_of(primary, site.app),
+            primary_code: code.and_then(|code| CopyState::parse(code)).unwrap_or_default(),
+            own_turn: turn_of(own, site.app),
+        })
+    }
+
+    /// A pause may last while the primary takes no writes. Otherwise it ends once [`MISSING_MAX_SECS`] are missing here.
+    fn pause(&self) -> Option<Pause> {
+        let role = &self.role;
+        if role.age_secs.is_none() || role.is_called {
+            return None; // The first copy and a promotion must not wait.
+        }
+        if !role.has_writes && self.primary_turn.is_some() {
+            return Some(Pause::PrimaryInTurn);
+        }
+        if !role.has_writes && self.primary_code.has_missed_release() {
+            return Some(Pause::PrimaryLacksRelease);
+        }
+
+        if role.has_writes && role.missing_secs >= MISSING_MAX_SECS {
+            return None;
+        }
+        if self.primary_code == CopyState::Differs {
+            return Some(Pause::PrimaryLacksRelease); // A standby that needed repair has had its turn first.
+        }
+        matches!(self.own_turn, Some(Stage::Working | Stage::Checking)).then_some(Pause::OwnTurn)
+    }
+
+    fn why_turn_skips(&self) -> Option<&'static str> {
+        if !self.is_primary_running {
+            return Some("the primary is down");
+        }
+        match self.pause()? {
+            Pause::PrimaryInTurn => Some("the primary's turn has not ended"),
+            Pause::PrimaryLacksRelease => Some("the primary lacks a release"),
+            Pause::OwnTurn => None,
+        }
+    }
+}
+
+fn turn_of(member: &Member, app: &str) -> Option<Stage> {
+    let (stage, apps) = member.tags.get(&Name::Run.to_string())?.split_once(':')?;
+    let turn = TurnTag { stage: Stage::parse(stage)?, apps };
+    turn.has_app(app).then_some(turn.stage)
+}
+
+/// With the minute until the next copy, this stays below the five minutes of missing writes that block a promotion.
+const MISSING_MAX_SECS: u64 = 180;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn standby(has_writes: bool, missing_secs: u64) -> ReleaseFacts {
+        ReleaseFacts {
+            role: Role { has_writes, missing_secs, age_secs: Some(missing_secs), ..Role::default() },
+            is_primary_running: true,
+            primary_turn: None,
+            primary_code: CopyState::Current,
+            own_turn: None,
+        }
+    }
+
+    #[test]
+    fn copies_go_on_while_the_primary_drains_and_pause_for_its_command() {
+        let in_turn =
+            |has_writes| ReleaseFacts { primary_turn: Some(Stage::Working), ..standby(has_writes, 999) };
+        assert_eq!([in_turn(true).pause(), in_turn(false).pause()], [None, Some(Pause::PrimaryInTurn)]);
+        // `maint on` stops the writes too, so that a last copy can be made.
+        assert_eq!(standby(false, 0).pause(), None);
+    }
+
+    #[test]
+    fn no_pause_lasts_while_the_primary_takes_writes() {
+        for (missing_secs, is_paused) in [(179, true), (180, false)] {
+            let ahead = ReleaseFacts { primary_code: CopyState::Differs, ..standby(true, missing_secs) };
+            let in_turn = ReleaseFacts { own_turn: Some(Stage::Working), ..standby(true, missing_secs) };
+            assert_eq!([ahead.pause().is_some(), in_turn.pause().is_some()], [is_paused; 2]);
+            assert_eq!(in_turn.why_turn_skips(), None);
+        }
+
+        assert_eq!(ReleaseFacts { own_turn: Some(Stage::Failed), ..standby(true, 0) }.pause(), None);
+        assert_eq!(ReleaseFacts { primary_code: CopyState::StandsIn, ..standby(true, 0) }.pause(), None);
+    }
+
+    #[test]
+    fn a_first_copy_and_a_promotion_do_not_wait_for_a_primary_that_has_missed_a_release() {
+        let behind = || ReleaseFacts { primary_code: CopyState::KeptOut, ..standby(false, 999) };
+        let [mut new, mut called] = [behind(), behind()];
+        new.role.age_secs = None;
+        called.role.is_called = true;
+        assert_eq!(
+            [behind().pause(), new.pause(), called.pause()],
+            [Some(Pause::PrimaryLacksRelease), None, None]
+        );
+    }
+}

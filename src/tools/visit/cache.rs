@@ -1,0 +1,69 @@
+//! Finds a page cache that answers a check in the application's place.
+
+use super::site::{TIMEOUT, past_caches};
+use crate::check::attempt::HttpTarget;
+use crate::tools::host::page::Page;
+
+/// Says what points to a cache. The check must have passed just before, so that a cache has its page. `directive` is
+/// one in the web server's configuration that turns a cache on, because that need not show in any header.
+pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
+    let page = Page::fetch(check, TIMEOUT).ok()?;
+    if let Some((name, value)) = hit(&page) {
+        return Some(format!("a cache answers the check ({name}: {value})"));
+    }
+    if forbids_caching(&page) {
+        return None;
+    }
+
+    // Plugins for WordPress save pages as files, which the web server sends unless there is a query.
+    let is_file = |page: &Page| page.header("last-modified").is_some();
+    if is_file(&page) {
+        let fresh = Page::fetch(&past_caches(check), TIMEOUT).ok()?;
+        if fresh.status == page.status && !is_file(&fresh) {
+            return Some("a cache of saved pages answers the check".into());
+        }
+    }
+    directive.map(|directive| format!("a cache may answer the check ({directive})"))
+}
+
+/// The header that says that the page is from a cache.
+pub fn hit(page: &Page) -> Option<&(String, String)> {
+    page.headers.iter().find(|(name, value)| reports_hit(name, value))
+}
+
+/// `Age` is from RFC 9111, and `Cache-Status` from RFC 9211. `X-Cache` and its like are custom.
+fn reports_hit(name: &str, value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    match name {
+        "age" => value != "0",
+        "cache-control" => false,
+        // A hit has the numbers of two requests.
+        "x-varnish" => value.contains(' '),
+        _ => {
+            name.contains("cache")
+                && value.split([' ', ',', ';']).any(|word| ["hit", "stale"].contains(&word))
+        }
+    }
+}
+
+fn forbids_caching(page: &Page) -> bool {
+    let rules = page.header("cache-control").unwrap_or_default();
+    ["no-store", "no-cache", "private"].iter().any(|rule| rules.contains(rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_hit_counts() {
+        for (name, hit, miss) in [
+            ("x-fastcgi-cache", "HIT", "BYPASS"),
+            ("cache-status", "Souin; hit; ttl=9", "Souin; fwd=uri-miss"),
+            ("age", "7", "0"),
+            ("x-varnish", "5 3", "5"),
+        ] {
+            assert!(reports_hit(name, hit) && !reports_hit(name, miss), "{name}");
+        }
+    }
+}

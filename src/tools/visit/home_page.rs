@@ -1,0 +1,166 @@
+//! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
+
+use serde::{Deserialize, Serialize};
+
+use super::assets::{Assets, is_local};
+use super::cache;
+use super::outline::Outline;
+use super::site::{Browser, Caches, Site};
+use crate::limits::HTTP_BODY_MAX;
+use crate::text::shortened;
+use crate::tools::host::page::Page;
+
+/// The worst comes first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Grade {
+    /// A 5xx, or no complete answer.
+    #[default]
+    Error,
+    /// A 4xx.
+    Refusal,
+    /// As after a fatal error that the application hides.
+    Blank,
+    /// Also a redirect to another site.
+    Page,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HomePage {
+    pub grade: Grade,
+    /// Such as `http 500`.
+    pub text: String,
+    pub is_cached: bool,
+    status: Option<u16>,
+    #[serde(skip)]
+    caches: Caches,
+    /// Whether it has `</html>`. `None` for a redirect, and for a page that is too long to tell.
+    has_end: Option<bool>,
+    has_fatal_error: bool,
+    outline: Outline,
+    /// The site's own style sheets and scripts that do not load. Their names may change with each release.
+    missing: Vec<String>,
+    /// How many more there was no time or no answer for.
+    untested: usize,
+}
+
+/// How a page has got worse.
+pub struct Loss {
+    pub text: String,
+    pub may_be_intended: bool,
+}
+
+impl HomePage {
+    /// Asks past the caches, unless the site refuses a query that it does not know.
+    pub fn visit(site: &Site<'_>) -> Self {
+        let fresh = Self::load(site, Caches::Bypass);
+        if fresh.grade == Grade::Refusal { Self::load(site, Caches::Allow) } else { fresh }
+    }
+
+    /// Asks in the same way again.
+    pub fn worsened(&self, site: &Site<'_>) -> Option<Loss> {
+        if self.grade == Grade::Error {
+            return None;
+        }
+        Self::load(site, self.caches).loss_since(self, &site.app.name)
+    }
+
+    pub fn loss_since(&self, before: &Self, app: &str) -> Option<Loss> {
+        let loss = |text, may_be_intended| Some(Loss { text, may_be_intended });
+
+        // A limit for each client hits our requests, while visitors get their pages.
+        if self.status == Some(429) || self.grade > before.grade {
+            None
+        } else if self.grade < before.grade {
+            loss(
+                format!("{} at the home page of {app}, instead of {}", self.text, before.text),
+                self.grade != Grade::Error,
+            )
+        } else if self.has_fatal_error && !before.has_fatal_error {
+            loss(format!("the home page of {app} shows a fatal error of PHP"), false)
+        } else if self.has_end == Some(false) && before.has_end == Some(true) {
+            loss(format!("the home page of {app} ends before its </html>"), true)
+        } else if self.missing.len() > before.missing.len() + before.untested {
+            loss(
+                format!(
+                    "the home page of {app} cannot load {}",
+                    shortened(&self.missing.join(", "), NAMES_WIDTH_MAX)
+                ),
+                true,
+            )
+        } else {
+            None
+        }
+    }
+
+    /// Why a server with this page must not share the visitors of one with the `live` page.
+    pub fn mismatch(&self, live: &Self, app: &str) -> Option<Loss> {
+        if self.grade != Grade::Page || live.grade != Grade::Page {
+            return self.loss_since(live, app).filter(|_| self.grade < live.grade);
+        }
+
+        let text = format!(
+            "{} at the home page of {app}, instead of {}",
+            self.outline.describe(),
+            live.outline.describe()
+        );
+        self.outline.is_unlike(&live.outline).then_some(Loss { text, may_be_intended: true })
+    }
+
+    fn load(site: &Site<'_>, caches: Caches) -> Self {
+        let mut browser = site.browser(caches);
+        let page = match browser.open("/") {
+            Ok(page) => page,
+            Err(text) => return Self { text, caches, ..Self::default() },
+        };
+
+        let grade = match page.status {
+            500.. => Grade::Error,
+            400.. => Grade::Refusal,
+            200 if page.body.trim_ascii().is_empty() => Grade::Blank,
+            _ => Grade::Page,
+        };
+        let text =
+            if grade == Grade::Blank { "an empty page".into() } else { format!("http {}", page.status) };
+        let is_cached = cache::hit(&page).is_some();
+
+        let mut home = Self { grade, text, is_cached, status: Some(page.status), caches, ..Self::default() };
+        if page.status == 200 {
+            let html = String::from_utf8_lossy(&page.body);
+            home.has_end =
+                (page.body.len() < HTTP_BODY_MAX).then(|| html.to_ascii_lowercase().contains("</html>"));
+            home.has_fatal_error = FATAL_ERRORS.iter().any(|text| html.contains(text));
+            home.outline = Outline::of(&html);
+            home.load_assets(&browser, Assets::of(&html));
+        }
+        home
+    }
+
+    fn load_assets(&mut self, browser: &Browser<'_>, assets: Assets) {
+        let Some(base) = browser.at(&assets.base.unwrap_or_default()) else { return };
+        self.missing
+            .extend(assets.urls.iter().filter(|url| is_local(url) && base.at(url).is_none()).cloned());
+        let own = assets.urls.into_iter().filter_map(|url| Some((base.at(&url)?, url)));
+
+        for (mut asset, url) in own.take(ASSETS_MAX) {
+            match asset.has_time().then(|| asset.load("*/*")) {
+                // nginx's `limit_req` answers 503.
+                None | Some(Err(_) | Ok(Page { status: 429 | 503, .. })) => self.untested += 1,
+                Some(Ok(answer)) if is_missing(&answer) => self.missing.push(url),
+                Some(Ok(_)) => {}
+            }
+        }
+    }
+}
+
+/// A front controller answers for a missing file with one of its pages.
+fn is_missing(answer: &Page) -> bool {
+    let is_page = answer.header("content-type").is_some_and(|kind| kind.starts_with("text/html"))
+        && answer.body.trim_ascii().starts_with(b"<");
+    answer.status >= 400 || (answer.status == 200 && is_page)
+}
+
+const ASSETS_MAX: usize = 40;
+const NAMES_WIDTH_MAX: usize = 120;
+/// As `php_error_cb` prints them with `display_errors`.
+const FATAL_ERRORS: [&str; 2] = ["<b>Fatal error</b>:  ", "<b>Parse error</b>:  "];
