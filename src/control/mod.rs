@@ -7,6 +7,7 @@
 //! Times are seconds since 1970, or 0 while the date is unknown.
 
 pub mod by;
+pub mod children;
 mod request;
 mod word;
 

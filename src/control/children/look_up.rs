@@ -1,0 +1,1 @@
+//! A child tells a standby's daemon which servers DNS answers with.

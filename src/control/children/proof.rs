@@ -1,0 +1,1 @@
+//! A child tells the daemon what its test of the hand-over has found.
