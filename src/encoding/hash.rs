@@ -25,7 +25,8 @@ impl Fnv {
     }
 }
 
-/// The same for messages that differ only in words with digits, such as times, addresses and the IDs of requests.
+/// A hash that is equal for messages that differ only in words with digits, such as times, addresses and the IDs of
+/// requests.
 pub fn gist(message: &str) -> u32 {
     let mut hash = Fnv::start();
     for word in message.split(' ').filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit())) {

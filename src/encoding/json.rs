@@ -9,12 +9,12 @@ use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-/// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
+/// Parses JSON. Use this for all of it, because each other entry point of serde_json links a second copy of its parser.
 pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
     serde_json::from_slice(text.as_ref())
 }
 
-/// This cannot fail, because all our map keys are strings.
+/// A value as JSON. This cannot fail, because all our map keys are strings.
 pub fn text(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
@@ -25,7 +25,7 @@ pub fn text_in(mut buffer: Vec<u8>, value: &impl Serialize) -> String {
     String::from_utf8(buffer).unwrap_or_default()
 }
 
-/// JSON has no comments, so the configuration file uses keys for them.
+/// Whether a key is a comment. JSON has no comments, so the configuration file uses keys for them.
 pub fn is_comment(key: &str) -> bool {
     key.starts_with("//")
 }
@@ -95,6 +95,7 @@ pub(crate) trait Object {
     fn read_field<'de, M: MapAccess<'de>>(&mut self, key: &str, map: &mut M) -> Result<bool, M::Error>;
 }
 
+/// The visitor that overwrites an object's fields with those in the JSON.
 pub(crate) struct Fields<'a, T>(pub &'a mut T);
 
 impl<'de, T: Object> Visitor<'de> for Fields<'_, T> {
@@ -125,11 +126,14 @@ fn read_fields<'de, M: MapAccess<'de>>(
     missing.first().map_or(Ok(()), |name| Err(Error::missing_field(name)))
 }
 
+/// Reads the next value into `field`, unless it is `null`. Returns whether it has set the field.
 pub(crate) fn read_value<'de, M: MapAccess<'de>, T: Deserialize<'de>>(
     map: &mut M,
     field: &mut T,
 ) -> Result<bool, M::Error> {
-    Ok(map.next_value::<Option<T>>()?.map(|value| *field = value).is_some())
+    let Some(value) = map.next_value::<Option<T>>()? else { return Ok(false) };
+    *field = value;
+    Ok(true)
 }
 
 pub(crate) fn skip_value<'de, M: MapAccess<'de>>(map: &mut M) -> Result<bool, M::Error> {

@@ -1,15 +1,19 @@
-//! Says once what is the same for many apps, handlers or servers.
+//! Groups statements that are the same for many apps, handlers or servers, so that a message has them only once.
 
 /// Up to this many apps are listed one by one.
 pub const LISTED_MAX: usize = 6;
 
-/// The statements that have one key: the text of the first, and what each is about.
+/// Statements that say the same thing about different names.
 pub struct Group {
+    /// What the statements have in common, usually their [`pattern`].
     pub key: String,
+    /// The first statement.
     pub text: String,
+    /// The app, handler or server that each statement is about.
     pub names: Vec<String>,
 }
 
+/// Adds the statement `text` about `name` to the group with this key, or begins a new group.
 pub fn add(groups: &mut Vec<Group>, key: &str, name: &str, text: &str) {
     match groups.iter_mut().find(|group| group.key == key) {
         Some(group) => group.names.push(name.into()),
@@ -17,11 +21,12 @@ pub fn add(groups: &mut Vec<Group>, key: &str, name: &str, text: &str) {
     }
 }
 
-/// Such as `shop is down (likewise blog, wiki and 61 more)`.
+/// A group as one line, such as `shop is down (likewise blog, wiki and 61 more)`.
 pub fn line(Group { text, names, .. }: &Group) -> String {
     if names.len() == 1 { text.clone() } else { [text, " (likewise ", &few(&names[1..]), ")"].concat() }
 }
 
+/// Lists the names. Of more than [`LISTED_MAX`], it lists two and counts the others.
 pub fn few(names: &[String]) -> String {
     match names {
         [a, b, rest @ ..] if names.len() > LISTED_MAX => format!("{a}, {b} and {} more", rest.len()),
@@ -29,17 +34,22 @@ pub fn few(names: &[String]) -> String {
     }
 }
 
+/// The words of a text, without the punctuation around them.
 pub fn words(text: &str) -> Vec<&str> {
     text.split(' ').map(|word| word.trim_matches(['(', ')', ',', ':', ';', '.', '"'])).collect()
 }
 
-/// A key for `text`, without `names`, domains, times, IDs and its end, which may be cut. A status such as 502 counts.
+/// A key that is equal for statements that say the same. It has the first 20 words of `text`, because the end may be cut.
+/// It leaves out `names` and all words with a digit or a dot, such as domains, times and IDs, but keeps an HTTP status.
 pub fn pattern(text: &str, names: &[&str]) -> String {
     let (words, mut key) = (words(text), String::new());
     for (at, word) in words.iter().enumerate().take(20) {
         let is_status = matches!(word.as_bytes(), [b'1'..=b'5', _, b'0'..=b'9']);
         let varies = names.contains(word) || word.bytes().any(|b| b.is_ascii_digit() || b == b'.');
-        key += if !varies || (is_status && words.get(at + 1) != Some(&"ms")) { word } else { "" };
+        let is_time = words.get(at + 1) == Some(&"ms");
+        if !varies || (is_status && !is_time) {
+            key += word;
+        }
     }
     key
 }

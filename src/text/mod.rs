@@ -152,7 +152,8 @@ pub fn push_field(out: &mut String, key: &str, value: &str) {
     out.push('"');
 }
 
-/// Addresses with ports and lists of them are full of colons, and easier to read bare.
+/// Whether the value looks like addresses. Those with ports, and lists of them, are full of colons, and easier to read without
+/// quotes.
 fn is_address(value: &str) -> bool {
     !value.is_empty()
         && value.bytes().all(|b| b.is_ascii_hexdigit() || matches!(b, b'.' | b':' | b'[' | b']' | b','))

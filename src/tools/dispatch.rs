@@ -17,7 +17,7 @@ use crate::text::typed;
 #[derive(Debug, PartialEq)]
 pub struct CommonOptions {
     pub config: PathBuf,
-    /// The file was given with `--config`, so it must exist.
+    /// Whether the file was given with `--config`, so it must exist.
     pub is_named: bool,
     pub socket: Option<PathBuf>,
     pub json: bool,
@@ -52,7 +52,7 @@ pub enum Command {
     Holds {
         app: String,
     },
-    /// The same for being its primary.
+    /// Tells by its exit code whether this server is the app's primary.
     IsPrimary {
         app: String,
     },
@@ -86,7 +86,7 @@ pub enum Command {
     Ask(Request),
 }
 
-/// Returns the exit code.
+/// Runs the command, and returns the exit code.
 pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) -> u8 {
     let CommonOptions { ref config, is_named, json, .. } = *common;
 

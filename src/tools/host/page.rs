@@ -1,4 +1,4 @@
-//! One answer with its headers and its body. A check keeps neither.
+//! Fetches an HTTP response with its headers and its body. A health check, which uses the same code, keeps neither.
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
@@ -12,7 +12,7 @@ use crate::driver::net::advertise;
 use crate::driver::net::request::Connection;
 use crate::limits::HTTP_BODY_MAX;
 
-/// Put before a request to `picored-https`, this makes it append a NUL and the answer's bytes to its reply.
+/// A prefix for a request to `picored-https`. It makes that program append a NUL and the response's bytes to its reply.
 pub const WITH_ANSWER: &str = "answer=\0";
 /// The longest body, with room for its headers and framing.
 const RECORDED_MAX: usize = 2 * HTTP_BODY_MAX;
@@ -31,7 +31,7 @@ impl Page {
         Self::fetch_with(Body::Whole, request, timeout)
     }
 
-    /// The same, but it waits only a second for the body, and returns what has arrived of it.
+    /// Like [`Self::fetch_whole`], but it waits only a second for the body, and returns what has arrived of it.
     pub fn fetch(request: &HttpTarget, timeout: Duration) -> Result<Self, String> {
         Self::fetch_with(Body::Any, request, timeout)
     }
@@ -80,6 +80,7 @@ impl Page {
     }
 }
 
+/// Makes the request, through `picored-https` if it needs TLS. Returns the check's outcome and the raw response.
 fn ask(request: &HttpTarget, timeout: Duration) -> io::Result<(Outcome, Vec<u8>)> {
     let target = advertise::without_nat(Target::Http(request.clone().into()));
 

@@ -85,7 +85,8 @@ struct Account<'a> {
     home: &'a str,
 }
 
-/// Skips damaged lines. A static musl binary has no NSS, so this file is the only source of users.
+/// The accounts in `/etc/passwd`, without damaged lines. A static musl binary has no NSS, so this file is the only
+/// source of users.
 fn accounts(passwd: &str) -> impl Iterator<Item = Account<'_>> {
     passwd.lines().filter_map(|line| {
         let mut fields = line.split(':');
@@ -121,7 +122,7 @@ fn number(text: &str) -> Option<u32> {
     text.parse().ok().filter(|&n| n != u32::MAX)
 }
 
-/// Returns an empty string if the file is missing.
+/// Reads up to [`PASSWD_MAX`] bytes of a file. A missing file counts as empty.
 fn read_limited(path: &str) -> Result<String, Failure> {
     match files::head_of(Path::new(path), PASSWD_MAX) {
         Err(error) if is_temporary(&error) => {

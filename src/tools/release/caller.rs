@@ -1,4 +1,4 @@
-//! Tells the worker whether anybody still wants its command.
+//! The worker's caller: whether it is still there, and what it has asked for in environment variables.
 
 use core::time::Duration;
 use std::env;
@@ -9,21 +9,23 @@ use crate::driver::os::clock;
 use crate::time::Instant;
 use crate::tools::visit::release::Folder;
 
-/// Makes a process the worker. Its value is the viewer's process ID.
+/// The viewer's process ID. A process that has this variable is the worker.
 pub const VIEWER: &str = "PICORED_TURN_VIEWER";
-/// `scripts/deploy` sets this, and keeps writing to standard input. sshd may need hours to notice a cut connection.
+/// Set if the caller keeps writing to standard input, as `scripts/deploy` does. sshd may need hours to notice a cut connection.
 pub const HEARTBEAT: &str = "PICORED_TURN_HEARTBEAT";
-/// `scripts/deploy` sets this to the number of the release that the server has if the turn succeeds.
+/// The number of the release that the server has if the turn succeeds. `scripts/deploy` sets it.
 pub const RELEASE: &str = "PICORED_TURN_RELEASE";
-/// `deploy --publish` sets this to the folder in which the command switches to another release.
+/// The folder in which the command switches to another release. `deploy --publish` sets it.
 pub const FOLDER: &str = "PICORED_TURN_FOLDER";
-/// It also sets this to a shell command that goes back to the release before.
+/// A shell command that goes back to the previous release. `deploy --publish` sets it.
 pub const UNDO: &str = "PICORED_TURN_UNDO";
-/// And this, if a private file that visitors get is a failure.
+/// Set if the release must fail when visitors can download a private file.
 pub const PRIVATE: &str = "PICORED_TURN_PRIVATE";
+/// A caller whose heartbeat has stopped for this long counts as gone.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 pub struct CallerWatch {
+    /// The viewer's process ID. The viewer has ended once it is no longer this process's parent.
     viewer: u32,
     /// `None` if the caller sends no heartbeat.
     last_beat: Option<Instant>,
@@ -66,7 +68,7 @@ pub fn undo_command() -> Option<Vec<String>> {
     env::var(UNDO).ok().map(|line| vec!["sh".into(), "-c".into(), line])
 }
 
-/// Returns whether there was any. Standard input is shared with a shell, so it must remain blocking.
+/// Discards waiting input, and returns whether there was any. Standard input is shared with a shell, so it must remain blocking.
 fn discard_input() -> bool {
     let has_input = rustix::io::ioctl_fionread(io::stdin()).is_ok_and(|waiting| waiting > 0);
     has_input && rustix::io::read(io::stdin(), &mut [0; 4096]).is_ok()

@@ -1,4 +1,4 @@
-//! The operator's command.
+//! Runs the operator's command, and copies its output to the log.
 
 use core::time::Duration;
 use std::io::{self, PipeWriter};
@@ -14,16 +14,19 @@ use crate::driver::disk::files;
 use crate::driver::os::clock;
 use crate::text::typed;
 
-/// A server that the command has started may keep its output open for ever.
+/// How long to wait for the rest of the output after the command has ended. A daemon that the command has started may
+/// keep the pipe open for ever.
 const OUTPUT_WAIT: Duration = Duration::from_secs(1);
 
-pub struct Running {
+/// The operator's command, once it was started or has failed to start.
+pub struct RunningCommand {
     program: String,
     child: io::Result<Child>,
+    /// The `cat` processes that copy the command's output to the log.
     copiers: Vec<Child>,
 }
 
-impl Running {
+impl RunningCommand {
     pub fn start(command: &[String]) -> Self {
         let mut copiers = Vec::new();
         let child = spawn(command, &mut copiers);
@@ -35,13 +38,7 @@ impl Running {
     }
 
     pub fn progress(&mut self) -> Progress {
-        let exit = match self.child.as_mut().map(Child::try_wait) {
-            Ok(Ok(None)) => return Progress::Pending(String::new()),
-            Ok(Ok(Some(status))) => children::exit(status),
-            Ok(Err(ref error)) | Err(&mut ref error) => Exit::NotStarted(files::reason(error).into()),
-        };
-
-        let has_ended = |copier: &mut Child| !matches!(copier.try_wait(), Ok(None));
+        let Some(exit) = self.exit() else { return Progress::Pending(String::new()) };
         clock::wait_until(OUTPUT_WAIT, &mut || self.copiers.iter_mut().all(has_ended));
 
         match exit {
@@ -52,6 +49,22 @@ impl Running {
             exit => Progress::Failed(format!("the command {} failed ({exit})", typed(&self.program))),
         }
     }
+
+    /// How the command has ended, or `None` while it runs.
+    fn exit(&mut self) -> Option<Exit> {
+        let child = match &mut self.child {
+            Ok(child) => child,
+            Err(error) => return Some(Exit::NotStarted(files::reason(error).into())),
+        };
+        match child.try_wait() {
+            Ok(status) => status.map(children::exit),
+            Err(error) => Some(Exit::NotStarted(files::reason(&error).into())),
+        }
+    }
+}
+
+fn has_ended(child: &mut Child) -> bool {
+    !matches!(child.try_wait(), Ok(None))
 }
 
 fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
@@ -70,7 +83,8 @@ fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
     command.spawn()
 }
 
-/// The command does not get the log itself: `>/dev/stderr` would empty it, and a full disk would fail its writes.
+/// Starts a copier to the log, and returns the pipe to it. The command does not get the log itself: `>/dev/stderr` would
+/// empty the log, and a full disk would fail the command's writes. After a failed write, the second `cat` drains the pipe.
 fn pipe_to(log: Stdio, copiers: &mut Vec<Child>) -> io::Result<PipeWriter> {
     let (reader, writer) = io::pipe()?;
     let script = "command -p cat || command -p cat >/dev/null";

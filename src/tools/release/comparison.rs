@@ -16,26 +16,37 @@ pub struct Comparison<'a> {
     config: &'a Config,
     /// The apps that have no baseline yet.
     unvisited: Vec<&'a AppConfig>,
-    /// An earlier turn has failed here, and may have broken the page. So the other servers' pages count too.
+    /// Whether the other servers' pages count for the baseline too. They do if an earlier turn has failed here, because it
+    /// may have broken this server's page.
     asks_others: bool,
-    /// Those that are still to be asked for the last baseline.
+    /// The other servers that are still to be visited for the newest baseline.
     others: Vec<Site<'a>>,
     baselines: Vec<Baseline<'a>>,
-    /// What is left to prove, with positions in `baselines`.
-    open: VecDeque<(usize, Claim)>,
-    /// The last visit after the command has found one.
+    /// What is left to prove after the command.
+    unproved: VecDeque<OpenClaim>,
+    /// Whether the latest visit after the command has found a fault.
     pub has_fault: bool,
 }
 
+/// A site as it was before the command.
 struct Baseline<'a> {
     site: Site<'a>,
     page: HomePage,
-    /// Its health page has named a release.
+    /// Whether the site's health page has named a release.
     names_release: bool,
 }
 
+struct OpenClaim {
+    /// The site's position in `baselines`.
+    position: usize,
+    claim: Claim,
+}
+
+/// What must be true of a site after the command.
 enum Claim {
+    /// The home page is no worse than the baseline.
     NoWorse,
+    /// The application runs this folder's current release.
     RunsRelease(Folder),
 }
 
@@ -49,7 +60,7 @@ impl<'a> Comparison<'a> {
             asks_others,
             others: Vec::new(),
             baselines: Vec::new(),
-            open: VecDeque::new(),
+            unproved: VecDeque::new(),
             has_fault: false,
         }
     }
@@ -76,27 +87,28 @@ impl<'a> Comparison<'a> {
         true
     }
 
-    /// `switched` is the folder in which the command has switched to another release.
+    /// Lists what is to be proved. `switched` is the folder in which the command has switched to another release.
     pub fn handle_command_end(&mut self, switched: Option<&Folder>) {
-        self.open.clear();
+        self.unproved.clear();
         self.has_fault = false;
         for (position, baseline) in self.baselines.iter().enumerate() {
             if let Some(folder) = Folder::of(baseline.site.app).filter(|folder| Some(folder) == switched) {
-                self.open.push_back((position, Claim::RunsRelease(folder)));
+                self.unproved.push_back(OpenClaim { position, claim: Claim::RunsRelease(folder) });
             }
-            self.open.push_back((position, Claim::NoWorse));
+            self.unproved.push_back(OpenClaim { position, claim: Claim::NoWorse });
         }
     }
 
-    /// Makes the next visit after the command. Returns false if none was left. One that finds a fault is made again.
+    /// Makes the next visit after the command. Returns false if none was left. A visit that finds a fault returns it, and is
+    /// made again at the next call.
     pub fn visit_after(&mut self) -> Result<bool, String> {
-        let Some((position, claim)) = self.open.front() else { return Ok(false) };
+        let Some(OpenClaim { position, claim }) = self.unproved.front() else { return Ok(false) };
         let fault = self.baselines[*position].fault(claim);
         self.has_fault = fault.is_some();
 
         match fault {
             Some(why) => Err(why),
-            None => Ok(self.open.pop_front().is_some()),
+            None => Ok(self.unproved.pop_front().is_some()),
         }
     }
 }

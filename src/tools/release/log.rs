@@ -13,15 +13,15 @@ pub const LOG_PATH: &str = "PICORED_TURN_LOG";
 const PREFIX: &str = "maint-run-";
 const FILES_MAX: usize = 20;
 
-pub struct Log {
+pub struct TurnLog {
     pub path: PathBuf,
     pub writer: File,
-    /// It begins after the heading.
+    /// The viewer's handle on the same file. It starts after the heading with the command line.
     pub reader: File,
 }
 
-impl Log {
-    /// Takes the first folder that has room, because the command may be the one that clears a full disk.
+impl TurnLog {
+    /// Creates the log in the first folder that has room, because the command may be the one that clears a full disk.
     pub fn create(folders: &[&Path], extension: &str, command: &[String]) -> io::Result<Self> {
         let time = rfc3339(clock::unix_now()).replace(':', "");
         let name = format!("{PREFIX}{time}-{}.{extension}", std::process::id());
@@ -58,7 +58,8 @@ fn remove_oldest(folder: &Path) {
     }
 }
 
-/// Whether standard error goes elsewhere than standard output, as in a cron line. If not, one file keeps their order.
+/// Whether standard error goes elsewhere than standard output, as in a cron line. If not, both share one log, which keeps
+/// their order.
 pub fn has_separate_errors() -> bool {
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     rustix::fs::fstat(io::stdout()).map(identity) != rustix::fs::fstat(io::stderr()).map(identity)

@@ -1,6 +1,6 @@
 //! The states of a turn, without I/O. etc/docs/releases.md has the same rules as a table.
 //!
-//! Before the command, any doubt calls the turn off. Once the command has begun, only its result counts. A command that
+//! Before the command, any doubt cancels the turn. Once the command has begun, only its result counts. A command that
 //! can be undone is undone after a failure, which leads through `Running` and `Checking` once more.
 
 use core::time::Duration;
@@ -11,19 +11,22 @@ use crate::text::duration;
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
-    /// For the turn.
+pub enum TurnState {
+    /// The server waits for its turn.
     Waiting,
+    /// The server waits for its visitors to leave.
     Draining(Drain),
     /// A standby copies the primary's data.
     Copying,
+    /// The command runs.
     Running,
+    /// The checks and the home page must show that the sites work.
     Checking,
     /// The work is done, and the handlers publish the server again.
     Returning,
 }
 
-/// Who still has this server's addresses.
+/// The place that still has this server's addresses, and that the drain waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Drain {
     Provider,
@@ -32,7 +35,8 @@ pub enum Drain {
 }
 
 pub struct Machine {
-    state: State,
+    state: TurnState,
+    /// When the current state began.
     entered: Instant,
     started: Instant,
     /// Since when the server has been needed without a break.
@@ -45,22 +49,27 @@ pub struct Machine {
 /// How long each state may last.
 #[derive(Clone, Copy)]
 pub struct Times {
+    /// The longest wait for the turn.
     pub wait: Duration,
+    /// The longest wait for all name servers to have the change.
     pub spread: Duration,
+    /// The wait for the caches, and so for the last visitors.
     pub drain: Duration,
+    /// The longest wait for the checks to pass after the command.
     pub checks: Duration,
 }
 
+/// What the worker has found in one round.
 pub struct Observation {
     pub progress: Progress,
     pub hold: Hold,
     pub caller: Caller,
 }
 
-/// Of the current state's own work.
+/// How far the work of the current state has come.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Progress {
-    /// With what is in the way.
+    /// The work is not done yet, for this reason.
     Pending(String),
     Done,
     Failed(String),
@@ -70,35 +79,36 @@ pub enum Progress {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Hold {
     Held,
-    /// It is held, but a site cannot do without this server.
+    /// The server has the turn, but a site cannot do without this server.
     Needed(String),
     NotHeld,
 }
 
-/// Whoever has started `maint run`.
+/// The state of the operator or the script that has started `maint run`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Caller {
     Present,
-    /// Its connection may be cut.
+    /// The caller has sent no heartbeat since the last look, so its connection may be cut.
     Silent,
     Gone,
 }
 
+/// What the worker is to do next.
 #[derive(Debug, PartialEq)]
-pub enum Step {
+pub enum TurnStep {
     Stay,
-    Enter(State),
-    /// It stays, but the command has run for [`COMMAND_ALARM`].
+    Enter(TurnState),
+    /// The state stays, but the command has run for [`COMMAND_ALARM`].
     Alarm,
-    /// Enters `Running` again, because of this failure.
+    /// The state is `Running` again, for the command that undoes the release. The text is the failure.
     Undo(String),
-    End(Outcome),
+    End(TurnOutcome),
 }
 
 #[derive(Debug, PartialEq)]
-pub enum Outcome {
+pub enum TurnOutcome {
     /// The command has not begun, and the server returns.
-    CalledOff(String),
+    Cancelled(String),
     /// The server stays out.
     Failed(String),
     Rebooting,
@@ -110,7 +120,7 @@ pub enum Outcome {
 impl Machine {
     pub fn new(now: Instant, reboots: bool, can_undo: bool) -> Self {
         Self {
-            state: State::Waiting,
+            state: TurnState::Waiting,
             entered: now,
             started: now,
             needed_since: None,
@@ -120,7 +130,7 @@ impl Machine {
         }
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> TurnState {
         self.state
     }
 
@@ -131,47 +141,47 @@ impl Machine {
     /// Whether a primary may still take its standby's visitors. The end of the drain is for their running requests.
     pub fn may_serve(&self, now: Instant, times: Times) -> bool {
         match self.state {
-            State::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
-            state => state < State::Copying,
+            TurnState::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
+            state => state < TurnState::Copying,
         }
     }
 
     /// What the daemon is to do if this process dies now.
     pub fn lapse(&self) -> Lapse {
         match self.state {
-            State::Waiting | State::Draining(_) | State::Copying => Lapse::Cancel,
-            State::Running if self.reboots => Lapse::Return,
-            State::Running => Lapse::Fail,
-            State::Checking => Lapse::Return,
-            State::Returning => Lapse::Nothing,
+            TurnState::Waiting | TurnState::Draining(_) | TurnState::Copying => Lapse::Cancel,
+            TurnState::Running if self.reboots => Lapse::Return,
+            TurnState::Running => Lapse::Fail,
+            TurnState::Checking => Lapse::Return,
+            TurnState::Returning => Lapse::Nothing,
         }
     }
 
-    pub fn handle_observation(&mut self, now: Instant, times: Times, seen: Observation) -> Step {
-        if let Some(why) = self.why_call_off(now, &seen) {
-            return Step::End(Outcome::CalledOff(why));
+    pub fn handle_observation(&mut self, now: Instant, times: Times, seen: Observation) -> TurnStep {
+        if let Some(why) = self.why_cancel(now, &seen) {
+            return TurnStep::End(TurnOutcome::Cancelled(why));
         }
 
         let step = match &seen.progress {
             Progress::Done => self.advance(now, times, &seen),
             Progress::Failed(why) => self.fail(why.clone()),
-            Progress::Pending(_) if self.may_hang(now) => Step::Alarm,
-            Progress::Pending(_) if !self.is_overdue(now, times) => Step::Stay,
-            Progress::Pending(why) if self.state == State::Waiting => {
+            Progress::Pending(_) if self.may_hang(now) => TurnStep::Alarm,
+            Progress::Pending(_) if !self.is_overdue(now, times) => TurnStep::Stay,
+            Progress::Pending(why) if self.state == TurnState::Waiting => {
                 self.fail(format!("gave up after {}: {why}", duration(times.wait)))
             }
             Progress::Pending(why) => self.fail(why.clone()),
         };
 
         match step {
-            Step::Stay | Step::End(_) => return step,
-            Step::Alarm => {
+            TurnStep::Stay | TurnStep::End(_) => return step,
+            TurnStep::Alarm => {
                 self.has_alarmed = true;
                 return step;
             }
-            Step::Enter(state) => self.state = state,
-            Step::Undo(_) => {
-                self.state = State::Running;
+            TurnStep::Enter(state) => self.state = state,
+            TurnStep::Undo(_) => {
+                self.state = TurnState::Running;
                 self.reboots = false;
                 self.can_undo = false;
             }
@@ -180,21 +190,22 @@ impl Machine {
         step
     }
 
-    fn why_call_off(&mut self, now: Instant, seen: &Observation) -> Option<String> {
-        if self.state >= State::Running {
+    fn why_cancel(&mut self, now: Instant, seen: &Observation) -> Option<String> {
+        if self.state >= TurnState::Running {
             return None;
         }
         if seen.caller == Caller::Gone {
             return Some("it was interrupted, disconnected or taken over".into());
         }
-        if self.state == State::Waiting {
+        if self.state == TurnState::Waiting {
             return None;
         }
 
         match &seen.hold {
             Hold::Held => self.needed_since = None,
             Hold::Needed(why) => {
-                if now.since(*self.needed_since.get_or_insert(now)) >= NEEDED_MAX {
+                let needed_since = *self.needed_since.get_or_insert(now);
+                if now.since(needed_since) >= NEEDED_MAX {
                     return Some(format!("this server is needed: {why}"));
                 }
             }
@@ -203,60 +214,62 @@ impl Machine {
         None
     }
 
-    fn advance(&self, now: Instant, times: Times, seen: &Observation) -> Step {
+    fn advance(&self, now: Instant, times: Times, seen: &Observation) -> TurnStep {
         let is_sure = seen.hold == Hold::Held && seen.caller == Caller::Present;
         match self.state {
-            State::Waiting => Step::Enter(State::Draining(Drain::Provider)),
-            State::Draining(Drain::Provider) => Step::Enter(State::Draining(Drain::NameServers)),
-            State::Draining(Drain::NameServers) => Step::Enter(State::Draining(Drain::Caches)),
-            State::Draining(Drain::Caches) if is_sure && self.time_in_state(now) >= times.drain => {
-                Step::Enter(State::Copying)
+            TurnState::Waiting => TurnStep::Enter(TurnState::Draining(Drain::Provider)),
+            TurnState::Draining(Drain::Provider) => TurnStep::Enter(TurnState::Draining(Drain::NameServers)),
+            TurnState::Draining(Drain::NameServers) => TurnStep::Enter(TurnState::Draining(Drain::Caches)),
+            TurnState::Draining(Drain::Caches) if is_sure && self.time_in_state(now) >= times.drain => {
+                TurnStep::Enter(TurnState::Copying)
             }
-            State::Copying if is_sure => Step::Enter(State::Running),
-            State::Draining(Drain::Caches) | State::Copying => Step::Stay,
-            State::Running if self.reboots => Step::End(Outcome::Rebooting),
-            State::Running => Step::Enter(State::Checking),
-            State::Checking => Step::Enter(State::Returning),
-            State::Returning => Step::End(Outcome::Back),
+            TurnState::Copying if is_sure => TurnStep::Enter(TurnState::Running),
+            TurnState::Draining(Drain::Caches) | TurnState::Copying => TurnStep::Stay,
+            TurnState::Running if self.reboots => TurnStep::End(TurnOutcome::Rebooting),
+            TurnState::Running => TurnStep::Enter(TurnState::Checking),
+            TurnState::Checking => TurnStep::Enter(TurnState::Returning),
+            TurnState::Returning => TurnStep::End(TurnOutcome::Back),
         }
     }
 
-    fn fail(&self, why: String) -> Step {
-        Step::End(match self.state {
-            State::Waiting | State::Draining(_) | State::Copying => Outcome::CalledOff(why),
-            State::Running | State::Checking if self.can_undo => return Step::Undo(why),
-            State::Running | State::Checking => Outcome::Failed(why),
-            State::Returning => Outcome::NotBack(why),
+    fn fail(&self, why: String) -> TurnStep {
+        TurnStep::End(match self.state {
+            TurnState::Waiting | TurnState::Draining(_) | TurnState::Copying => TurnOutcome::Cancelled(why),
+            TurnState::Running | TurnState::Checking if self.can_undo => return TurnStep::Undo(why),
+            TurnState::Running | TurnState::Checking => TurnOutcome::Failed(why),
+            TurnState::Returning => TurnOutcome::NotBack(why),
         })
     }
 
     fn may_hang(&self, now: Instant) -> bool {
-        self.state == State::Running && !self.has_alarmed && self.time_in_state(now) >= COMMAND_ALARM
+        self.state == TurnState::Running && !self.has_alarmed && self.time_in_state(now) >= COMMAND_ALARM
     }
 
     fn is_overdue(&self, now: Instant, times: Times) -> bool {
         let spent = self.time_in_state(now);
         match self.state {
-            State::Waiting => spent >= times.wait,
-            State::Draining(Drain::Provider) => spent >= REMOVAL_MIN && now.since(self.started) >= times.wait,
-            State::Draining(Drain::NameServers) => spent >= times.spread,
-            State::Draining(Drain::Caches) | State::Running => false,
-            State::Copying => spent >= times.wait.max(COPY_MIN),
-            State::Checking => spent >= times.checks,
-            State::Returning => spent >= RETURN_MAX,
+            TurnState::Waiting => spent >= times.wait,
+            TurnState::Draining(Drain::Provider) => {
+                spent >= REMOVAL_MIN && now.since(self.started) >= times.wait
+            }
+            TurnState::Draining(Drain::NameServers) => spent >= times.spread,
+            TurnState::Draining(Drain::Caches) | TurnState::Running => false,
+            TurnState::Copying => spent >= times.wait.max(COPY_MIN),
+            TurnState::Checking => spent >= times.checks,
+            TurnState::Returning => spent >= RETURN_MAX,
         }
     }
 }
 
-/// The command is not stopped, because it may be a long migration.
+/// After this time, a command that still runs raises an alarm. It is not stopped, because it may be a long migration.
 pub const COMMAND_ALARM: Duration = Duration::from_secs(600);
-/// A peer refutes a false suspicion within this time.
+/// How long the server may be needed before the turn is cancelled. A peer refutes a false suspicion within this time.
 const NEEDED_MAX: Duration = Duration::from_secs(3);
-/// The handlers get this long even if `--wait` is used up.
+/// The least time that the handlers get to remove the addresses, even if `--wait` is used up.
 const REMOVAL_MIN: Duration = Duration::from_secs(30);
-/// A standby's copy gets this long even if `--wait` is shorter.
+/// The least time that a standby's copy gets, even if `--wait` is shorter.
 const COPY_MIN: Duration = Duration::from_secs(600);
-/// The longest `hold_up` of a flapping app, and then a handler's run.
+/// The longest wait for being published again: the longest `hold_up` of a flapping app, and then a handler's run.
 const RETURN_MAX: Duration = Duration::from_secs(720);
 
 #[cfg(test)]
@@ -265,15 +278,15 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
     const TIMES: Times = Times { wait: MINUTE, spread: MINUTE, drain: MINUTE, checks: MINUTE };
-    const STATES: [State; 8] = [
-        State::Waiting,
-        State::Draining(Drain::Provider),
-        State::Draining(Drain::NameServers),
-        State::Draining(Drain::Caches),
-        State::Copying,
-        State::Running,
-        State::Checking,
-        State::Returning,
+    const STATES: [TurnState; 8] = [
+        TurnState::Waiting,
+        TurnState::Draining(Drain::Provider),
+        TurnState::Draining(Drain::NameServers),
+        TurnState::Draining(Drain::Caches),
+        TurnState::Copying,
+        TurnState::Running,
+        TurnState::Checking,
+        TurnState::Returning,
     ];
 
     fn well() -> Observation {
@@ -281,7 +294,7 @@ mod tests {
     }
 
     /// Plays a turn in which `spoil` applies from the state `from` on. It gets the seconds since the start.
-    fn play(from: State, spoil: &dyn Fn(u64, &mut Observation)) -> &'static str {
+    fn play(from: TurnState, spoil: &dyn Fn(u64, &mut Observation)) -> &'static str {
         let mut machine = Machine::new(Instant::ZERO, false, false);
         for second in 0..3_600 {
             let mut seen = well();
@@ -290,17 +303,17 @@ mod tests {
             }
 
             let now = Instant::ZERO + Duration::from_secs(second);
-            let Step::End(outcome) = machine.handle_observation(now, TIMES, seen) else { continue };
-            assert_eq!(machine.state() < State::Running, matches!(outcome, Outcome::CalledOff(_)));
+            let TurnStep::End(outcome) = machine.handle_observation(now, TIMES, seen) else { continue };
+            assert_eq!(machine.state() < TurnState::Running, matches!(outcome, TurnOutcome::Cancelled(_)));
             return match outcome {
-                Outcome::CalledOff(_) => "off",
-                Outcome::Failed(_) => "failed",
-                Outcome::Rebooting => "rebooting",
-                Outcome::Back => "back",
-                Outcome::NotBack(_) => "not-back",
+                TurnOutcome::Cancelled(_) => "off",
+                TurnOutcome::Failed(_) => "failed",
+                TurnOutcome::Rebooting => "rebooting",
+                TurnOutcome::Back => "back",
+                TurnOutcome::NotBack(_) => "not-back",
             };
         }
-        if machine.state() < State::Running { "waits" } else { "runs" }
+        if machine.state() < TurnState::Running { "waits" } else { "runs" }
     }
 
     fn in_each_state(spoil: fn(&mut Observation)) -> String {
@@ -335,19 +348,19 @@ mod tests {
     #[test]
     fn a_failure_is_undone_once_and_the_result_is_checked_again() {
         let failure = || Observation { progress: Progress::Failed("why".into()), ..well() };
-        for state in [State::Running, State::Checking] {
+        for state in [TurnState::Running, TurnState::Checking] {
             let mut machine = Machine { state, ..Machine::new(Instant::ZERO, true, true) };
             let steps = [failure(), well(), failure()]
                 .map(|seen| machine.handle_observation(Instant::ZERO, TIMES, seen));
-            let end = Step::End(Outcome::Failed("why".into()));
-            assert_eq!(steps, [Step::Undo("why".into()), Step::Enter(State::Checking), end]);
+            let end = TurnStep::End(TurnOutcome::Failed("why".into()));
+            assert_eq!(steps, [TurnStep::Undo("why".into()), TurnStep::Enter(TurnState::Checking), end]);
         }
     }
 
     #[test]
     fn a_short_suspicion_only_delays_the_command_and_a_failure_at_the_last_moment_prevents_it() {
         let needed_during = |seconds: core::ops::Range<u64>| {
-            play(State::Waiting, &|second, seen| {
+            play(TurnState::Waiting, &|second, seen| {
                 if seconds.contains(&second) {
                     seen.hold = Hold::Needed("".into());
                 }
@@ -375,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_command_that_hangs_is_one_alarm_and_may_still_succeed() {
-        let mut machine = Machine { state: State::Running, ..Machine::new(Instant::ZERO, false, true) };
+        let mut machine = Machine { state: TurnState::Running, ..Machine::new(Instant::ZERO, false, true) };
         let steps = [9, 10, 11, 60].map(|minute| {
             let progress = if minute < 60 { Progress::Pending("".into()) } else { Progress::Done };
             machine.handle_observation(
@@ -384,7 +397,10 @@ mod tests {
                 Observation { progress, ..well() },
             )
         });
-        assert_eq!(steps, [Step::Stay, Step::Alarm, Step::Stay, Step::Enter(State::Checking)]);
+        assert_eq!(
+            steps,
+            [TurnStep::Stay, TurnStep::Alarm, TurnStep::Stay, TurnStep::Enter(TurnState::Checking)]
+        );
     }
 
     #[test]

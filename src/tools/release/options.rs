@@ -4,7 +4,7 @@ use core::time::Duration;
 
 /// The default of `--wait`.
 pub const WAIT_DEFAULT: Duration = Duration::from_secs(3_600);
-/// How long `--quick` waits for the requests that are running, unless `--drain` says.
+/// How long `--quick` waits for the requests that are running, unless `--drain` gives another time.
 pub const QUICK_DRAIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq)]
@@ -13,15 +13,15 @@ pub struct Options {
     pub app: Option<String>,
     /// How long to wait for the turn.
     pub wait: Duration,
-    /// Replaces the wait for the name servers and for the TTL.
+    /// `--drain`: a fixed time that replaces the wait for the name servers and for the TTL.
     pub drain: Option<Duration>,
-    /// The web server hands the visitors over, so DNS is not waited for. `drain` is then set.
+    /// `--quick`: the web server hands the visitors over, so the turn does not wait for DNS. `drain` is then set.
     pub is_quick: bool,
-    /// The reboot ends the turn, not this process.
+    /// Whether the command reboots the server. The daemon then ends the turn after the boot.
     pub reboots: bool,
-    /// The command runs even if this server has to stay published.
+    /// `--force`: the command runs even if this server has to stay published.
     pub force: bool,
-    /// The home page may be worse after the command.
+    /// `--any-page`: the home page may be worse after the command.
     pub any_page: bool,
 }
 

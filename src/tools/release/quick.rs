@@ -9,16 +9,18 @@ use crate::text::duration;
 use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::hand_over::proof::Tester;
 
-/// From the beginning of a turn until its mark is written.
+/// The time from the beginning of a turn until the daemon has set the mark.
 const MARKING_TIME: Duration = Duration::from_secs(2);
 
+/// The wait until the web server hands each app's visitors over.
 #[derive(Default)]
 pub struct Quick {
-    /// The apps whose hand-over works, and has yet to begin.
+    /// The apps whose visitors can be handed over, but are not yet.
     awaited: Vec<String>,
-    /// The published apps whose visitors stay here.
+    /// The published apps whose visitors no other server can take.
     pub unprotected: Vec<String>,
-    /// For how long some of nginx's workers may miss the mark, which no request can rule out.
+    /// How long nginx's file cache may hide the mark from some workers. A test request reaches only one worker, so this time
+    /// has to be waited out.
     pub delay: Duration,
 }
 
@@ -29,7 +31,7 @@ impl Quick {
         let mut quick = Self::default();
 
         for app in status.apps.iter().filter(|app| apps.contains(&app.name)) {
-            // With `--force`, or if all servers fail some requests, there may be none.
+            // With `--force`, or if all servers fail some requests, there may be no server that takes over.
             let has_taker = app.instances.iter().any(|other| other.takes_over);
             if app.hand_over.known().is_some_and(Protection::works) && has_taker {
                 quick.awaited.push(app.name.clone());
@@ -40,7 +42,7 @@ impl Quick {
         quick
     }
 
-    /// `spent` is the time since the turn began.
+    /// Says why the command must still wait, if it must. `spent` is the time since the turn began.
     pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
         if let Ok(Some(plan)) = Plan::read(config) {
             let mut tester = Tester::new(&plan);

@@ -1,6 +1,6 @@
 //! A standby's copy just before the command, which brings it the migrations that the primary has run.
 //!
-//! The turn goes on without a copy. The command then migrates this server's own data, and the next copy replaces that.
+//! If the copy fails, the turn goes on without it. The command then migrates this server's own data, and the next copy replaces that.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -12,10 +12,10 @@ use crate::driver::children::trampoline;
 use crate::driver::os::console::print;
 use crate::tools::standby::turns::{self, BeforeCommand};
 
-/// Runs `picored copy` for one app after the other. That is a child, because the worker has to renew its lease.
+/// Runs `picored copy` for one app after the other. It runs as a child process, because the worker has to renew its lease.
 pub struct StandbyCopies<'a> {
     file: &'a Path,
-    /// The next one is the last.
+    /// The apps that are still to be copied, in reverse order.
     waiting: Vec<BeforeCommand>,
     /// The app that is being copied.
     running: Option<(String, Child)>,

@@ -8,7 +8,7 @@ use std::process::Command;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::caller::VIEWER;
-use super::log::{self, LOG_PATH, Log};
+use super::log::{self, LOG_PATH, TurnLog};
 use super::options::Options;
 use crate::driver::children::trampoline;
 use crate::driver::os::console::{complain, without_number};
@@ -29,9 +29,9 @@ pub fn run(socket: &Path, file: &Path, options: &Options) -> Result<u8, Failure>
 }
 
 fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
-    let mut output = Log::create(folders, "log", command)?;
+    let mut output = TurnLog::create(folders, "log", command)?;
     let mut errors =
-        if log::has_separate_errors() { Some(Log::create(folders, "err", command)?) } else { None };
+        if log::has_separate_errors() { Some(TurnLog::create(folders, "err", command)?) } else { None };
 
     let mut worker = Command::new(trampoline())
         .arg0("picored")
@@ -62,14 +62,15 @@ fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
     }
 }
 
-fn show_news(log: &mut Log, to: &mut dyn Write) {
+fn show_news(log: &mut TurnLog, to: &mut dyn Write) {
     let mut buffer = [0; 8192];
     while let Ok(length @ 1..) = log.reader.read(&mut buffer) {
         let _ = to.write_all(&buffer[..length]).and_then(|()| to.flush());
     }
 }
 
-/// Without a terminal, sshd sends no signal when its connection ends. It only closes the pipes.
+/// Waits up to `time`, and returns whether standard output was closed. Without a terminal, sshd sends no signal when
+/// its connection ends. It only closes the pipes.
 fn output_closes_within(time: &Timespec) -> bool {
     let output = io::stdout();
     let mut watched = [PollFd::new(&output, PollFlags::empty())];

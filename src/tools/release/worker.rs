@@ -4,15 +4,15 @@ use core::time::Duration;
 use std::path::Path;
 
 use super::caller::{CallerWatch, release_number, switched_folder, tests_private_files, undo_command};
-use super::command::Running;
+use super::client::{Obstacle, TurnClient};
+use super::command::RunningCommand;
 use super::comparison::Comparison;
 use super::log::LOG_PATH;
 use super::machine::{
-    COMMAND_ALARM, Drain, Hold, Machine, Observation, Outcome, Progress, State, Step, Times,
+    COMMAND_ALARM, Drain, Hold, Machine, Observation, Progress, Times, TurnOutcome, TurnState, TurnStep,
 };
 use super::options::Options;
 use super::quick::Quick;
-use super::server::{Obstacle, Server};
 use super::standby::StandbyCopies;
 use crate::config::Config;
 use crate::control::{LEASE_SECS, Lapse, Request, WhyApp};
@@ -36,15 +36,15 @@ pub fn run(
     // `load` drops these to save the daemon's memory.
     config.servers = files::load_parts(file).map(|(whole, _)| whole.servers).unwrap_or_default();
 
-    let server = Server { socket, app: options.app.clone(), run: std::process::id().into() };
+    let daemon = TurnClient { socket, app: options.app.clone(), run: std::process::id().into() };
     if let Request::TakeTurn { run, release, .. } = &mut request {
-        *run = Some(server.run);
+        *run = Some(daemon.run);
         *release = release_number().is_some() || switched_folder().is_some();
     }
 
     let mut worker = Worker {
         machine: Machine::new(clock::now(), options.reboots, undo_command().is_some()),
-        server,
+        daemon,
         config: &config,
         file,
         quick: Quick::default(),
@@ -71,59 +71,59 @@ pub fn run(
 
 struct Worker<'a> {
     machine: Machine,
-    server: Server<'a>,
+    daemon: TurnClient<'a>,
     config: &'a Config,
     file: &'a Path,
     quick: Quick,
     options: &'a Options,
     request: Request,
     caller: CallerWatch,
-    /// The apps that the turn answers for.
+    /// The apps that must work after the command.
     apps: Vec<String>,
-    /// `None` with `--drain`, or if no visitor leaves.
+    /// The DNS zones that the drain watches. `None` with `--drain`, or if the server stays published.
     zones: Option<lookup::drain::Drain<'a>>,
     /// For how long visitors may still come to the apps that were out before the turn.
     last_visitors: Duration,
     copies: Option<StandbyCopies<'a>>,
-    command: Option<Running>,
+    command: Option<RunningCommand>,
     comparison: Comparison<'a>,
-    /// An earlier turn has left this server out.
+    /// Whether an earlier turn has failed, and left this server out.
     has_failed_before: bool,
     is_undoing: bool,
     has_lease: bool,
-    /// The last one that was printed in this state.
+    /// The reason for waiting that was last printed in this state. It is empty if none was.
     last_obstacle: String,
-    /// For a turn that is called off.
+    /// The exit code in case the turn is cancelled.
     exit_code: u8,
 }
 
 impl Worker<'_> {
-    fn take_turn(&mut self) -> Outcome {
+    fn take_turn(&mut self) -> TurnOutcome {
         loop {
             let seen = self.observe();
             self.break_silence(&seen.progress);
             match self.machine.handle_observation(clock::now(), self.times(), seen) {
-                Step::Stay => std::thread::sleep(self.pause()),
-                Step::Enter(state) => {
+                TurnStep::Stay => std::thread::sleep(self.pause()),
+                TurnStep::Enter(state) => {
                     self.last_obstacle.clear();
                     self.announce(state);
                 }
-                Step::Alarm => {
+                TurnStep::Alarm => {
                     let _ = self
-                        .server
+                        .daemon
                         .end_turn(Some(format!("its command still runs after {}", duration(COMMAND_ALARM))));
                 }
-                Step::Undo(why) => self.undo(why),
-                Step::End(outcome) => return outcome,
+                TurnStep::Undo(why) => self.undo(why),
+                TurnStep::End(outcome) => return outcome,
             }
         }
     }
 
-    /// The caller comes last, because the rest may take seconds.
+    /// Does one round of the current state's work. It looks at the caller last, because the work may take seconds.
     fn observe(&mut self) -> Observation {
         let (progress, hold) = match self.work() {
             Ok(seen) => seen,
-            Err(failure) if self.machine.state() < State::Running => {
+            Err(failure) if self.machine.state() < TurnState::Running => {
                 self.exit_code = failure.code;
                 (Progress::Failed(failure.text), Hold::Held)
             }
@@ -138,20 +138,20 @@ impl Worker<'_> {
         let spent = self.machine.time_in_state(clock::now());
 
         let obstacle = match self.machine.state() {
-            State::Waiting => self.ask_for_turn()?,
-            State::Draining(Drain::Provider) if self.options.is_quick => self.not_handed_over(spent)?,
-            State::Draining(Drain::Provider) => self.still_published(spent, &mut hold)?,
-            State::Draining(Drain::NameServers) => self.still_answered(spent)?,
-            State::Draining(Drain::Caches) => {
+            TurnState::Waiting => self.ask_for_turn()?,
+            TurnState::Draining(Drain::Provider) if self.options.is_quick => self.not_handed_over(spent)?,
+            TurnState::Draining(Drain::Provider) => self.still_published(spent, &mut hold)?,
+            TurnState::Draining(Drain::NameServers) => self.still_answered(spent)?,
+            TurnState::Draining(Drain::Caches) => {
                 while self.comparison.visit_before() {
                     hold = self.renew_lease();
                 }
                 None
             }
-            State::Copying => return Ok((self.copy_data(), hold?)),
-            State::Running => return Ok((self.run_command(), Hold::Held)),
-            State::Checking => return Ok((self.check(spent)?, hold?)),
-            State::Returning => self.server.not_back(&self.apps)?,
+            TurnState::Copying => return Ok((self.copy_data(), hold?)),
+            TurnState::Running => return Ok((self.run_command(), Hold::Held)),
+            TurnState::Checking => return Ok((self.check(spent)?, hold?)),
+            TurnState::Returning => self.daemon.not_back(&self.apps)?,
         };
         Ok((obstacle.map_or(Progress::Done, Progress::Pending), hold?))
     }
@@ -161,35 +161,35 @@ impl Worker<'_> {
             return Ok(Hold::NotHeld);
         }
 
-        let may_reboot = self.options.reboots && self.machine.state() == State::Running;
+        let may_reboot = self.options.reboots && self.machine.state() == TurnState::Running;
         let time = if may_reboot {
             REBOOT_WAIT + time_to_scheduled_reboot()
         } else {
             Duration::from_secs(LEASE_SECS)
         };
-        // The daemon knows only the checks.
+        // The daemon knows only the checks, so it must be told to fail the turn if the home page has a fault.
         let lapse = if self.comparison.has_fault { Lapse::Fail } else { self.machine.lapse() };
-        Ok(match self.server.keep_turn(time, lapse, self.machine.may_serve(clock::now(), self.times()))? {
+        Ok(match self.daemon.keep_turn(time, lapse, self.machine.may_serve(clock::now(), self.times()))? {
             Hold::Needed(_) if self.options.force => Hold::Held,
             hold => hold,
         })
     }
 
     fn ask_for_turn(&mut self) -> Obstacle {
-        // The turn starts a new test. If that fails, the turn is called off.
+        // The beginning of the turn starts a new test of the hand-over. If that fails, the turn is cancelled.
         if self.options.is_quick {
-            self.quick = Quick::new(&self.server.status()?, &self.server.working_apps()?);
+            self.quick = Quick::new(&self.daemon.status()?, &self.daemon.working_apps()?);
         }
-        let obstacle = self.server.take_turn(&self.request)?;
+        let obstacle = self.daemon.take_turn(&self.request)?;
         self.show(&obstacle);
         if obstacle.is_none() {
             self.has_lease = true;
             self.choose_apps()?;
-            self.has_failed_before = self.server.turns()?.iter().any(|turn| turn.failed);
+            self.has_failed_before = self.daemon.turns()?.iter().any(|turn| turn.failed);
             if !self.options.any_page {
                 self.comparison = Comparison::new(self.config, &self.apps, self.has_failed_before);
             }
-            if !self.server.is_out(&self.apps)? {
+            if !self.daemon.is_out(&self.apps)? {
                 self.zones = None;
             }
             if self.options.drain.is_none() {
@@ -199,16 +199,17 @@ impl Worker<'_> {
         Ok(obstacle)
     }
 
-    /// An unknown TTL must not hold up a repair.
+    /// How long visitors may still come to the apps that were out before the turn. An unknown TTL counts as zero, so that
+    /// it does not hold up a repair.
     fn time_for_last_visitors(&self) -> Result<Duration, Failure> {
-        let (apps, ages): (Vec<_>, Vec<_>) = self.server.apps_that_left(&self.apps)?.into_iter().unzip();
+        let (apps, ages): (Vec<_>, Vec<_>) = self.daemon.apps_that_left(&self.apps)?.into_iter().unzip();
         let Some(age) = ages.into_iter().min() else { return Ok(Duration::ZERO) };
         let ttl = lookup::drain::Drain::new(self.config, &apps).map(|zones| zones.ttl() + MARGIN);
         Ok(ttl.unwrap_or_default().saturating_sub(age))
     }
 
     fn choose_apps(&mut self) -> Result<(), Failure> {
-        let apps = self.server.working_apps()?;
+        let apps = self.daemon.working_apps()?;
         if self.options.drain.is_none() && apps != self.apps {
             let zones = lookup::drain::Drain::new(self.config, &apps);
             self.zones = Some(zones.map_err(|why| refused(&format!("{why}; give the time with --drain")))?);
@@ -217,9 +218,9 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// The server is needed if a safety rule keeps one of its addresses.
+    /// Names an address that the provider still has. If a safety rule keeps it there, `hold` becomes [`Hold::Needed`].
     fn still_published(&mut self, spent: Duration, hold: &mut Result<Hold, Failure>) -> Obstacle {
-        let mut why = self.server.why(&self.apps)?;
+        let mut why = self.daemon.why(&self.apps)?;
         let is_decided = spent >= DECISION_TIME;
         if is_decided && self.options.force {
             let is_kept = |app: &WhyApp| {
@@ -228,7 +229,7 @@ impl Worker<'_> {
             why.apps.retain(|app| !is_kept(app));
         }
 
-        let Some((_, address)) = withdraw::still_published(self.server.socket, &why, None, &why.node)? else {
+        let Some((_, address)) = withdraw::still_published(self.daemon.socket, &why, None, &why.node)? else {
             return Ok(None);
         };
         let text = withdraw::still_published_text(&why, address);
@@ -254,7 +255,7 @@ impl Worker<'_> {
 
     fn still_answered(&mut self, spent: Duration) -> Obstacle {
         let Some(zones) = &mut self.zones else { return Ok(None) };
-        let obstacle = zones.still_answered(&self.server.why(&self.apps)?);
+        let obstacle = zones.still_answered(&self.daemon.why(&self.apps)?);
         if spent >= MARGIN {
             self.show(&obstacle);
         }
@@ -266,11 +267,11 @@ impl Worker<'_> {
         self.copies.get_or_insert_with(start).progress()
     }
 
-    /// Reports the failure at once, so that it is mailed even if the server returns.
+    /// Starts the undo. It reports the failure at once, so that it is mailed even if the server returns.
     fn undo(&mut self, why: String) {
         say(&format!("going back to the release before: {why}"));
-        let _ = self.server.end_turn(Some(why));
-        self.command = undo_command().map(|words| Running::start(&words));
+        let _ = self.daemon.end_turn(Some(why));
+        self.command = undo_command().map(|words| RunningCommand::start(&words));
         self.is_undoing = true;
     }
 
@@ -278,7 +279,7 @@ impl Worker<'_> {
         let start = || {
             let log = std::env::var(LOG_PATH).unwrap_or_default();
             say(&format!("running the command. It goes on after Control-C, and writes to {log}"));
-            Running::start(&self.options.command)
+            RunningCommand::start(&self.options.command)
         };
         let command = self.command.get_or_insert_with(start);
         let progress = command.progress();
@@ -299,7 +300,7 @@ impl Worker<'_> {
         if self.is_undoing && self.has_failed_before {
             return Ok(Progress::Failed("the release has failed, and so had the turn before it".into()));
         }
-        if let Some(why) = self.server.failing_check(&self.apps, spent)? {
+        if let Some(why) = self.daemon.failing_check(&self.apps, spent)? {
             return Ok(Progress::Pending(why));
         }
 
@@ -322,23 +323,23 @@ impl Worker<'_> {
             };
         }
 
-        self.server.note_release();
-        self.server.end_turn(None)?;
+        self.daemon.note_release();
+        self.daemon.end_turn(None)?;
         Ok(Progress::Done)
     }
 
-    fn announce(&self, state: State) {
+    fn announce(&self, state: TurnState) {
         match state {
-            State::Draining(Drain::Provider) => {
+            TurnState::Draining(Drain::Provider) => {
                 say("it is this server's turn");
-                let turns = self.server.turns().unwrap_or_default();
+                let turns = self.daemon.turns().unwrap_or_default();
                 let down: Vec<String> =
                     turns.into_iter().filter(|turn| turn.was_down).filter_map(|turn| turn.app).collect();
                 if !down.is_empty() {
                     say(&format!("already down, and so not waited for: {}", down.join(", ")));
                 }
             }
-            State::Draining(Drain::Caches) if self.options.is_quick => {
+            TurnState::Draining(Drain::Caches) if self.options.is_quick => {
                 if !self.quick.unprotected.is_empty() {
                     let apps = self.quick.unprotected.join(", ");
                     say(&format!(
@@ -347,26 +348,29 @@ impl Worker<'_> {
                 }
                 say(&format!("waiting {} for running requests", duration(self.times().drain)))
             }
-            State::Draining(Drain::Caches) => {
+            TurnState::Draining(Drain::Caches) => {
                 if let Some(warning) = self.zones.as_ref().and_then(|zones| zones.warning()) {
                     say(&warning);
                 }
                 say(&format!("waiting {} for the last visitors", duration(self.times().drain)))
             }
-            State::Checking if self.is_undoing => say("waiting for the checks"),
-            State::Checking => say("the command has succeeded; waiting for the checks"),
-            State::Returning => say("ending the maintenance"),
-            State::Waiting | State::Draining(Drain::NameServers) | State::Copying | State::Running => {}
+            TurnState::Checking if self.is_undoing => say("waiting for the checks"),
+            TurnState::Checking => say("the command has succeeded; waiting for the checks"),
+            TurnState::Returning => say("ending the maintenance"),
+            TurnState::Waiting
+            | TurnState::Draining(Drain::NameServers)
+            | TurnState::Copying
+            | TurnState::Running => {}
         }
     }
 
-    /// A wait that has said nothing yet names its cause once.
+    /// Prints the reason for a wait that has been silent for [`SILENCE_MAX`].
     fn break_silence(&mut self, progress: &Progress) {
         let is_silent =
             self.last_obstacle.is_empty() && self.machine.time_in_state(clock::now()) >= SILENCE_MAX;
         if let Progress::Pending(why) = progress
             && is_silent
-            && self.machine.state() != State::Running
+            && self.machine.state() != TurnState::Running
         {
             self.show(&Some(why.clone()));
         }
@@ -379,43 +383,43 @@ impl Worker<'_> {
         }
     }
 
-    fn finish(&self, outcome: Outcome) -> Result<u8, Failure> {
+    fn finish(&self, outcome: TurnOutcome) -> Result<u8, Failure> {
         let is_held = self.renew_lease().is_ok_and(|hold| hold != Hold::NotHeld);
         let result = match outcome {
-            Outcome::Rebooting => {
-                self.server.note_release();
+            TurnOutcome::Rebooting => {
+                self.daemon.note_release();
                 let wait = duration(REBOOT_WAIT + time_to_scheduled_reboot());
                 say(&format!("this server returns by itself after the reboot, or in {wait} if none comes"));
                 return Ok(exit::DONE);
             }
-            Outcome::Back if self.is_undoing => Err(refused(
+            TurnOutcome::Back if self.is_undoing => Err(refused(
                 "the release has failed. This server has gone back to the one before, and its turn is over",
             )),
-            Outcome::Back => {
+            TurnOutcome::Back => {
                 say("the turn is over");
                 Ok(exit::DONE)
             }
-            Outcome::CalledOff(why) => Err(self.call_off(&why, is_held)?),
-            Outcome::Failed(why) if is_held => {
-                self.server.end_turn(Some(why.clone()))?;
-                let stays = if self.server.is_out(&self.apps)? { "stays out" } else { "keeps the turn" };
+            TurnOutcome::Cancelled(why) => Err(self.cancel(&why, is_held)?),
+            TurnOutcome::Failed(why) if is_held => {
+                self.daemon.end_turn(Some(why.clone()))?;
+                let stays = if self.daemon.is_out(&self.apps)? { "stays out" } else { "keeps the turn" };
                 Err(refused(&format!("{why}. This server {stays}, and no other gets a turn. {REPAIR}")))
             }
-            Outcome::Failed(why) | Outcome::NotBack(why) => Err(refused(&why)),
+            TurnOutcome::Failed(why) | TurnOutcome::NotBack(why) => Err(refused(&why)),
         };
 
         if self.has_lease {
-            let _ = self.server.keep_turn(Duration::ZERO, Lapse::Nothing, false);
+            let _ = self.daemon.keep_turn(Duration::ZERO, Lapse::Nothing, false);
         }
         result
     }
 
-    /// Returns the message for the operator.
-    fn call_off(&self, why: &str, is_held: bool) -> Result<Failure, Failure> {
+    /// Gives the turn back, and returns the message for the operator.
+    fn cancel(&self, why: &str, is_held: bool) -> Result<Failure, Failure> {
         let mut text = format!("{why}. The command was not run");
         if is_held {
-            self.server.cancel_turn()?;
-            text += if self.server.turns()?.is_empty() {
+            self.daemon.cancel_turn()?;
+            text += if self.daemon.turns()?.is_empty() {
                 ", and this server returns"
             } else {
                 ", and this server stays out after its earlier failure"
@@ -439,18 +443,19 @@ impl Worker<'_> {
         }
     }
 
-    /// The slower pace is for requests that grow with the number of sites.
+    /// The rest between two rounds. It is longer in the states whose requests grow with the number of sites.
     fn pause(&self) -> Duration {
         match self.machine.state() {
-            State::Waiting | State::Draining(Drain::Caches) | State::Copying | State::Running => {
-                Duration::from_millis(300)
-            }
-            State::Draining(_) | State::Checking | State::Returning => Duration::from_secs(1),
+            TurnState::Waiting
+            | TurnState::Draining(Drain::Caches)
+            | TurnState::Copying
+            | TurnState::Running => Duration::from_millis(300),
+            TurnState::Draining(_) | TurnState::Checking | TurnState::Returning => Duration::from_secs(1),
         }
     }
 }
 
-/// An app gets as long to come up as after a boot.
+/// How long the checks may take to pass after the command. That is as long as after a boot.
 fn checks_time(config: &Config) -> Duration {
     let mut longest = Duration::ZERO;
     for app in &config.agent.apps {
@@ -462,14 +467,15 @@ fn checks_time(config: &Config) -> Duration {
     longest + MARGIN
 }
 
-/// systemd-logind notes the time of `shutdown -r +10` in this file (`update_schedule_file` in logind-dbus.c).
+/// The time until a scheduled reboot, or zero. systemd-logind notes the time of `shutdown -r +10` in a file
+/// (`update_schedule_file` in logind-dbus.c).
 fn time_to_scheduled_reboot() -> Duration {
     let text = std::fs::read_to_string("/run/systemd/shutdown/scheduled").unwrap_or_default();
     let micros = text.lines().find_map(|line| line.strip_prefix("USEC=")?.parse().ok());
     Duration::from_micros(micros.unwrap_or_default()).saturating_sub(clock::unix_now())
 }
 
-/// A full disk under the log must not change the result.
+/// Prints a line, and ignores a failure: a full disk under the log must not change the result.
 fn say(text: &str) {
     print(&format!("{}\n", visible(text)));
 }
@@ -478,9 +484,10 @@ fn refused(text: &str) -> Failure {
     Failure::new(exit::REFUSED, visible(text).into())
 }
 
-/// Added to the TTL, for caches that round up and for requests that are under way.
+/// The time that is added to the TTL, for caches that round up and for requests that are under way.
 const MARGIN: Duration = Duration::from_secs(5);
-/// For the minute that `shutdown -r` waits, or the 90 s that systemd gives a service to stop.
+/// How long a reboot may take to begin. It covers the minute that `shutdown -r` waits, or the 90 s that systemd gives
+/// a service to stop.
 const REBOOT_WAIT: Duration = Duration::from_secs(120);
 /// The longest rest of the daemon between two passes.
 const DECISION_TIME: Duration = Duration::from_secs(2);

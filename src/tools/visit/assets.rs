@@ -1,11 +1,12 @@
 //! Finds the style sheets and scripts of a page. It follows the HTML standard's tokenizer as far as real pages need.
 
-/// A browser loads nothing from inside these.
+/// The elements from whose content a browser loads nothing.
 const INERT: [&str; 5] = ["script", "style", "textarea", "template", "noscript"];
 
-/// The URLs as the page has them.
+/// The style sheets and scripts of a page, with the URLs as the page has written them.
 #[derive(Debug, Default, PartialEq)]
 pub struct Assets {
+    /// The URL of the `<base>` element.
     pub base: Option<String>,
     pub urls: Vec<String>,
 }
@@ -18,6 +19,7 @@ struct Tag<'a> {
 impl Assets {
     pub fn of(html: &str) -> Self {
         let lower = html.to_ascii_lowercase();
+        // Skips past the next `end` in `rest`, whatever its letter case. `rest` is an end of `html`.
         let after = |rest: &str, end: &str| {
             let from = html.len() - rest.len();
             lower[from..].find(end).map_or("", |at| &html[from + at + end.len()..])
@@ -61,7 +63,7 @@ pub fn is_local(url: &str) -> bool {
 }
 
 impl<'a> Tag<'a> {
-    /// `rest` begins after the `<`, and is moved up to the `>`.
+    /// Reads a start tag. `rest` begins after the `<`, and is moved up to the `>`.
     fn read(rest: &mut &'a str) -> Self {
         let mut tag = Self { name: word(rest, "/>").to_ascii_lowercase(), attributes: Vec::new() };
         loop {
@@ -85,6 +87,7 @@ impl<'a> Tag<'a> {
     }
 }
 
+/// Takes an attribute's value, which may be in quotes.
 fn value<'a>(rest: &mut &'a str) -> &'a str {
     let Some(quote @ ('"' | '\'')) = rest.chars().next() else { return word(rest, ">") };
     let (value, after) = rest[1..].split_once(quote).unwrap_or_default();

@@ -4,8 +4,10 @@ use super::site::{TIMEOUT, past_caches};
 use crate::check::attempt::HttpTarget;
 use crate::tools::host::page::Page;
 
-/// Says what points to a cache. The check must have passed just before, so that a cache has its page. `directive` is
-/// one in the web server's configuration that turns a cache on, because that need not show in any header.
+/// Describes the evidence that a cache answers the check, if there is any.
+///
+/// The check must have passed just before, so that a cache has its page. `directive` is
+/// a directive of the web server that turns a cache on. Such a cache need not show in any header.
 pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
     let page = Page::fetch(check, TIMEOUT).ok()?;
     if let Some((name, value)) = hit(&page) {
@@ -16,7 +18,6 @@ pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
     }
 
     // Plugins for WordPress save pages as files, which the web server sends unless there is a query.
-    let is_file = |page: &Page| page.header("last-modified").is_some();
     if is_file(&page) {
         let fresh = Page::fetch(&past_caches(check), TIMEOUT).ok()?;
         if fresh.status == page.status && !is_file(&fresh) {
@@ -26,12 +27,17 @@ pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
     directive.map(|directive| format!("a cache may answer the check ({directive})"))
 }
 
+fn is_file(page: &Page) -> bool {
+    page.header("last-modified").is_some()
+}
+
 /// The header that says that the page is from a cache.
 pub fn hit(page: &Page) -> Option<&(String, String)> {
     page.headers.iter().find(|(name, value)| reports_hit(name, value))
 }
 
-/// `Age` is from RFC 9111, and `Cache-Status` from RFC 9211. `X-Cache` and its like are custom.
+/// Whether a header reports a cache hit. `Age` is from RFC 9111, and `Cache-Status` from RFC 9211. `X-Cache` and
+/// its like follow no standard.
 fn reports_hit(name: &str, value: &str) -> bool {
     let value = value.to_ascii_lowercase();
     match name {

@@ -1,4 +1,5 @@
-//! Grades a site's home page, so that two visits can be compared. A site need not have one, so no grade is wrong by itself.
+//! Grades a site's home page, so that two visits can be compared. A site need not have a home page, so only a
+//! grade that has got worse is a fault.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ use crate::limits::HTTP_BODY_MAX;
 use crate::text::shortened;
 use crate::tools::host::page::Page;
 
-/// The worst comes first.
+/// The kind of answer that the home page has given. The worst comes first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grade {
     /// A 5xx, or no complete answer.
@@ -18,29 +19,30 @@ pub enum Grade {
     Error,
     /// A 4xx.
     Refusal,
-    /// As after a fatal error that the application hides.
+    /// A 200 with an empty body, as after a fatal error that the application hides.
     Blank,
-    /// Also a redirect to another site.
+    /// A page with content, or a redirect to another site.
     Page,
 }
 
+/// What one visit to the home page has found.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HomePage {
     pub grade: Grade,
-    /// Such as `http 500`.
+    /// The answer in words, such as `http 500`.
     pub text: String,
     pub is_cached: bool,
     status: Option<u16>,
     #[serde(skip)]
     caches: Caches,
-    /// Whether it has `</html>`. `None` for a redirect, and for a page that is too long to tell.
+    /// Whether the page has `</html>`. `None` for a redirect, and for a page that is too long to tell.
     has_end: Option<bool>,
     has_fatal_error: bool,
     outline: Outline,
     /// The site's own style sheets and scripts that do not load. Their names may change with each release.
     missing: Vec<String>,
-    /// How many more there was no time or no answer for.
+    /// The number of style sheets and scripts for which there was no time or no answer.
     untested: usize,
 }
 
@@ -51,13 +53,13 @@ pub struct Loss {
 }
 
 impl HomePage {
-    /// Asks past the caches, unless the site refuses a query that it does not know.
+    /// Visits the home page. It bypasses the caches, unless the site refuses a query that it does not know.
     pub fn visit(site: &Site<'_>) -> Self {
         let fresh = Self::load(site, Caches::Bypass);
         if fresh.grade == Grade::Refusal { Self::load(site, Caches::Allow) } else { fresh }
     }
 
-    /// Asks in the same way again.
+    /// Visits the page again in the same way, and says how it has got worse, if it has.
     pub fn worsened(&self, site: &Site<'_>) -> Option<Loss> {
         if self.grade == Grade::Error {
             return None;
@@ -65,32 +67,31 @@ impl HomePage {
         Self::load(site, self.caches).loss_since(self, &site.app.name)
     }
 
+    /// Says how this page is worse than the one `before`, if it is.
     pub fn loss_since(&self, before: &Self, app: &str) -> Option<Loss> {
-        let loss = |text, may_be_intended| Some(Loss { text, may_be_intended });
-
-        // A limit for each client hits our requests, while visitors get their pages.
+        // A 429 is a rate limit for each client. It hits our requests, while visitors get their pages.
         if self.status == Some(429) || self.grade > before.grade {
-            None
-        } else if self.grade < before.grade {
-            loss(
-                format!("{} at the home page of {app}, instead of {}", self.text, before.text),
-                self.grade != Grade::Error,
-            )
-        } else if self.has_fatal_error && !before.has_fatal_error {
-            loss(format!("the home page of {app} shows a fatal error of PHP"), false)
-        } else if self.has_end == Some(false) && before.has_end == Some(true) {
-            loss(format!("the home page of {app} ends before its </html>"), true)
-        } else if self.missing.len() > before.missing.len() + before.untested {
-            loss(
-                format!(
-                    "the home page of {app} cannot load {}",
-                    shortened(&self.missing.join(", "), NAMES_WIDTH_MAX)
-                ),
-                true,
-            )
-        } else {
-            None
+            return None;
         }
+
+        if self.grade < before.grade {
+            let text = format!("{} at the home page of {app}, instead of {}", self.text, before.text);
+            return Some(Loss { text, may_be_intended: self.grade != Grade::Error });
+        }
+        if self.has_fatal_error && !before.has_fatal_error {
+            let text = format!("the home page of {app} shows a fatal error of PHP");
+            return Some(Loss { text, may_be_intended: false });
+        }
+        if self.has_end == Some(false) && before.has_end == Some(true) {
+            let text = format!("the home page of {app} ends before its </html>");
+            return Some(Loss { text, may_be_intended: true });
+        }
+        if self.missing.len() > before.missing.len() + before.untested {
+            let names = self.missing.join(", ");
+            let text = format!("the home page of {app} cannot load {}", shortened(&names, NAMES_WIDTH_MAX));
+            return Some(Loss { text, may_be_intended: true });
+        }
+        None
     }
 
     /// Why a server with this page must not share the visitors of one with the `live` page.
@@ -153,7 +154,8 @@ impl HomePage {
     }
 }
 
-/// A front controller answers for a missing file with one of its pages.
+/// Whether the answer for a style sheet or script means that it is missing. A front controller answers for a missing
+/// file with one of its pages.
 fn is_missing(answer: &Page) -> bool {
     let is_page = answer.header("content-type").is_some_and(|kind| kind.starts_with("text/html"))
         && answer.body.trim_ascii().starts_with(b"<");
@@ -162,5 +164,5 @@ fn is_missing(answer: &Page) -> bool {
 
 const ASSETS_MAX: usize = 40;
 const NAMES_WIDTH_MAX: usize = 120;
-/// As `php_error_cb` prints them with `display_errors`.
+/// The beginnings of PHP's fatal errors, as `php_error_cb` prints them with `display_errors`.
 const FATAL_ERRORS: [&str; 2] = ["<b>Fatal error</b>:  ", "<b>Parse error</b>:  "];

@@ -30,15 +30,17 @@ use site::Site;
 /// - `__visit private FILE FOLDER` fails if a visitor gets a private file.
 pub const VISIT: &str = "__visit";
 
+/// One site's line in the output of `__visit pages`.
 #[derive(Serialize)]
 struct Line<'a> {
     app: &'a str,
-    /// A higher one is better.
+    /// The home page's [`Grade`] as a number. Higher is better.
     grade: u8,
-    /// The home page is an error, or a check fails.
+    /// Whether the home page is an error, or a check fails.
     fails: bool,
     text: &'a str,
     is_cached: bool,
+    /// Whether a health page names the folder's current release.
     proves_release: bool,
 }
 

@@ -1,7 +1,7 @@
 //! What a person would notice of a page at a glance: its title and its words.
 //!
-//! Two servers of one site differ in tokens, dates and host names. So numbers and markup do not count, and half of the
-//! words are enough.
+//! Two servers of one site differ in tokens, dates and host names. So numbers and markup do not count, and two
+//! pages are alike if they share half of their words.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ const TITLE_WIDTH_MAX: usize = 60;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Outline {
     title: String,
-    /// Those that a browser shows.
+    /// The words that a browser shows.
     words: BTreeSet<String>,
 }
 
@@ -24,7 +24,7 @@ impl Outline {
         let mut parts = html.split('<');
         outline.words.extend(words(parts.next().unwrap_or_default()));
 
-        // The element whose content is code, until its end tag.
+        // The name of the open `script` or `style` element, whose content is skipped.
         let mut code: Option<String> = None;
         for (tag, text) in parts.map(|part| part.split_once('>').unwrap_or((part, ""))) {
             let name = tag.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
@@ -42,7 +42,8 @@ impl Outline {
         outline
     }
 
-    /// Whether the two are plainly different sites. Without any title they may be an API's answers, which say too little.
+    /// Whether the two are plainly different sites. Two pages without a title never are: they may be an API's answers,
+    /// which say too little.
     pub fn is_unlike(&self, other: &Self) -> bool {
         let titles = [self, other].map(|page| BTreeSet::from_iter(words(&page.title)));
         self.title != other.title
@@ -50,7 +51,7 @@ impl Outline {
             && !are_alike(&self.words, &other.words)
     }
 
-    /// Such as `the page "Welcome to nginx!"`.
+    /// Names the page for a message, as in `the page "Welcome to nginx!"`.
     pub fn describe(&self) -> String {
         if self.title.is_empty() {
             "a page without a title".into()
@@ -65,7 +66,7 @@ fn words(text: &str) -> impl Iterator<Item = String> {
     all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic)).map(str::to_lowercase)
 }
 
-/// The Dice coefficient is at least a half.
+/// Whether the sets share at least half of their words, by the Dice coefficient.
 fn are_alike(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
     let shared = one.intersection(other).count();
     shared > 0 && 4 * shared >= one.len() + other.len()

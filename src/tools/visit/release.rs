@@ -1,4 +1,5 @@
-//! What requests show about a folder of `deploy --publish`. scripts/lib/deployment/README.md has its layout.
+//! Finds out by requests which release of a `deploy --publish` folder is running, and whether visitors can download its
+//! private files. scripts/lib/deployment/README.md has the folder's layout.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -20,17 +21,18 @@ use crate::tools::web::servers::WebServers;
 pub const STALE_ADVICE: &str =
     "Let the release restart the application, or keep PHP's opcache from holding old files; see releases.md";
 const VERSION_FILE: &str = "current/.version";
-/// The root, and where Django and Flask serve their folder of files.
+/// The URL prefixes under which files are commonly served: the root, and that of Django and Flask.
 const PREFIXES: [&str; 2] = ["", "/static"];
 const ID_LENGTH: usize = 12;
 /// How much of a private file is compared.
 const SAMPLE_MAX: u64 = 64 << 10;
 /// No request for a private file begins after this time, so that a turn's lease does not lapse.
 const PRIVATE_TIME: Duration = Duration::from_secs(10);
-/// CrowdSec's scenario `http-sensitive-files` bans an address at the fifth such path.
+/// The most requests for private files at the public address. CrowdSec's scenario `http-sensitive-files` bans an address
+/// at the fifth such path.
 const PUBLIC_REQUESTS_MAX: usize = 4;
 
-/// The one with `current` and `releases` in it.
+/// A site's published folder, which has `current` and `releases` in it.
 #[derive(PartialEq)]
 pub struct Folder(pub PathBuf);
 
@@ -42,6 +44,7 @@ pub enum Running {
     Unknown,
 }
 
+/// Whether visitors can download a private file. The worst comes last.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Exposure {
     Hidden,
@@ -50,6 +53,7 @@ enum Exposure {
 }
 
 impl Folder {
+    /// The app's published folder, which shows in the path of its version file.
     pub fn of(app: &check::Config) -> Option<Self> {
         let Some(Target::Exec(reader)) = &app.version else { return None };
         Some(Self(reader.argv.last()?.strip_suffix(VERSION_FILE)?.into()))
@@ -59,6 +63,7 @@ impl Folder {
         Self::of(app).as_ref() == Some(self)
     }
 
+    /// The ID of the release that `current` links to.
     pub fn current(&self) -> Option<String> {
         let text = fs::read_to_string(self.0.join(VERSION_FILE)).ok()?;
         Some(text.trim().to_owned()).filter(|id| is_id(id))
@@ -91,8 +96,11 @@ impl Folder {
         let record = self.0.join(".picored").join(self.current().unwrap_or_default());
         let list = fs::read(record.join("private")).unwrap_or_default();
         let apps = config.agent.apps.iter().filter(|app| self.has(&app.check));
-        let sites = apps.filter(|_| !list.is_empty()).filter_map(|app| Site::of(config, app));
-        let mut searches = Vec::from_iter(sites.map(Search::new));
+        let mut searches = Vec::new();
+        if !list.is_empty() {
+            searches.extend(apps.filter_map(|app| Site::of(config, app)).map(Search::new));
+        }
+
         let mut prefixes = WebServers::find(None).aliases();
         prefixes.extend(PREFIXES.map(String::from));
         let until = Instant::now() + PRIVATE_TIME;
@@ -132,14 +140,15 @@ fn is_id(word: &str) -> bool {
     word.len() == ID_LENGTH && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// `None` for a folder, and for a file with nothing to give away.
+/// The beginning of a file. It is `None` for a folder, and for a blank file, which gives nothing away.
 fn sample(path: &Path) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     File::open(path).ok()?.take(SAMPLE_MAX).read_to_end(&mut content).ok()?;
     Some(content).filter(|content| !content.trim_ascii().is_empty())
 }
 
-/// The web server may serve any folder above the file, such as `public`, under any of the `prefixes`.
+/// The URLs that may lead to a file. The web server may serve any folder above it, such as `public`, under any of the
+/// `prefixes`.
 fn urls_of(path: &[u8], prefixes: &BTreeSet<String>) -> Vec<String> {
     let (mut urls, mut end) = (Vec::new(), String::new());
     for name in path.rsplit(|&byte| byte == b'/') {
@@ -175,7 +184,8 @@ impl<'a> Search<'a> {
         exposure
     }
 
-    /// A rule may allow only the loopback address, so a file that is served there is asked for again.
+    /// Asks for one URL. A rule may allow only the loopback address, so a file that is served there is asked for again at
+    /// the public address.
     fn exposure_at(&mut self, url: &str, content: &[u8]) -> Exposure {
         let at_loopback = self.loopback.as_ref().map(|site| ask(site, url, content));
         if matches!(at_loopback, None | Some(Exposure::Served)) && self.public_requests < PUBLIC_REQUESTS_MAX

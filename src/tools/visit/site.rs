@@ -12,17 +12,20 @@ use crate::config::{Config, Server};
 use crate::driver::os::clock;
 use crate::tools::host::page::Page;
 
-/// For a page, its redirects and its assets together.
+/// The time for a page, its redirects and its assets together.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 const REDIRECTS_MAX: usize = 8;
 /// How many other servers a page is compared with.
 pub const OTHERS_MAX: usize = 3;
 
+/// An app's website on one server.
 pub struct Site<'a> {
     pub app: &'a check::Config,
+    /// A request that reaches the website there as a visitor's does.
     request: HttpTarget,
 }
 
+/// Whether a cache may answer a visit.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub enum Caches {
     #[default]
@@ -31,7 +34,7 @@ pub enum Caches {
 }
 
 impl<'a> Site<'a> {
-    /// `None` if this server does not serve the app, or it is no website.
+    /// The app's website on this server. It is `None` if this server does not serve the app, or the app is no website.
     pub fn of(config: &Config, app: &'a AppConfig) -> Option<Self> {
         let request = match app.check.site_check() {
             Some((_, request)) => request.clone(),
@@ -48,7 +51,7 @@ impl<'a> Site<'a> {
         others.filter_map(|server| self.on(server)).take(OTHERS_MAX).collect()
     }
 
-    /// `None` if that server does not have the site.
+    /// The same site on another server, or `None` if that server does not have the site.
     pub fn on(&self, server: &Server) -> Option<Self> {
         let mut request = HttpTarget { is_localhost: false, is_published: false, ..self.request.clone() };
         request.addr.set_ip(*server.addresses(&self.app.name).first()?);
@@ -84,7 +87,7 @@ impl<'a> Site<'a> {
 #[derive(Clone)]
 pub struct Browser<'a> {
     names: &'a [Box<str>],
-    /// What relative URLs start from.
+    /// The current URL, which relative URLs start from.
     place: HttpTarget,
     caches: Caches,
     cookies: BTreeMap<String, String>,
@@ -92,7 +95,7 @@ pub struct Browser<'a> {
 }
 
 impl Browser<'_> {
-    /// `None` if `url` is another site's.
+    /// A browser that is about to load `url`, or `None` if that belongs to another site.
     pub fn at(&self, url: &str) -> Option<Self> {
         Some(Self { place: redirected(&self.place, url, self.names)?, ..self.clone() })
     }
@@ -115,7 +118,7 @@ impl Browser<'_> {
 
             let location = page.header("location").filter(|_| page.status / 100 == 3);
             match location.and_then(|location| redirected(&self.place, location, self.names)) {
-                // The site removes a query that it does not know.
+                // A redirect to the same page means that the site removes our query. Ask without it.
                 Some(next) if next == self.place && self.cookies.len() == known_cookies => {
                     self.caches = Caches::Allow
                 }
@@ -166,7 +169,8 @@ pub fn health_pages(app: &check::Config) -> impl Iterator<Item = &HttpTarget> {
     })
 }
 
-/// A new query is a new key for most caches. Others step aside for these headers, or for a request with a cookie.
+/// The same request in a form that bypasses caches. A new query is a new key for most of them. Others step aside for
+/// `no-cache`, or for a request with a cookie.
 pub fn past_caches(request: &HttpTarget) -> HttpTarget {
     let mut request = request.clone();
     let mark = format!("nocache=picored{}", clock::unix_now().as_micros());
@@ -181,7 +185,7 @@ pub fn past_caches(request: &HttpTarget) -> HttpTarget {
     request
 }
 
-/// For an app whose checks do not ask for its name: the first of the usual ports that answers.
+/// A request to port 443 or 80, whichever answers first. It is for an app whose checks do not ask for its published name.
 fn at_web_port(config: &Config, app: &AppConfig) -> Option<HttpTarget> {
     let name = app.check.names.tested().find(|name| !name.starts_with('*'))?;
     let addr = *app.publish.first().or(config.agent.publish.first())?;
@@ -190,13 +194,13 @@ fn at_web_port(config: &Config, app: &AppConfig) -> Option<HttpTarget> {
     [with_tls(plain.clone()), plain].into_iter().find(|request| Page::fetch(request, TIMEOUT / 4).is_ok())
 }
 
-/// The checks judge the certificate.
+/// The same request over HTTPS. It accepts any certificate, because the checks judge that.
 fn with_tls(mut request: HttpTarget) -> HttpTarget {
     request.addr.set_port(443);
     HttpTarget { tls: Some(Tls { any_certificate: true, ..Tls::default() }.into()), ..request }
 }
 
-/// `None` if `location` leaves the site with these `names`.
+/// The request that follows a redirect, or `None` if `location` leaves the site with these `names`.
 fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> Option<HttpTarget> {
     let location = location.split('#').next()?;
     let mut next = request.clone();
@@ -218,7 +222,8 @@ fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> Optio
     (is_own || names.contains(&next.host)).then_some(next)
 }
 
-/// RFC 3986, 5.2, for a reference without a host. `None` if it has a scheme, such as `data:`.
+/// Resolves a reference without a host against the path `base` (RFC 3986, 5.2). Returns `None` if the reference has a
+/// scheme, such as `data:`.
 fn resolved(base: &str, mut reference: &str) -> Option<String> {
     let path = base.split('?').next()?;
     match reference.split(['/', '?']).next()? {

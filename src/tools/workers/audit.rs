@@ -14,7 +14,7 @@ use crate::tools::lookup::compare::{Agreement, Comparison};
 use crate::tools::lookup::unmanaged::{NoAnswer, Unmanaged};
 use crate::tools::lookup::{self, Client, Managed, providers};
 
-/// The daemon kills this child after a minute.
+/// The time for all look-ups. The daemon kills this child after a minute.
 const TIME_MAX: Duration = Duration::from_secs(45);
 
 pub fn run(path: &Path) -> u8 {
@@ -28,7 +28,7 @@ pub fn run(path: &Path) -> u8 {
         examined.push((question, comparisons));
     }
 
-    // The other records get the time that is left.
+    // The search for unmanaged records comes last, and gets the time that is left.
     for (question, comparisons) in &examined {
         let Some(mut finding) = judge(question, comparisons) else { continue };
         if !question.is_only_look
@@ -42,48 +42,53 @@ pub fn run(path: &Path) -> u8 {
     exit::DONE
 }
 
-/// One of a handler's names. It has no comparison if its name servers have not answered.
-type Compared<'a> = (Managed<'a>, Option<Comparison>);
+/// One of a handler's names, and how its records compare with the published set.
+struct Compared<'a> {
+    name: Managed<'a>,
+    /// `None` if the name servers have not answered.
+    comparison: Option<Comparison>,
+}
 
 fn compare<'a>(client: &mut Client, config: &'a Config, question: &Question) -> Vec<Compared<'a>> {
     let mut all = Vec::new();
     for name in lookup::managed(config) {
         if name.handler.name == question.handler && name.handler.settings_hash() == question.settings {
             let comparison = client.compare(&name, &question.published, &question.known);
-            all.push((name, comparison));
+            all.push(Compared { name, comparison });
         }
     }
     all
 }
 
-/// Finds the first of the handler's names that differs.
+/// Sums up the comparisons of a handler's names. Returns `None` if no name has an answer.
 fn judge(question: &Question, names: &[Compared<'_>]) -> Option<Finding> {
-    let comparisons = Vec::from_iter(names.iter().filter_map(|(_, comparison)| comparison.as_ref()));
+    let comparisons = Vec::from_iter(names.iter().filter_map(|one| one.comparison.as_ref()));
     if comparisons.is_empty() {
         return None;
     }
 
-    let telling = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
+    let unproxied = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
     let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
     Some(Finding {
         handler: question.handler.clone(),
         difference: differing.map(|comparison| comparison.difference().into()),
-        is_displaced: !telling.is_empty()
-            && telling.iter().all(|comparison| comparison.lacks_all_published()),
-        patience_secs: providers::patience(names.first()?.0.handler).as_secs(),
+        is_displaced: !unproxied.is_empty()
+            && unproxied.iter().all(|comparison| comparison.lacks_all_published()),
+        patience_secs: providers::patience(names.first()?.name.handler).as_secs(),
         unmanaged: None,
         has_checked_unmanaged: false,
     })
 }
 
-/// A name without an answer may hide a fault, but does not keep another name's from being reported.
+/// The first record that picored does not manage. It is an error if none was found but some name had no answer, because
+/// that name may have one.
 fn first_unmanaged(
     client: &mut Client,
     question: &Question,
     names: &[Compared<'_>],
 ) -> Result<Option<Unmanaged>, NoAnswer> {
     let mut result = Ok(None);
-    for (name, comparison) in names {
+    for Compared { name, comparison } in names {
         match comparison.as_ref().map(|comparison| client.unmanaged(name, comparison, &question.known)) {
             Some(Ok(Some(found))) => return Ok(Some(found)),
             Some(Ok(None)) => {}

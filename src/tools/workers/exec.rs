@@ -29,27 +29,31 @@ pub type Https = fn() -> u8;
 
 /// Runs [`EXEC`]. Returns an exit code only if no program was executed. `https` is `None` in a build without TLS.
 pub fn run(args: impl Iterator<Item = OsString>, https: Option<Https>) -> u8 {
-    let failure = match parse(args).and_then(|job| detach().map(|()| job)) {
-        Ok(job) => match https.filter(|_| job.argv.first().is_some_and(|name| name == https::PROGRAM)) {
-            Some(request) => {
-                end_with_the_daemon();
-                return request();
-            }
-            None => exec_program(&job),
-        },
-        Err(failure) => failure,
+    let job = match parse(args).and_then(|job| detach().map(|()| job)) {
+        Ok(job) => job,
+        Err(failure) => return fail(failure.code, &failure.text),
     };
+
+    if let Some(make_request) = https
+        && job.argv.first().is_some_and(|name| name == https::PROGRAM)
+    {
+        end_with_the_daemon();
+        return make_request();
+    }
+
+    let failure = exec_program(&job);
     fail(failure.code, &failure.text)
 }
 
-struct Job {
-    /// A check is killed when the daemon dies.
+/// The program to execute, as the trampoline's arguments give it.
+struct ExecRequest {
+    /// Whether the program is a check. A check is killed when the daemon dies.
     is_check: bool,
     user: Option<OsString>,
     argv: Vec<OsString>,
 }
 
-fn parse(mut args: impl Iterator<Item = OsString>) -> Result<Job, Failure> {
+fn parse(mut args: impl Iterator<Item = OsString>) -> Result<ExecRequest, Failure> {
     let (mut is_check, mut user) = (false, None);
     loop {
         match args.next() {
@@ -59,7 +63,7 @@ fn parse(mut args: impl Iterator<Item = OsString>) -> Result<Job, Failure> {
             other => return Err(cannot_run(format!("{EXEC}: unexpected argument {other:?}"))),
         }
     }
-    Ok(Job { is_check, user, argv: args.collect() })
+    Ok(ExecRequest { is_check, user, argv: args.collect() })
 }
 
 fn detach() -> Result<(), Failure> {
@@ -69,13 +73,13 @@ fn detach() -> Result<(), Failure> {
     rustix::process::chdir("/").map_err(|error| cannot_run(format!("cannot change to /: {error}")))
 }
 
-/// Nothing would time out a check once the daemon is dead.
+/// Has the kernel kill this process when the daemon dies, because nothing would time a check out then.
 fn end_with_the_daemon() {
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
 }
 
 /// Executes the program. Returns only on failure.
-fn exec_program(job: &Job) -> Failure {
+fn exec_program(job: &ExecRequest) -> Failure {
     let Some((name, args)) = job.argv.split_first() else {
         return cannot_run(format!("{EXEC}: no program given"));
     };

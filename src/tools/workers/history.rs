@@ -20,20 +20,22 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let input = io::read_to_string(io::stdin()).unwrap_or_default();
     let (first, rest) = input.split_once('\n').unwrap_or_default();
     let Ok(pending) = json::read::<Pending>(first) else { return 1 };
-    let output = match job == WRITE {
-        true => write(&pending, rest, Path::new(&config)),
-        false => answer(&pending, rest, Path::new(&config)),
-    };
+
+    let config = Path::new(&config);
+    let output = if job == WRITE { write(&pending, rest, config) } else { answer(&pending, rest, config) };
     output.map_or_else(|why| print_then(&why, 1), |text| print(&text))
 }
 
-/// It has the TTLs, because the peer may not ask again after this server's next write.
+/// The rows that a peer with these `hashes` lacks. They include the TTLs already, because the peer may not ask again after
+/// this server's next write.
 fn answer(pending: &Pending, hashes: &str, config: &Path) -> Result<String, String> {
     let (mut history, _) = load(pending)?;
     history.record(pending, &mut lookup::ttls(config));
     Ok(history.answer(hashes, pending.now))
 }
 
+/// Merges a peer's `rows`, and writes the history and the status page. Returns a line with the history's hashes, and a
+/// second one that describes a problem or is empty.
 fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String> {
     let (path, now) = (Path::new(&pending.file), pending.now);
     let imports = beside(path, IMPORT).exists();

@@ -52,12 +52,14 @@ fn in_order(found: Vec<IpAddr>, is_own_name: bool) -> Vec<IpAddr> {
             list.push(ip);
         }
     }
-    own.extend(is_own_name.then_some(THIS_MACHINE));
+    if is_own_name {
+        own.push(THIS_MACHINE);
+    }
     own.extend(others);
     own
 }
 
-/// Returns `None` if getent is missing or does not support `ahosts`.
+/// Looks the host up with getent. Returns `None` if getent is missing or does not support `ahosts`.
 fn by_getent(program: &str, host: &str) -> Option<Result<Vec<IpAddr>, String>> {
     // Not every getent supports `--`.
     if host.starts_with('-') {

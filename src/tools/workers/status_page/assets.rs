@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::encoding::hash::Fnv;
 use crate::tools::history_files::{Access, head, replace};
 
-/// Near the start of every version of these files.
+/// The text by which picored knows its own files. Every version has it near the start.
 pub const MARK: &str = "picored's status page";
 /// The hash of version 0.4's `index.html` from its third line on. That page has its script inside.
 const INDEX_OF_0_4: u32 = 0xf861_5f2c;
@@ -33,7 +33,7 @@ pub fn update(folder: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// An `index.html` that exists may have the operator's edits, and stays.
+/// Writes `index.html`, unless it exists: it may have the operator's edits.
 pub fn create_index(path: &Path) -> Result<(), String> {
     if has_content(path) { Ok(()) } else { write(path, INDEX) }
 }
@@ -43,7 +43,7 @@ pub fn is_foreign(path: &Path, mark: &str) -> bool {
     has_content(path) && !head(path).contains(mark)
 }
 
-/// A power cut can leave a new file empty.
+/// Whether the file exists and is not empty. A power cut can leave a new file empty.
 fn has_content(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.len() > 0)
 }

@@ -1,4 +1,4 @@
-//! Takes the apps and servers off the page that the operator has removed. The history's file keeps them.
+//! Hides on the status page the apps and servers that the operator has removed. The history's file keeps them.
 
 use crate::config::Config;
 use crate::history::archive::History;
@@ -6,10 +6,11 @@ use crate::history::archive::page::FORMER_SERVER;
 use crate::history::row::Row;
 use crate::history::span::State;
 
-/// A row that ends this long before the others of its app is no longer recorded. It allows for a slow start.
+/// A row that ends this long before the others of its app is no longer recorded. The time allows for a slow start.
 const ABANDONED_SECS: u32 = 15 * 60;
 
-/// A removed server only loses its name, because what it has cost the visitors still counts for the site.
+/// Drops the rows of removed apps. A removed server only loses its name, because what it has cost the visitors still
+/// counts for the site.
 pub fn hide(config: &Config, history: &mut History) {
     history.rows.retain(|row| config.agent.apps.iter().any(|app| *app.check.name == row.app));
 
@@ -31,7 +32,7 @@ pub fn hide(config: &Config, history: &mut History) {
     history.rows.retain(|row| !(row.is_site() && unpublished.contains(&row.app)));
 }
 
-/// `None` if the configuration does not name its servers.
+/// Whether the row's server no longer has the app. It is `None` if the configuration does not list the servers.
 fn is_removed(config: &Config, row: &Row, app_end: u32) -> Option<bool> {
     if config.agent.safety.retired.iter().any(|name| **name == row.node) {
         return Some(true);

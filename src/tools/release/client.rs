@@ -11,21 +11,24 @@ use crate::driver::os::exit;
 use crate::safety::copies::CopyState;
 use crate::tools::commands::client::{Failure, reply_to};
 
-/// What is still in the way, if anything.
+/// The reason why the turn cannot go on yet, or `None` if it can.
 pub type Obstacle = Result<Option<String>, Failure>;
 
-pub struct Server<'a> {
+/// This server's daemon, as the worker of one turn talks to it.
+pub struct TurnClient<'a> {
     pub socket: &'a Path,
-    /// `None` means all apps.
+    /// The app that the turn is for. `None` means all apps.
     pub app: Option<String>,
+    /// The number by which the daemon knows this worker.
     pub run: u64,
 }
 
-impl Server<'_> {
+impl TurnClient<'_> {
     pub fn take_turn(&self, request: &Request) -> Obstacle {
         Ok(reply_to(self.socket, request)?.value["waiting"].as_str().map(Into::into))
     }
 
+    /// Renews the turn's lease for `time`. The daemon does what `lapse` says if the lease runs out.
     pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Hold, Failure> {
         let request =
             Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
@@ -36,7 +39,11 @@ impl Server<'_> {
             }
             reply => reply?.parse()?,
         };
-        Ok(if kept.is_held { kept.needed.map_or(Hold::Held, Hold::Needed) } else { Hold::NotHeld })
+        Ok(match kept {
+            TurnKept { is_held: false, .. } => Hold::NotHeld,
+            TurnKept { needed: Some(why), .. } => Hold::Needed(why),
+            TurnKept { needed: None, .. } => Hold::Held,
+        })
     }
 
     pub fn cancel_turn(&self) -> Result<(), Failure> {
@@ -47,20 +54,20 @@ impl Server<'_> {
         reply_to(self.socket, &Request::EndTurn { app: self.app.clone(), reason: failure }).map(drop)
     }
 
-    /// If this fails, deploy repeats it.
+    /// Tells the daemon the number of the new release. A failure is ignored, because deploy tells it again.
     pub fn note_release(&self) {
         if let Some(number) = release_number() {
             let _ = reply_to(self.socket, &Request::Release { number });
         }
     }
 
-    /// The apps that the turn answers for: those that are not down, or were not when it began.
+    /// The apps that must work after the command: those that are not down now, and were not down when the turn began.
     pub fn working_apps(&self) -> Result<Vec<String>, Failure> {
         let Status { mut apps, overrides, .. } = self.status()?;
         let was_down =
             |name: &String| overrides.iter().any(|entry| entry.was_down && entry.app.as_ref() == Some(name));
         apps.retain(|app| {
-            self.has(&app.name)
+            self.covers(&app.name)
                 && app.state != NOT_SERVED
                 && (app.state != AppState::Down || app.copy == Some(CopyState::KeptOut.into()))
                 && !was_down(&app.name)
@@ -73,7 +80,7 @@ impl Server<'_> {
         let Status { node, mut apps, .. } = self.status()?;
         apps.retain(|app| {
             let is_out = app.instances.iter().any(|instance| instance.node == node && !instance.published);
-            is_out && app.publish.is_some() && self.has(&app.name) && !working.contains(&app.name)
+            is_out && app.publish.is_some() && self.covers(&app.name) && !working.contains(&app.name)
         });
         Ok(apps
             .into_iter()
@@ -81,12 +88,12 @@ impl Server<'_> {
             .collect())
     }
 
-    /// With `--force`, it may be out for none of the apps.
+    /// Whether this server is in maintenance for any of the apps. With `--force`, it may be for none.
     pub fn is_out(&self, apps: &[String]) -> Result<bool, Failure> {
         Ok(self.status()?.apps.iter().any(|app| apps.contains(&app.name) && app.state == AppState::Maint))
     }
 
-    /// A result from before the command's end, `age` ago, says nothing about what it did.
+    /// Names a check that has not passed since the command ended, which was `age` ago.
     pub fn failing_check(&self, apps: &[String], age: Duration) -> Obstacle {
         for app in self.status()?.apps.iter().filter(|app| apps.contains(&app.name)) {
             for check in &app.checks {
@@ -100,6 +107,7 @@ impl Server<'_> {
         Ok(None)
     }
 
+    /// Says why this server is not published again yet.
     pub fn not_back(&self, apps: &[String]) -> Obstacle {
         if !self.turns()?.is_empty() {
             return Ok(Some("the checks do not stay up; see `picored status`".into()));
@@ -116,7 +124,7 @@ impl Server<'_> {
 
     pub fn turns(&self) -> Result<Vec<Override>, Failure> {
         let mut overrides = self.status()?.overrides;
-        overrides.retain(|entry| entry.turn && entry.app.as_deref().is_none_or(|app| self.has(app)));
+        overrides.retain(|entry| entry.turn && entry.app.as_deref().is_none_or(|app| self.covers(app)));
         Ok(overrides)
     }
 
@@ -131,7 +139,8 @@ impl Server<'_> {
         reply_to(self.socket, &Request::Status { verbose: true })?.parse()
     }
 
-    fn has(&self, app: &str) -> bool {
+    /// Whether the turn is for this app.
+    fn covers(&self, app: &str) -> bool {
         self.app.as_deref().is_none_or(|own| own == app)
     }
 }
