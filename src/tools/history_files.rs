@@ -1,36 +1,31 @@
 //! Reads and writes the files of the history and of the status page.
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use serde::Serialize;
 
 use crate::driver::disk::files;
-use crate::driver::disk::paths::{beside, give_to_owner, remove, temp_path};
+use crate::driver::disk::paths::beside;
 use crate::history::Pending;
 use crate::history::archive::History;
 use crate::history::row::Row;
+pub use crate::tools::host::file::Access;
+use crate::tools::host::file::{Owner, Replacement};
 
 /// The suffix of a file whose rows the next write takes over.
 pub const IMPORT: &str = "import";
 
-#[derive(Clone, Copy, PartialEq)]
-pub enum Access {
-    Private,
-    /// The web server may read the file.
-    Public,
-}
-
-/// The file with all that is pending.
+/// The stored history, together with what the daemon has not written yet.
 pub fn read(pending: &Pending) -> Result<History, String> {
     let (mut history, _) = load(pending)?;
     history.record(pending, &mut |_| 0);
     Ok(history)
 }
 
-/// Also returns whether the file has lines that cannot be read.
+/// Reads the file, and merges the rows that wait to be imported. Also returns whether the file has lines that cannot be
+/// read.
 pub fn load(pending: &Pending) -> Result<(History, bool), String> {
     let (path, mut history, mut is_damaged) = (Path::new(&pending.file), History::default(), false);
     if path.try_exists().map_err(|error| error_text(path, &error))? {
@@ -52,7 +47,7 @@ pub fn load(pending: &Pending) -> Result<(History, bool), String> {
     Ok((history, is_damaged))
 }
 
-/// The first bytes of a file, or none.
+/// The first bytes of a file. It is empty if the file cannot be read.
 pub fn head(path: &Path) -> String {
     String::from_utf8_lossy(&files::head_of(path, 200).unwrap_or_default()).into()
 }
@@ -65,35 +60,14 @@ pub fn write_page_data(path: &Path, data: &impl Serialize) -> Result<(), String>
     })
 }
 
-/// Replaces a file atomically.
+/// Replaces a file in one step, and keeps its owner.
 pub fn replace(
     path: &Path,
     access: Access,
     fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
 ) -> Result<(), String> {
-    let draft = temp_path(path);
-    let written = create_draft(&draft, path, access).and_then(|mut out| {
-        fill(&mut out)?;
-        out.flush()?;
-        // The public files need not survive a power cut, because they are made from the private ones.
-        if access == Access::Private {
-            out.get_ref().sync_all()?;
-        }
-        fs::rename(&draft, path)
-    });
-
-    if written.is_err() {
-        let _ = remove(&draft);
-    }
-    written.map_err(|error| error_text(path, &error))
-}
-
-fn create_draft(draft: &Path, path: &Path, access: Access) -> io::Result<BufWriter<File>> {
-    remove(draft)?;
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(draft)?;
-    give_to_owner(&file, path);
-    file.set_permissions(Permissions::from_mode(if access == Access::Public { 0o644 } else { 0o600 }))?;
-    Ok(BufWriter::new(file))
+    let replacement = Replacement::of(path, access).owned_by(Owner::AsBefore);
+    replacement.write_with(fill).map_err(|error| error_text(path, &error))
 }
 
 pub fn error_text(path: &Path, error: &io::Error) -> String {

@@ -1,6 +1,7 @@
 //! What all tools need from the machine that they run on.
 
 pub mod exec_failure;
+pub mod file;
 pub mod page;
 pub mod program;
 pub mod sandbox;

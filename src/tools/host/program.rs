@@ -1,4 +1,4 @@
-//! Runs the programs that move the data.
+//! Runs other programs to their end, and says why one has failed.
 
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn is_installed(name: &str) -> bool {
     PATH.split(':').any(|folder| Path::new(folder).join(name).is_file())
 }
 
-/// The environment is the same under the daemon, sshd and the operator's shell.
+/// A command with a fixed environment, so that it behaves the same under the daemon, sshd and the operator's shell.
 pub fn command(name: &str) -> Command {
     let mut command = Command::new(name);
     let home = crate::tools::host::users::find("root").map_or("/".into(), |root| root.home);
@@ -25,10 +25,24 @@ pub fn command(name: &str) -> Command {
     command
 }
 
-/// Returns its standard output.
+/// Runs a program, and returns its standard output.
 pub fn run(command: &mut Command) -> Result<String, String> {
     let output = command.output().map_err(|error| not_started(command, &error))?;
     result(command, &output)
+}
+
+/// Runs a program with this input, and returns its standard output followed by its standard error. After a failure, the
+/// error is that same text.
+pub fn all_output(command: &mut Command, input: &str) -> Result<String, String> {
+    let output = feed(command, &|stdin| stdin.write_all(input.as_bytes()))?;
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
+    if output.status.success() { Ok(said) } else { Err(said) }
+}
+
+/// Runs a shell script, and returns its standard output, whatever its exit code is.
+pub fn script_output(script: &str) -> String {
+    let done = Command::new("/bin/sh").args(["-c", script]).current_dir("/").output();
+    String::from_utf8_lossy(&done.map(|done| done.stdout).unwrap_or_default()).into()
 }
 
 /// Runs a program with this input, and returns all that it has printed. The caller judges its exit code.
@@ -66,6 +80,7 @@ pub fn stream(
     })
 }
 
+/// The standard output of a program that has succeeded, or else the reason why it has failed.
 pub fn result(command: &Command, output: &Output) -> Result<String, String> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into());
@@ -82,8 +97,8 @@ pub fn failure(name: &str, output: &Output) -> String {
     }
 }
 
-/// The first line that calls itself an error, or else the first. MariaDB repeats the statement before it, and rsync
-/// follows it with a summary.
+/// The line of standard error that names the cause: the first with `ERROR`, or else the first that is no warning. MariaDB
+/// prints the statement before the cause, and rsync prints a summary after it.
 pub fn cause(said: &[u8]) -> Option<String> {
     let said = String::from_utf8_lossy(said);
     let mut lines =
@@ -92,6 +107,7 @@ pub fn cause(said: &[u8]) -> Option<String> {
     Some(line.trim_start_matches("picored: ").into())
 }
 
+/// Says why a program could not be started.
 pub fn not_started(command: &Command, error: &io::Error) -> String {
     let name = command.get_program().to_string_lossy();
     if is_installed(&name) || name.starts_with('/') {
@@ -101,7 +117,7 @@ pub fn not_started(command: &Command, error: &io::Error) -> String {
     }
 }
 
-/// The first name, unless only the second program is installed.
+/// Chooses between two names of one program: `name`, unless only `other` is installed.
 pub fn either(name: &'static str, other: &'static str) -> &'static str {
     if !is_installed(name) && is_installed(other) { other } else { name }
 }

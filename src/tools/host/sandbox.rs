@@ -4,6 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use super::file::{Access, Replacement};
+use super::program;
+
 const FOLDER: &str = "/etc/systemd/system/picored.service.d";
 
 /// Writes a drop-in, and restarts picored. It does nothing if the drop-in exists, or under another supervisor.
@@ -13,10 +16,8 @@ pub fn widen(name: &str, text: &str) -> Result<(), String> {
         return Ok(());
     }
 
-    let new = path.with_extension("new");
     let written = fs::create_dir_all(FOLDER)
-        .and_then(|()| fs::write(&new, text))
-        .and_then(|()| fs::rename(&new, &path));
+        .and_then(|()| Replacement::of(&path, Access::Public).write(text.as_bytes()));
     written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     systemctl(&["daemon-reload"])?;
     systemctl(&["restart", "picored"])
@@ -31,10 +32,5 @@ pub fn narrow(name: &str) {
 }
 
 fn systemctl(words: &[&str]) -> Result<(), String> {
-    let done = Command::new("systemctl")
-        .args(words)
-        .current_dir("/")
-        .output()
-        .map_err(|error| format!("systemctl: {error}"))?;
-    if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).trim_end().into()) }
+    program::all_output(Command::new("systemctl").args(words).current_dir("/"), "").map(drop)
 }
