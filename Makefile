@@ -8,10 +8,9 @@ MINUTES ?= 60
 check test test-share test-rest test-long search picture quick handlers certificates systemd systems interop acceptance soak \
 supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
+.DEFAULT_GOAL := all
 
-all: ## build picored, picored-https and picored-dns in target/release
-	@scripts/dev/setup build
-	cargo build --release --locked
+##@ Start here
 
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
 	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
@@ -29,6 +28,49 @@ else
 	@scripts/dev/test --all
 endif
 
+help: ## print this list
+	@sed -n -e 's/^##@ \(.*\)/\n\1/p' -e 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
+	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
+
+##@ Build and install
+
+all: ## build picored, picored-https and picored-dns in target/release
+	@scripts/dev/setup build
+	cargo build --release --locked
+
+static: ## build the program for any Linux, in target/static (ARCH=aarch64: for ARM)
+	@ARCH="$(ARCH)" scripts/dev/setup static
+	@ARCH="$(ARCH)" scripts/dev/static
+
+dist: ## build the program, a tar.gz and a .deb for x86_64 and ARM, and the operator's archive, in target/dist (ARCH=: one pair)
+ifeq ($(ARCH),)
+	@scripts/dev/dist-all
+else
+	@ARCH="$(ARCH)" scripts/dev/setup dist
+	@ARCH="$(ARCH)" scripts/dev/static
+	@ARCH="$(ARCH)" scripts/dev/dist
+endif
+
+install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
+	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
+
+##@ While you work
+
+check: ## check formatting and lint Rust, shell and Python; run it before every commit
+	@scripts/dev/setup check
+	scripts/dev/lint
+	scripts/lib/licenses | cmp - LICENSE-THIRD-PARTY
+	cargo fmt --check
+	cargo clippy --all-targets --locked -- -D warnings
+	cargo clippy --test '*' --locked -- -D warnings
+	cargo test --locked --test tidy
+	scripts/dev/mutants --check
+
+quick: ## run the tests that need no other programs and no waiting
+	@scripts/dev/setup build
+	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim \
+		-- --skip behaviour::
+
 test-share: ## run what CI adds to make test: upgrades, the simulator, and this commit's share of the rest (SHARE=3: another)
 	@scripts/dev/setup test
 	@scripts/dev/test --share $(SHARE)
@@ -42,25 +84,23 @@ endif
 test-all: ## run the tests for a release, in over three hours (PARTS="arm systemd": only those targets)
 	@scripts/dev/test-all $(PARTS)
 
-test-long: ## upgrade sites behind Caddy, and simulate each pair of features and a month of thirty unsteady servers
-	@scripts/dev/setup test
-	@scripts/dev/static
-	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
-
-search: MINUTES = 15
-search: ## run the simulator's random searches from new seeds (MINUTES=15; FIRST=: from that seed)
-	@scripts/dev/setup build
-	@scripts/dev/sim --minutes $(MINUTES)
-
-quick: ## run the tests that need no other programs and no waiting
-	@scripts/dev/setup build
-	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim \
-		-- --skip behaviour::
+##@ Test one part
 
 handlers: ## test the shipped handlers
 	@scripts/dev/setup test
 	@scripts/dev/test --test handlers
+
+acceptance: ## test what happens to DNS records when links are cut and servers die
+	@scripts/dev/setup test
+	@scripts/dev/acceptance
+
+interop: ## test picored with real Serf agents and memberlist programs
+	@scripts/dev/setup test
+	@scripts/dev/interop
+
+supervision: ## test picored under cron, systemd, runit, s6 and OpenRC
+	@scripts/dev/setup test
+	@cargo test --locked --test supervision -- --test-threads=$$((12 * $$(nproc)))
 
 certificates: ## move a site from one server to three, and renew its certificates 45 times with each web server
 	@scripts/dev/setup test
@@ -78,24 +118,6 @@ systems: ## test on Debian 13, with the newest web servers, OpenSSH and PostgreS
 	@scripts/dev/static
 	@scripts/dev/systems $(KINDS)
 
-interop: ## test picored with real Serf agents and memberlist programs
-	@scripts/dev/setup test
-	@scripts/dev/interop
-
-acceptance: ## test what happens to DNS records when links are cut and servers die
-	@scripts/dev/setup test
-	@scripts/dev/acceptance
-
-soak: ## run twenty servers under random faults (MINUTES=60)
-	@scripts/dev/setup test
-	@scripts/dev/static
-	@ACCEPT_SOAK_SECS=$$((60 * $(MINUTES))) PICORED_PROGRAM=$(CURDIR)/target/static/picored-$$(uname -m) \
-		scripts/dev/acceptance --ignored soak::
-
-supervision: ## test picored under cron, systemd, runit, s6 and OpenRC
-	@scripts/dev/setup test
-	@cargo test --locked --test supervision -- --test-threads=$$((12 * $$(nproc)))
-
 arm: ## test the ARM build with qemu, alone and in a cluster with x86_64
 	@ARCH=x86_64 scripts/dev/setup test
 	@ARCH=aarch64 scripts/dev/setup static
@@ -103,54 +125,38 @@ arm: ## test the ARM build with qemu, alone and in a cluster with x86_64
 	@ARCH=aarch64 scripts/dev/static
 	@scripts/dev/arm
 
-check: ## check formatting and lint Rust, shell and Python; run it before every commit
-	@scripts/dev/setup check
-	scripts/dev/lint
-	scripts/lib/licenses | cmp - LICENSE-THIRD-PARTY
-	cargo fmt --check
-	cargo clippy --all-targets --locked -- -D warnings
-	cargo clippy --test '*' --locked -- -D warnings
-	cargo test --locked --test tidy
-	scripts/dev/mutants --check
+test-long: ## upgrade sites behind Caddy, and simulate each pair of features and a month of thirty unsteady servers
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/test --test servers --test sim -- \
+		--ignored caddy_loses_no_request a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
+
+##@ Search for faults
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
 	@SEEDS=$(SEEDS) scripts/dev/sim
+
+search: MINUTES = 15
+search: ## run the simulator's random searches from new seeds (MINUTES=15; FIRST=: from that seed)
+	@scripts/dev/setup build
+	@scripts/dev/sim --minutes $(MINUTES)
 
 fuzz: ## run libFuzzer on nine targets (SECONDS=60 for each)
 	@scripts/dev/setup fuzz
 	@SECONDS_EACH=$(SECONDS) scripts/dev/fuzz
 
-static: ## build the program for any Linux, in target/static (ARCH=aarch64: for ARM)
-	@ARCH="$(ARCH)" scripts/dev/setup static
-	@ARCH="$(ARCH)" scripts/dev/static
+soak: ## run twenty servers under random faults (MINUTES=60)
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@ACCEPT_SOAK_SECS=$$((60 * $(MINUTES))) PICORED_PROGRAM=$(CURDIR)/target/static/picored-$$(uname -m) \
+		scripts/dev/acceptance --ignored soak::
 
-dist: ## build the program, a tar.gz and a .deb for x86_64 and ARM, and the operator's archive, in target/dist (ARCH=: one pair)
-ifeq ($(ARCH),)
-	@scripts/dev/dist-all
-else
-	@ARCH="$(ARCH)" scripts/dev/setup dist
-	@ARCH="$(ARCH)" scripts/dev/static
-	@ARCH="$(ARCH)" scripts/dev/dist
-endif
+##@ Measure
 
 rss: ## measure memory, CPU time, wake-ups and traffic (SOAK=864: add a day's worth of events)
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/rss
-
-hot: ## measure how many pings one core answers per second
-	@scripts/dev/setup build
-	@scripts/dev/hot
-
-scale: ## measure cost and failure detection time in larger clusters
-	@scripts/dev/setup test
-	@scripts/dev/static
-	@scripts/dev/scale
-
-bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: short; KINDS=readme: one part)
-	@scripts/dev/setup bench
-	@scripts/dev/static
-	@scripts/dev/bench
 
 failover: ## measure how soon addresses leave DNS, and count false removals (QUICK=1: a short run)
 	@scripts/dev/setup failover
@@ -162,25 +168,32 @@ visitors: ## measure which requests of real clients fail (QUICK=1: short; PARTS=
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/visitors $(PARTS)
 
+bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: short; KINDS=readme: one part)
+	@scripts/dev/setup bench
+	@scripts/dev/static
+	@scripts/dev/bench
+
 many: ## measure up to 64 sites on three servers, and up to 256 servers (PARTS=sites or servers)
 	@scripts/dev/setup failover
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/many $(PARTS)
+
+scale: ## measure cost and failure detection time in larger clusters
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/scale
 
 providers: ## measure failovers at five DNS providers, under their rate limits (PROVIDERS=, SITES=)
 	@scripts/dev/setup test
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/providers
 
+hot: ## measure how many pings one core answers per second
+	@scripts/dev/setup build
+	@scripts/dev/hot
+
 picture: ## take the manual's picture of the status page again
 	@scripts/dev/setup test
 	@cargo test --locked --test handlers picture:: -- --ignored
-
-install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
-	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
-
-help: ## print this list
-	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
-	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
 .PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot scale bench failover visitors many providers install help

@@ -56,6 +56,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
     pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
     let others = ["README.md", "src/README.md", "src/dns/README.md", "tests/README.md", "tests/FIGURES.md"];
     pages.extend(others.map(PathBuf::from));
+    pages.extend([".github/CONTRIBUTING.md", ".github/SECURITY.md"].map(PathBuf::from));
     let beside_code = [
         "changing",
         "tags",
