@@ -15,7 +15,7 @@ class Absentees:
         self.names = self.unlisted | (skipped & in_file)
 
         running = [one for one in instances if one["node"] in self.names and one["member"] == "alive"]
-        # picored does not take these for old copies.
+        # These keep their visitors, because picored does not count a running server as an old copy.
         self.running = {one["node"] for one in running if one["state"] != "down"}
 
     def warn_of_unlisted(self) -> None:

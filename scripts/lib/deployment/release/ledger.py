@@ -8,8 +8,10 @@ from dataclasses import asdict, dataclass, field
 
 from ..wanted import parsed
 
+# How many releases a server keeps.
 KEPT = 5
 ENTRIES_MAX = 20
+# The results of a release.
 # PARTLY: it worked, but a running server was left out. FAILING: the site was broken before, and still is.
 WORKED, PARTLY, FAILING, TAKEN_BACK = "worked", "partly", "failing", "taken-back"
 
@@ -29,7 +31,7 @@ class Ledger:
     entries: list[LedgerEntry] = field(default_factory=list)
     # Where --rollback leads while a release or a rollback is unfinished.
     way_back: str = ""
-    # The last release had a recipe in picored.releases.json.
+    # Whether the last release had a recipe in picored.releases.json.
     has_recipe: bool = False
 
     @staticmethod
@@ -39,31 +41,34 @@ class Ledger:
         return Ledger(stored.get("serial", 0), entries, stored.get("way_back", ""), stored.get("has_recipe", False))
 
     def next_text(self) -> bytes:
-        """The time orders two ledgers that have reached no common server."""
+        """Raises the serial, and returns the ledger's text. The serial follows the time, so that it also orders two
+        ledgers that have reached no common server.
+        """
         self.serial = max(self.serial + 1, int(time.time()))
         return json.dumps(asdict(self)).encode()
 
     def ids(self, *results: str) -> list[str]:
+        """The releases with one of these results, or all of them, the newest first."""
         return [entry.id for entry in self.entries if entry.result in results or not results]
 
     def newest(self) -> str:
-        return "".join(self.ids()[:1])
+        return first(self.ids())
 
     def last_good(self) -> str:
-        return "".join(self.ids(WORKED)[:1])
+        return first(self.ids(WORKED))
 
     def rollback_target(self) -> str:
         earlier = [one for one in self.ids(WORKED, PARTLY) + self.ids(FAILING) if one != self.newest()]
-        return self.way_back or "".join(earlier[:1])
+        return self.way_back or first(earlier)
 
     def begin(self, release: str, is_rollback: bool) -> None:
         if is_rollback:
             self.way_back = release
         elif release != self.newest():
-            self.way_back = "".join((self.ids(WORKED, PARTLY) + self.ids(FAILING))[:1])
+            self.way_back = first(self.ids(WORKED, PARTLY) + self.ids(FAILING))
 
     def add(self, release: str, when: int, result: str) -> None:
-        """Returning to an earlier release takes back all that came after it."""
+        """Makes this release the newest. Returning to an earlier release takes back all that came after it."""
         if release in self.ids(WORKED, PARTLY, FAILING):
             position = self.ids().index(release)
             for later in self.entries[:position]:
@@ -81,3 +86,8 @@ class Ledger:
         """Sorts a server's releases, which come with the time of their last use. The last is pruned first."""
         order = [self.newest(), self.rollback_target(), *self.ids(), *sorted(times, key=lambda one: -times[one])]
         return [release for release in dict.fromkeys(order) if release in times]
+
+
+def first(releases: list[str]) -> str:
+    """The first release, or an empty text if there is none."""
+    return releases[0] if releases else ""

@@ -1,4 +1,4 @@
-"""What stops a release before it changes anything."""
+"""What stops a release before it changes anything. Each function returns its obstacles as messages."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def of_links(folder: SiteFolder, source: Source) -> list[str]:
 
 
 def of_lost_links(folder: SiteFolder, source: Source) -> list[str]:
-    """git often ignores a link such as public/storage, so a fresh clone lacks it."""
+    """The links that the new release would lose. git often ignores public/storage, so a fresh clone lacks it."""
     coming = {item.path for item in source.items}
     return [
         f"your folder lacks the link {link}, through which the site reaches its shared files. "
@@ -52,7 +52,7 @@ def of_databases(left_behind: list[Listed]) -> list[str]:
 
 
 def of_settings(left_behind: list[Listed], source: Source) -> list[str]:
-    """The release would bring an old password back."""
+    """The settings that were changed on the server. The release could bring an old password back."""
     coming = {Listed(item.content, item.path) for item in source.items}
     closed = set(source.closed_files())
     paths = [item.path for item in left_behind if item not in coming]

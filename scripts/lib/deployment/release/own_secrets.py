@@ -9,13 +9,13 @@ import re
 from ..wanted import CONFIG, Files, Wanted, gossip_keys, secret_paths
 from .recipe import file_beside
 
-# As `picored init` names it.
+# The name that `picored init` gives the file with the DNS provider's token.
 DNS_SECRETS = "dns.env"
 
 
 class OwnSecrets:
     def __init__(self, config: pathlib.Path, wanted: Wanted, on_servers: list[Files]) -> None:
-        """A job may have no secrets beside its file, so the servers' count too."""
+        """It also learns the secrets `on_servers`, because a CI job may have none beside its file."""
         copies = [*wanted.files.values(), *on_servers]
         self.keys = {key.encode() for files in copies for key in gossip_keys(files)}
         self.contents = {text.strip() for files in copies for path, text in files.items() if path != CONFIG} - {b""}
@@ -23,10 +23,11 @@ class OwnSecrets:
         self.folders = {os.path.realpath(config.parent / name) for name in ["", *wanted.files]}
         names = {config.name, file_beside(config).name, DNS_SECRETS}
         names |= {os.path.basename(path) for files in copies for path in secret_paths(files)}
-        # With the copies that editors and `init` leave.
+        # The pattern also matches the backup copies that editors and `init` leave.
         self.names = re.compile(rf"[.#]?({'|'.join(map(re.escape, names))})(\W.*)?")
 
     def include(self, path: str, beginning: bytes) -> bool:
+        """Whether the file at `path`, whose content has this `beginning`, is one of picored's secrets."""
         folder, name = os.path.split(path)
         if name == DNS_SECRETS or (self.names.fullmatch(name) and os.path.realpath(folder) in self.folders):
             return True

@@ -18,12 +18,12 @@ class Page(NamedTuple):
     proves_release: bool
 
 
-# By app.
+# The home pages, by app.
 Pages = dict[str, Page]
 
 
 def can_visit(server: Server) -> bool:
-    """Version 0.6 cannot."""
+    """Whether the server's picored has `__visit`. Version 0.6 lacks it."""
     return not server.attempt("ask", "__visit")[0]
 
 

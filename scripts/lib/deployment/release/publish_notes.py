@@ -29,7 +29,9 @@ CACHED = (
 
 
 def of_first_release(root: str, roots: list[str]) -> None:
-    """A new site is published before the file has it, so an unknown folder is no error."""
+    """Notes a folder's first release. A folder that is none of the `roots` only gets a warning, because a new site is
+    published before the file has it.
+    """
     say(f"Note: {root} has no release yet. Visitors get this one only if the web server serves `current`.")
     if roots and root not in roots:
         nearest = difflib.get_close_matches(root, roots, n=1, cutoff=0)[0]
@@ -37,6 +39,7 @@ def of_first_release(root: str, roots: list[str]) -> None:
 
 
 def of_exposures(exposures: dict[str, str]) -> None:
+    """Warns of private files that visitors can download already. `exposures` has a text for each server."""
     for text in dict.fromkeys(filter(None, exposures.values())):
         names = ", ".join(name for name in exposures if exposures[name] == text)
         say(f"WARNING: already now, on {names}, {text}. Replace the secrets in them.")
@@ -58,6 +61,7 @@ def of_secrets(source: Source, is_tested: bool) -> None:
 
 
 def of_foreign_files(left_behind: dict[str, list[Listed]]) -> None:
+    """Warns of files that were added or changed on the servers since their release."""
     alike: dict[str, list[str]] = {}
     for name, items in left_behind.items():
         if items:
@@ -70,12 +74,18 @@ def of_foreign_files(left_behind: dict[str, list[Listed]]) -> None:
 
 
 def few(paths: list[str]) -> str:
-    """Names folders in place of their files, so that a large cache does not hide one upload."""
+    """A short list. It names folders in place of their files, so that a large cache does not hide one upload."""
     for depth in range(max(path.count("/") for path in paths) + 1, 0, -1):
-        names = sorted({"/".join(path.split("/")[:depth]) + "/" * (path.count("/") >= depth) for path in paths})
+        names = sorted({cut_at(path, depth) for path in paths})
         if len(names) <= NAMED_MAX:
             return ", ".join(names)
     return f"{', '.join(names[:NAMED_MAX])} and {len(names) - NAMED_MAX} more"
+
+
+def cut_at(path: str, depth: int) -> str:
+    """The first `depth` parts of a path. It ends with a slash if the path was longer."""
+    parts = path.split("/")
+    return path if len(parts) <= depth else "/".join(parts[:depth]) + "/"
 
 
 def who_has_what(folders: list[SiteFolder]) -> str:
@@ -88,7 +98,8 @@ def who_has_what(folders: list[SiteFolder]) -> str:
 def way_back(ledger: Ledger, folders: list[SiteFolder]) -> str:
     target = ledger.rollback_target()
     is_kept = any(target in folder.releases for folder in folders)
-    further = "further " if ledger.ids()[1:2] and ledger.entries[1].result == TAKEN_BACK and not ledger.way_back else ""
+    has_gone_back = len(ledger.entries) > 1 and ledger.entries[1].result == TAKEN_BACK
+    further = "further " if has_gone_back and not ledger.way_back else ""
     return f"\nTo go {further}back, use --rollback, or --publish {target}" if is_kept else ""
 
 

@@ -6,6 +6,7 @@ from ..setup.broken import old_copies
 
 
 def of_membership(name: str, status: Any) -> list[str]:
+    """What keeps the server from working as a member: a silent daemon, a rule that it waits for, or a failing app."""
     if not status:
         return ["picored does not answer"]
     if status["node"] != name:
@@ -17,11 +18,13 @@ def of_membership(name: str, status: Any) -> list[str]:
 
 
 def of_addresses(status: Any, why: Any) -> list[str]:
-    """Whether the server is published for each app that is up there."""
+    """The server's addresses that are not published yet, for the apps that are up there."""
     up = set()
     for app in status["apps"]:
         is_withdrawn = any(one["node"] == status["node"] and one["withdrawn_by"] for one in app["instances"])
-        up |= {app["name"]} if app["state"] == "up" and not is_withdrawn else set()
+        if app["state"] == "up" and not is_withdrawn:
+            up.add(app["name"])
+
     published = [app for app in why.get("apps", []) if app["name"] in up and app["jobs"]]
     own = [address for app in published for address in app["addresses"] if address["node"] == status["node"]]
     # Version 0.3 has no flags, so any address that it does not want may be a backup.

@@ -21,21 +21,21 @@ TEXTS, LISTS = ("from", "to", "before", "run", "user"), ("exclude", "shared", "c
 @dataclass
 class Recipe:
     to: str
-    # The key "from".
+    # The operator's folder, which is the key "from" in the file.
     source: str = ""
     before: str = ""
     run: str = ""
     quick: bool = False
     exclude: list[str] = field(default_factory=list)
-    # In these two, a folder ends with a slash.
+    # In `shared` and `caches`, a folder ends with a slash.
     shared: list[str] = field(default_factory=list)
     caches: list[str] = field(default_factory=list)
     user: str = "www-data"
-    # Empty if it is not written down.
+    # The entry's name in picored.releases.json. It is empty for a recipe from the command line alone.
     site: str = ""
 
     def is_cached(self, file: str) -> bool:
-        """Apache needs its rules for a cache."""
+        """Whether the file belongs to a cache. An .htaccess there does not, because Apache needs its rules."""
         return file.startswith(tuple(self.caches)) and not file.endswith("/.htaccess")
 
 
@@ -50,7 +50,7 @@ def roots_in(files: Files) -> dict[str, str]:
 
 
 def choose(config: pathlib.Path, files: Files, site: str | None, to: str | None) -> Recipe:
-    """`site` and `to` are from the command line. With a single site, neither is needed."""
+    """The recipe for --site or --to. With a single site, neither is needed."""
     known = read(file_beside(config))
     if to is not None:
         if problem := problem_with_root(to):

@@ -14,7 +14,7 @@ from ..ssh.shell import Lost
 from . import readiness
 from .journal import Job
 
-# For a reboot, the checks and `hold_up`.
+# How long a server may take to return: a reboot, the checks and `hold_up`.
 RETURN_SECS = 900
 # `ufw limit ssh` allows five connections in 30 s, and a login may take two.
 RECONNECT_SECS = 13
@@ -27,7 +27,7 @@ def turns(status: Any) -> list[Any]:
 
 
 def broken_apps(status: Any) -> set[str]:
-    """Those that may still be down after a good turn."""
+    """The apps that are down already, and so may still be down after a successful turn."""
     down = {app["name"] for app in status.get("apps", []) if app["state"] == "down"}
     return down | old_copies(status) | {turn["app"] for turn in turns(status) if turn.get("was_down")}
 
@@ -43,9 +43,11 @@ class Turn:
         self.failure = ""
 
     def take(self, flags: list[str]) -> list[str]:
-        """Returns what has gone wrong."""
+        """Runs the turn, waits for the server to return, and returns what has gone wrong."""
         name, job = self.server.name, self.job
-        words = ["in_turn", self.id, str(job.number), job.command, *flags, *["--reboot"] * job.reboots]
+        words = ["in_turn", self.id, str(job.number), job.command, *flags]
+        if job.reboots:
+            words.append("--reboot")
         try:
             code = self.server.follow(job.exports() + shlex.join(words))
             if code and code not in KILLED:
@@ -61,7 +63,7 @@ class Turn:
         return [self.failure] if self.failure else faults
 
     def awaited(self) -> list[str]:
-        """Nothing is awaited after a failure."""
+        """What the server still lacks to be back. It is empty if it is back, or if `failure` is set."""
         try:
             if not self.is_connected:
                 self.server.connect(self.ssh)
@@ -72,6 +74,7 @@ class Turn:
             return [str(error)]
 
     def judge(self, status: Any) -> list[str]:
+        """Sets `failure` if the turn has failed. Otherwise it returns what is still to be waited for."""
         if not status:
             return ["picored does not answer"]
 
@@ -98,21 +101,22 @@ class Turn:
 
         if status.get("release", self.job.number) < self.job.number:
             self.server.call("ask", "__release", str(self.job.number))
-        # One that is down even now has not been repaired, or still has an old copy.
+        # An app that was broken before and still is has not been repaired, or has an old copy. Do not wait for it.
         status["apps"] = [app for app in status["apps"] if app["name"] not in self.broken or app["state"] == "up"]
         faults = readiness.of_membership(self.server.name, status)
         return faults or readiness.of_addresses(status, self.server.ask("why"))
 
     def stage(self) -> str:
-        """The last one that `in_turn` in deploy-here has noted. It is empty if the disk was full."""
+        """This turn's last stage, as `in_turn` in deploy-here has noted it. It is empty if the disk was full."""
         return dict(stages(self.server)).get(self.id, "")
 
 
 def stages(server: Server) -> list[tuple[str, str]]:
-    """The latest notes, each with the ID of its turn."""
+    """The latest stages that the server has noted, as pairs of the turn's ID and the stage."""
     return [line.partition(" ")[::2] for line in server.call("marked", "turn").splitlines()]
 
 
 def last_stage(server: Server) -> str:
-    """Of the last command that began there: "begun", "replay-failed" or "done"."""
-    return "".join([stage for _, stage in stages(server) if stage != "waiting"][-1:])
+    """The stage of the last command that began there: "begun", "replay-failed" or "done". It is empty if none has."""
+    begun = [stage for _, stage in stages(server) if stage != "waiting"]
+    return begun[-1] if begun else ""
