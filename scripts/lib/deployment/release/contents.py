@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 VERSION_FILE = ".version"
 FILE, PROGRAM, LINK, FOLDER = "file", "program", "link", "folder"
-# A checkout gives these the same mode as all other files.
+# The files that are private by their names, because a checkout gives them the same mode as all others.
 # The Finder calls a copy ".env copy" or ".env 2". Composer's auth.json is at the top; deeper ones are translations.
 PRIVATE_PATHS = re.compile(
     r"""auth\.json | config/master\.key | (.*/)? (?!.*\.(example|sample|dist|template)[^/]*$) (
@@ -35,7 +35,7 @@ class Item(NamedTuple):
         return self.kind in (FILE, PROGRAM)
 
     def line(self) -> bytes:
-        """As `listing` in publish-here prints it. That leaves out a name with a line break."""
+        """The item's line, as `listing` in publish-here prints it. That leaves out a name with a line break."""
         path = "" if "\n" in self.path else self.path
         return os.fsencode(f"{self.content if self.is_file() else self.kind}  ./{path}\n")
 
@@ -49,7 +49,7 @@ def is_dependency(path: str) -> bool:
 
 
 def is_script(path: str) -> bool:
-    """A request for it may run it, so none is made."""
+    """Whether a request for the file may run it. Deploy makes no test request for such a file."""
     return bool(re.search(r"\.(php\d?|phtml|phar|cgi|fcgi|pl)$|(^|/)cgi-bin/", path))
 
 
@@ -58,7 +58,7 @@ def is_id(text: str) -> bool:
 
 
 def id_of(items: Iterable[Item]) -> str:
-    """Version 0.6 gives a folder the same ID."""
+    """The release's ID. It must stay what version 0.6 computes for the same folder."""
     digest = hashlib.sha256()
     for item in sorted(items, key=lambda item: item.path.split("/")):
         description = item.kind if item.kind == FOLDER else f"{item.kind} {item.content}"

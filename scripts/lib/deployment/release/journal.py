@@ -28,7 +28,7 @@ class Job:
 
     command: str
     reboots: bool
-    # 0 if it is no release.
+    # The release's number, or 0 if the command is no release.
     number: int = 0
     # The newest release of the cluster when this one began.
     after: int = 0
@@ -40,14 +40,14 @@ class Job:
         return "".join(f"export {name}={shlex.quote(value)}; " for name, value in self.variables.items())
 
     def title(self) -> str:
-        """The command may have a password in it, which must not reach the log of a later job."""
+        """Names the job by its date. The command may have a password, which must not reach the log of a later job."""
         return f"the command of {date(self.number)}"
 
 
 @dataclass
 class Journal:
     jobs: dict[int, Job]
-    # By server. One of version 0.4 is missing.
+    # The number of each server's last release. A server with version 0.4 has no entry.
     numbers: dict[str, int]
 
     @staticmethod
@@ -63,13 +63,13 @@ class Journal:
         return [name for name, number in self.numbers.items() if number < self.newest()]
 
     def add(self, command: str, reboots: bool) -> Job:
-        """The time keeps the numbers apart if two releases reach no common server."""
+        """Adds a release. Its number is the time, which keeps two releases apart that reach no common server."""
         number = max(int(time.time()), max([self.newest(), *self.jobs]) + 1)
         self.jobs[number] = Job(command, reboots, number, after=self.newest())
         return self.jobs[number]
 
     def missed_by(self, name: str) -> list[Job]:
-        """The oldest comes first. Of several equal commands in a row, the last is enough."""
+        """The releases that the server has missed, the oldest first. Of equal commands in a row, the last is enough."""
         missed: list[Job] = []
         number = self.newest()
         while number > self.numbers.get(name, number):
@@ -89,7 +89,9 @@ class Journal:
 
 
 def in_few_turns(missed: list[Job], *new: Job) -> list[Job]:
-    """Only a reboot ends a turn early. So the checks do not judge a bad release that a later one has undone."""
+    """Joins the jobs into one turn, which only a reboot splits. That way the checks do not judge a bad release that a
+    later one has undone.
+    """
     jobs, turns, commands = [*missed, *new], [], []
     for job in jobs:
         command = shlex.join(["sh", "-c", job.command])

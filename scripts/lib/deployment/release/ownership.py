@@ -26,15 +26,17 @@ class Listed(NamedTuple):
 
 @dataclass
 class Command:
-    """What the release had beside its record, before and after one of the operator's commands."""
+    """The files that a release had beyond its record, before and after one of the operator's commands."""
 
     before: set[Listed] = field(default_factory=set)
     after: set[Listed] = field(default_factory=set)
-    # The paths that are not root's, if the release was in use.
+    # The paths that belong to other users than root. They are noted only if the release was in use.
     of_users: set[str] = field(default_factory=set)
 
     def made(self, brought: set[Listed]) -> set[Listed]:
-        """The application may save an upload meanwhile. So another user's files count only in a new top folder."""
+        """The files that the command has made. The application may save an upload at the same time, so another user's
+        files count only if they are in a new top folder.
+        """
         ours = {item.path for item in brought}
         foreign = {item.path for item in self.before - brought}
         existed = ours | foreign
@@ -47,7 +49,7 @@ class Ownership:
         """`brought` and `notes` are the lines of a release's records `brought` and `commands`."""
         self.recipe = recipe
         self.brought = set(map(Listed.of, brought))
-        # By the commands since the release has last proved itself here.
+        # The files that commands have made since the release last proved itself here.
         self.made: set[Listed] = set()
         for command in commands_in(notes):
             self.made |= command.made(self.brought | self.made)
@@ -56,7 +58,7 @@ class Ownership:
         return item.content != FOLDER and item not in self.made and not self.may_delete(item)
 
     def may_delete(self, item: Listed) -> bool:
-        """What the commands of a failed release have made stays, because it may be a backup."""
+        """Whether the file goes with its release. One that a failed release has made stays: it may be a backup."""
         if item.content == FOLDER:
             return False
         if item in self.brought or (item in self.made and is_dependency(item.path)):

@@ -32,16 +32,18 @@ class Order:
     """What the command line asks for."""
 
     config: pathlib.Path
-    # Its source is a folder, an ID, or empty for --rollback.
+    # The recipe's source is a folder, the ID of a release, or empty for --rollback.
     recipe: Recipe
-    # For `picored maint run`.
+    # The flags for `picored maint run`.
     flags: list[str]
-    # These replace the recipe's, and run even where the release is in use already.
+    # These commands replace the recipe's, and run even where the release is in use already.
     before: str = ""
     run: str = ""
 
 
 class Publication:
+    """One release, or one rollback, of one site on all servers."""
+
     def __init__(self, cluster: Cluster, options: Options, order: Order) -> None:
         self.cluster, self.options, self.order = cluster, options, order
         self.recipe, self.root = order.recipe, order.recipe.to
@@ -57,7 +59,7 @@ class Publication:
         self.transfer = Transfer(self.id, self.source or self.holder())
         switching = [folder for folder in self.folders if folder.current != self.id]
         self.left_behind = dict(at_once(lambda folder: (folder.name, folder.left_behind()), switching))
-        # An earlier release has had its migrations.
+        # The recipe's `before` is only for a new release, because an earlier one has had its migrations.
         self.before = order.before or (self.recipe.before if self.source else "")
         self.command = order.run or self.recipe.run
         if not self.command and not self.recipe.source:
@@ -72,9 +74,10 @@ class Publication:
         return said.decode(errors="replace").strip().removeprefix("picored: ") if code else ""
 
     def survey(self) -> None:
+        """Reads which servers take a turn, and the ledger."""
         # A server without picored or without a release takes no turn.
         configured = [folder.server for folder in self.folders if folder.current and self.configs[folder.name]]
-        # --uninstall leaves the file.
+        # The file alone does not show that picored is installed, because --uninstall leaves it.
         running = [server for server in configured if not server.attempt("installed")[0]]
         apps = {app for files in self.configs.values() for app, root in roots_in(files).items() if root == self.root}
         self.rolling = Rolling(self.cluster, self.options, self.order.flags, running, apps)
@@ -88,10 +91,12 @@ class Publication:
                 self.ledger.add(release, used, self.result(self.visit()))
 
     def is_unproved(self, folder: SiteFolder) -> bool:
+        """Whether the server's last switch has neither passed its tests nor been undone."""
         status = self.rolling.statuses.get(folder.name)
         return bool(turns(status) if status else folder.fallback)
 
     def read_source(self) -> Source | None:
+        """The operator's folder, or None if the order names a release that the servers have."""
         given = self.recipe.source
         if not given or (is_id(given) and not os.path.exists(given)):
             return None
@@ -102,6 +107,7 @@ class Publication:
         return source
 
     def holder(self) -> SiteFolder:
+        """A server that has the release already."""
         for folder in self.folders:
             if self.id in folder.releases:
                 return folder
@@ -133,7 +139,7 @@ class Publication:
             raise Failure(f"{error}{self.clean_up()}", error.code) from None
         self.finish()
 
-    # Before the question.
+    # The steps before the operator is asked. They change nothing.
 
     def check(self) -> None:
         if self.source and self.ledger.has_recipe and not file_beside(self.order.config).exists():
@@ -163,6 +169,8 @@ class Publication:
         return found
 
     def due(self) -> list[SiteFolder]:
+        """The servers that must switch or run a command."""
+
         def is_due(folder: SiteFolder) -> bool:
             if self.order.run or self.order.before or folder.current != self.id or self.is_unproved(folder):
                 return True
@@ -171,13 +179,16 @@ class Publication:
         return [folder for folder in self.folders if is_due(folder)]
 
     def lacking(self) -> list[SiteFolder]:
+        """The servers that need a copy of the release."""
         return [folder for folder in self.folders if self.id not in folder.releases]
 
     def spare(self, folder: SiteFolder, kept: int) -> list[str]:
+        """The releases that the server may delete, if it is to keep the `kept` most useful."""
         needed = {self.id, self.ledger.last_good(), self.ledger.way_back, *folder.in_use()}
         return [release for release in self.ledger.by_worth(folder.releases)[kept:] if release not in needed]
 
     def in_the_way(self, folder: SiteFolder) -> list[str]:
+        """The releases that must go to make room for the new one."""
         return self.transfer.to_prune_for_room(folder, self.spare(folder, kept=1))
 
     def announce(self, due: list[SiteFolder]) -> None:
@@ -198,8 +209,9 @@ class Publication:
             say(f"WARNING: you took release {self.id} back before.")
 
         work = f"switch to release {self.id}"
-        if commands := " and ".join(["`before`"] * bool(self.before) + ["`run`"] * bool(self.command)):
-            work += f" with {commands}"
+        commands = {"`before`": self.before, "`run`": self.command}
+        if names := " and ".join(name for name, command in commands.items() if command):
+            work += f" with {names}"
         if in_turn := [server for server, _ in self.turns_of(due)]:
             self.rolling.announce(in_turn, work)
         if names := ", ".join(folder.name for folder in due if folder.server not in in_turn):
@@ -210,6 +222,7 @@ class Publication:
         return [(server, jobs[server]) for server in self.rolling.servers if server in jobs]
 
     def job(self, folder: SiteFolder) -> Job:
+        """The command that switches this server to the release, with its undo."""
         undo = in_own_shell("go_back", self.id, self.command)
         variables = {VARIABLE: folder.functions, "PICORED_TURN_FOLDER": self.root, "PICORED_TURN_UNDO": undo}
 
@@ -225,7 +238,7 @@ class Publication:
         switch = in_own_shell("switch", self.id, self.before, self.command, test)
         return Job(switch, ends_with_reboot(self.command), variables=variables)
 
-    # After it.
+    # The steps after the operator has agreed.
 
     def prepare(self) -> None:
         at_once(self.tidy, self.folders)
@@ -243,7 +256,7 @@ class Publication:
     def bring(self, folder: SiteFolder) -> None:
         if releases := self.in_the_way(folder):
             folder.prune(releases)
-            # The operator's files in them have stayed.
+            # Pruning keeps the operator's files, so test again that there is room.
             self.transfer.to_prune_for_room(folder, [])
         self.transfer.copy(folder)
         folder.look()
@@ -261,7 +274,7 @@ class Publication:
         folder.call("relink", f"releases/{self.id}", "current.next")
 
     def switch(self, due: list[SiteFolder]) -> None:
-        """The servers with a turn come first, because they prove the release."""
+        """Switches each server. Those with a turn come first, because their checks prove the release."""
         folders = {folder.server: folder for folder in due}
 
         def settle(server: Server) -> None:
@@ -330,7 +343,7 @@ class Publication:
         return PARTLY if any(failing) or self.rolling.absentees.running else WORKED
 
     def save_ledger(self) -> None:
-        """One copy is enough, and full disks must not hold up a rollback."""
+        """Writes the ledger to every server. A failure is only a warning, so that a full disk holds up no rollback."""
         text = self.ledger.next_text()
         errors = []
 

@@ -16,19 +16,21 @@ from .absentees import Absentees
 from .journal import Job, Journal, ends_with_reboot, in_few_turns, only_reboots
 from .turn import Turn, broken_apps, last_stage, turns
 
-# For the checks of an app that the last turn has repaired.
+# How long to wait for the checks of an app that the last turn has repaired.
 REPAIR_SECS = 45
-# The order of the servers.
+# The ranks of the servers. The lowest has its turn first.
 IN_TURN, OUT, SERVING = range(3)
 
 
 @dataclass
 class Rolling:
+    """Gives the servers their turns, in an order that keeps the site up."""
+
     cluster: Cluster
     options: Options
-    # For `picored maint run`.
+    # The flags for `picored maint run`.
     flags: list[str]
-    # Those that take part. They are sorted into the order of their turns.
+    # The servers that take part. They are sorted into the order of their turns.
     servers: list[Server]
     # The apps that the release is for. None means all.
     apps: set[str] | None = None
@@ -49,23 +51,27 @@ class Rolling:
         self.servers = sorted(self.servers, key=lambda one: self.position(one.name))
 
     def look_for_absentees(self) -> None:
-        """A server that had just died still counted as running at the start."""
+        """Finds the absentees again, because a server that had just died still counted as running at the start."""
         statuses = dict(at_once(lambda server: (server.name, server.ask("status")), self.servers))
         self.absentees = Absentees(statuses, set(self.cluster.wanted.files), self.cluster.skipped)
 
     def is_well(self, name: str) -> bool:
-        """A well server gets no turn until an impaired one is repaired, if that is the only other."""
+        """Whether all of the server's apps are healthy. Such a server gets no turn while the only other is impaired."""
         return own_verdicts(self.statuses[name]) <= {"well"}
 
     def rank(self, name: str) -> int:
-        """No other server gets a turn while one has it, and one that is out takes nothing away."""
+        """A server that still has the turn comes first, because it blocks all others. Those that are out of DNS follow,
+        since updating them costs no capacity.
+        """
         status = self.statuses[name]
         if turns(status):
             return IN_TURN
         return OUT if is_out(status) or name in self.journal.behind() else SERVING
 
     def position(self, name: str) -> tuple[bool, bool, int, bool, bool]:
-        """A primary comes right after a server that still has the turn, unless its standby has to be repaired first."""
+        """The key by which the turns are sorted. A primary comes right after a server that still has the turn, unless
+        its standby has to be repaired first. Within a rank, impaired servers come before healthy ones.
+        """
         rank, is_primary = self.rank(name), name in self.primaries.values()
         leads = is_primary and (is_out(self.statuses[name]) or self.has_relief(name))
         return rank != IN_TURN, not leads, rank, self.is_well(name), not is_primary
@@ -107,7 +113,7 @@ class Rolling:
             self.absentees.explain("use --catch-up")
 
     def turns_for(self, server: Server, release: Job) -> list[Job]:
-        """A release makes its server count as current, so those that the server has missed come first."""
+        """The server's jobs for a release. Missed ones come first, since the server counts as current afterwards."""
         name, status = server.name, self.statuses[server.name]
         # The new command is the repair of the last one, which may never succeed there.
         if turns(status) and not is_old_copy(status) and last_stage(server) != "replay-failed":
@@ -199,7 +205,9 @@ class Rolling:
             say(f"WARNING: the checks still fail for {'; '.join(failing)}. See `picored why`.")
 
     def may_blame_replay(self, server: Server) -> bool:
-        """If only the checks have failed, the cause is unknown. An old copy was out anyway, so it stops nothing."""
+        """Whether the other servers may go on after this one's turn has failed. They may if a repeated command has
+        failed. If only the checks have, the cause is unknown, so they go on only if this server was an old copy anyway.
+        """
         stage = last_stage(server)
         return stage == "replay-failed" or (stage == "done" and is_old_copy(self.statuses[server.name]))
 
@@ -216,7 +224,7 @@ class Rolling:
         return text
 
     def failing_apps(self) -> list[str]:
-        """A turn does not wait for an app that was down before, so a useless repair succeeds too."""
+        """The apps whose checks still fail. A turn succeeds despite an app that was down before it."""
         statuses = dict(at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers))
         failing = {name: broken.Broken(statuses, set()).apps(name, passed=False) for name in statuses}
         return [f"{', '.join(sorted(apps))} on {name}" for name, apps in failing.items() if apps]

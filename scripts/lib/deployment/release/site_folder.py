@@ -15,7 +15,7 @@ from .ownership import Listed, Ownership
 from .recipe import Recipe
 
 FUNCTIONS = (ROOT / "scripts/lib/publish-here").read_text()
-# A turn gets them in this variable.
+# The variable in which a turn's command gets those functions.
 VARIABLE = "PICORED_FUNCTIONS"
 
 
@@ -29,14 +29,16 @@ class SiteFolder:
         self.look()
 
     def look(self) -> None:
+        """Reads which releases the folder has, and where its links lead."""
         lines = [line.split() for line in self.call("look").splitlines()]
         links = {words[0]: "".join(words[1:]) for words in lines}
-        # Each of these is an ID, "other" for a folder that deploy has not made, or empty.
+        # `current`, `next` and `fallback` are each an ID, "other" for a folder that deploy has not made,
+        # or empty.
         self.current = links.get("current", "")
         self.next = links.get("next", "")
-        # Set until the last switch has been proved or undone.
+        # The release to go back to. It is set until the last switch has been proved or undone.
         self.fallback = links.get("fallback", "")
-        # Each with the time of its last use.
+        # The releases, each with the time of its last use.
         self.releases = {words[1]: int(words[2]) for words in lines if words[0] == "release"}
         self.recorded = {words[1] for words in lines if words[0] == "recorded"}
 
@@ -64,7 +66,7 @@ class SiteFolder:
         return [item for item in foreign if not f"{item.path}/".startswith(staying)]
 
     def settle(self, release: str, command: str) -> None:
-        """The release has proved itself, so what its commands have made now belongs to it."""
+        """Notes that the release has proved itself. From now on, the files that its commands have made belong to it."""
         if release in self.recorded and self.read(f"{release}/commands"):
             # A full disk must not hold up a rollback.
             with contextlib.suppress(Failure):
@@ -73,7 +75,7 @@ class SiteFolder:
         self.call("settle", release, command)
 
     def drop_stale_caches(self, release: str) -> None:
-        """An earlier release may have cached a password that has changed since."""
+        """Empties an earlier release's caches if the settings have changed since. They may have an old password."""
         if self.recipe.caches and release != self.current and self.call("changed_settings", release):
             paths = [item.path for item in self.listing(release) if item.content != contents.FOLDER]
             cached = filter(self.recipe.is_cached, paths)
@@ -95,6 +97,7 @@ class SiteFolder:
         return True
 
     def prune(self, releases: list[str]) -> None:
+        """Deletes these releases, except for the operator's own files in them."""
         known = [release for release in releases if self.adopt(release)]
         for name in self.call("set_aside", *known).split():
             release = name.removesuffix(".pruned")
@@ -130,5 +133,5 @@ class SiteFolder:
 
 
 def in_own_shell(*words: str) -> str:
-    """The command that calls a function where VARIABLE is set. Its last word is never `reboot`."""
+    """A command that calls a function of VARIABLE. It ends with `exit`, so that it never looks like a reboot."""
     return f'eval "${VARIABLE}"; {shlex.join(words)}; exit'

@@ -21,7 +21,7 @@ from .recipe import Recipe
 
 BLOCK = 1 << 20
 READERS = stat.S_IRGRP | stat.S_IROTH
-# Beside git's folder, what macOS leaves in any folder or archive. A `._NAME.php` would be loaded as code.
+# git's folder, and the files that macOS leaves in any folder or archive. A `._NAME.php` would be loaded as code.
 NEVER_PUBLISHED = re.compile(r"\.git|\.DS_Store|\._.*|__MACOSX")
 
 
@@ -32,7 +32,7 @@ class Source:
         self.items: list[Item] = []
         self.secrets_left_out: list[str] = []
         self.links_made_relative: list[str] = []
-        # For each file, who may read it and its folders beside the owner.
+        # For each file, the bits of READERS that it and all folders above it have.
         self.readers: dict[str, int] = {}
 
         if not os.path.isdir(self.folder):
@@ -71,7 +71,7 @@ class Source:
         self.readers[path] = readers
 
     def target_of(self, link: str) -> str:
-        """A link that reaches the folder by its path on this machine becomes a relative one."""
+        """The link's target on the servers. One that reaches into the folder by its path here becomes relative."""
         target = os.readlink(self.local(link))
         if not leads_out(link, target):
             return target
@@ -114,7 +114,9 @@ class Source:
         return any(matches(pattern, path, os.path.isdir(self.local(path))) for pattern in self.recipe.exclude)
 
     def private_files(self) -> list[str]:
-        """A strict umask closes the folder and most of its files, and says nothing about one of them."""
+        """The files with a private name, and those that fewer users may read than is usual in this folder. A strict
+        umask closes most files, so a closed mode alone does not make one private.
+        """
         usual = 0
         for reader in stat.S_IRGRP, stat.S_IROTH:
             count = sum(bool(readers & reader) for readers in self.readers.values())
@@ -174,7 +176,7 @@ def leads_out(link: str, target: str) -> bool:
 
 
 def matches(pattern: str, path: str, is_folder: bool) -> bool:
-    """As in .gitignore, a slash at the end means a folder, and any other ties the pattern to the top."""
+    """Matches as .gitignore does: a slash at the end means a folder, and any other ties the pattern to the top."""
     if pattern.endswith("/") and not is_folder:
         return False
 

@@ -13,9 +13,9 @@ from .contents import PROGRAM, listing_of, with_nuls
 from .site_folder import SiteFolder
 from .source import Source
 
-# A copy leaves as much free as it takes, but need not leave more than a tenth of the disk, or than this.
+# The most free space that a copy must leave. It leaves as much as it takes, up to a tenth of the disk and up to this.
 RESERVE_MAX = 512 << 20
-# For an item's lines in the records, beside its path.
+# The size of an item's line in the records, without its path.
 LINE_BYTES = 70
 
 
@@ -33,7 +33,7 @@ class Transfer:
         """`origin` is the operator's folder, or a server that has the release."""
         self.id, self.origin = release, origin
         self.part = f"{release}.{os.getpid()}.part"
-        # A connection does one thing at a time.
+        # The threads share the connection to the origin, which does one thing at a time.
         self.origin_in_use = threading.Lock()
 
     def to_prune_for_room(self, folder: SiteFolder, spare: list[str]) -> list[str]:
@@ -63,7 +63,7 @@ class Transfer:
             with self.origin_in_use:
                 return usage(self.origin, [self.id])
 
-        # A network or ZFS names its largest block.
+        # A network file system or ZFS reports its largest block, which small files do not take.
         block = min(block, 4096)
         items = self.origin.items
         records = 3 * sum(LINE_BYTES + len(item.path) for item in items)
