@@ -19,7 +19,7 @@ use crate::tools::dispatch::{Command, CommonOptions};
 use crate::tools::release;
 use crate::tools::setup::{doctor, init, install};
 
-/// RFC 1035, 2.3.4.
+/// The longest host name (RFC 1035, 2.3.4).
 const HOST_MAX: usize = 253;
 /// `__release NUMBER` is for `scripts/deploy`. Unlike other internal commands, it takes the common options.
 const RELEASE: &str = "__release";
@@ -65,13 +65,14 @@ impl RawArgs {
         items.map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
     }
 
-    /// The last value wins if an option is repeated.
+    /// The option's value. The last one wins if an option is repeated.
     fn value(&self, option: &str) -> Option<String> {
         self.options.iter().rfind(|(long, _)| *long == option).map(|(_, value)| value.clone())
     }
 }
 
-/// The configuration and the socket of a plain `run`. The daemon thus keeps [`parse`] and the help out of its memory.
+/// The paths of the configuration and the socket, if the command line is a plain `run`. This small parser keeps [`parse`]
+/// and the help out of the daemon's memory.
 pub fn of_daemon(mut parser: lexopt::Parser) -> Option<(PathBuf, Option<PathBuf>)> {
     let (mut has_run, mut config, mut socket) = (false, CONFIG_DEFAULT.into(), None);
     while let Some(arg) = parser.next().ok()? {
@@ -87,7 +88,6 @@ pub fn of_daemon(mut parser: lexopt::Parser) -> Option<(PathBuf, Option<PathBuf>
 
 pub fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
     let mut args = RawArgs::default();
-    let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
     while let Some(arg) = parser.next().map_err(wrong)? {
         match arg {
             Short('c') | Long("config") => args.config = Some(parser.value().map_err(wrong)?.into()),
@@ -108,6 +108,10 @@ pub fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
         }
     }
     validate(args)
+}
+
+fn wrong(error: lexopt::Error) -> String {
+    format!("{error}; see `picored --help`")
 }
 
 fn text(word: OsString) -> Result<String, String> {
@@ -145,6 +149,7 @@ fn release(words: &[String]) -> Result<Action, String> {
     Ok(Action::Command(Box::new(Command::Ask(Request::Release { number }))))
 }
 
+/// The command with this name. The error suggests a similar one.
 fn known(name: &str) -> Result<&'static str, String> {
     match units::nearest(name, usage::commands().map(|help| help.name)) {
         Some(same) if same == name => Ok(same),
@@ -372,7 +377,9 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         if options.is_quick && options.reboots {
             return Err("--quick needs a running web server, so it cannot be used for a reboot".into());
         }
-        let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
+        if reason.is_none() && !options.reboots {
+            reason = Some("its turn to run a command".into());
+        }
         let turn = Request::TakeTurn {
             app,
             for_secs,

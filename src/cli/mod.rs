@@ -16,7 +16,7 @@ use crate::driver::children::EXEC;
 use crate::driver::disk::files::DNS_PROGRAM;
 use apart::{Child, Internal, PARSERS, Shipped, Tool};
 
-/// `shipped` returns the files that `install` brings.
+/// Runs the program. `shipped` returns the files that `install` brings.
 pub fn main(shipped: Shipped) -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
@@ -42,7 +42,7 @@ pub fn main(shipped: Shipped) -> ExitCode {
     })
 }
 
-/// The name may have an ending, as in `picored-dns-x86_64`.
+/// Whether the program was started by this name. The name may have an ending, as in `picored-dns-x86_64`.
 fn is_called(program: &OsStr, name: &str) -> bool {
     Path::new(program).file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(name.as_bytes()))
 }

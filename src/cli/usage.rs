@@ -1,6 +1,6 @@
-//! Puts the text of `--help` together. `commands.md` has that of each command.
+//! Puts the text of `--help` together. Each command's text comes from `commands.md`.
 
-/// One command.
+/// The help for one command.
 pub struct Help {
     pub name: &'static str,
     pub arguments: &'static str,
@@ -9,10 +9,11 @@ pub struct Help {
     pub text: &'static str,
 }
 
-/// Begins a command in `help.txt`. Its name, arguments and summary follow, with tabs between them, and then its text.
+/// The text that begins a command in `help.txt`. The command's name, arguments and summary follow, with tabs
+/// between them, and then its text.
 pub const SEPARATOR: &str = "\n\n### ";
 
-/// Before the first command, each line with a tab has the title of a group and the names of its commands.
+/// The help of all commands. Before the first, each line with a tab has the title of a group and the names of its commands.
 const HELP: &str = include_str!("help.txt");
 
 const GLOBAL: &str = "Options of every command:

@@ -19,21 +19,30 @@ pub fn hidden(text: &str) -> String {
 
 fn hidden_in_word(word: &str) -> String {
     let (word, end) = word.split_at(word.trim_end_matches([' ', '"', '\n']).len());
+    let masked = without_password(word);
+    let parts = masked.as_deref().unwrap_or(word).split_inclusive(['?', '&']);
+    parts.map(hidden_in_parameter).collect::<String>() + end
+}
+
+/// The URL with its password hidden, or `None` if it has none.
+fn without_password(url: &str) -> Option<String> {
+    let after_scheme = url.find("://")? + 3;
+    let colon = after_scheme + url[after_scheme..].find([':', '/', '['])?;
     // A password may itself have an `@` or a `/`, so it ends at the last `@`.
-    let password = word.find("://").and_then(|scheme| {
-        let colon = scheme + 3 + word[scheme + 3..].find([':', '/', '['])?;
-        let at = word.rfind('@').filter(|&at| at > colon && word[colon..].starts_with(':'))?;
-        let is_port =
-            word[colon + 1..at].split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
-        (!is_port).then(|| format!("{}{MASK}{}", &word[..=colon], &word[at..]))
-    });
-    let parameter = |part: &str| match part.split_once('=') {
+    let at = url.rfind('@').filter(|&at| at > colon && url[colon..].starts_with(':'))?;
+
+    let is_port = url[colon + 1..at].split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
+    if is_port { None } else { Some(format!("{}{MASK}{}", &url[..=colon], &url[at..])) }
+}
+
+/// `NAME=VALUE` with the value hidden, if the name suggests a secret. It may end with the `&` of a query.
+fn hidden_in_parameter(part: &str) -> String {
+    match part.split_once('=') {
         Some((name, value)) if is_secret(name) && !value.trim_end_matches('&').is_empty() => {
             format!("{name}={MASK}{}", if value.ends_with('&') { "&" } else { "" })
         }
         _ => part.to_owned(),
-    };
-    password.as_deref().unwrap_or(word).split_inclusive(['?', '&']).map(parameter).collect::<String>() + end
+    }
 }
 
 /// A program's arguments with [`hidden`] applied. It also hides what follows an option such as `--password`.

@@ -31,7 +31,7 @@ class Failure(Exception):
 
 
 def printable(text: str) -> str:
-    """What a server says must not control the operator's terminal."""
+    """The text without control characters, so that what a server says cannot control the operator's terminal."""
     return re.sub(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]", "", text)
 
 
@@ -55,7 +55,7 @@ def confirm(question: str) -> None:
 
 
 def wait_for_none(seconds: float, find: Callable[[], list[str]], pause: float = 1) -> list[str]:
-    """Returns the faults that are left when the time is over."""
+    """Calls `find` until it finds no fault. Returns the faults that are left if the time runs out."""
     deadline = time.monotonic() + seconds
     while (faults := find()) and time.monotonic() < deadline:
         time.sleep(pause)

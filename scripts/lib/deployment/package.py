@@ -23,7 +23,7 @@ PROGRAM_NAMES = ("picored", "picored-https", "picored-dns")
 
 @dataclass
 class Archive:
-    """It is laid out as the one from `make dist`."""
+    """The files to install, laid out as in the archive of `make dist`."""
 
     tar: bytes
     digest: str
@@ -31,7 +31,7 @@ class Archive:
 
     @functools.cached_property
     def content(self) -> bytes:
-        """Most runs install nothing, and need only the digest."""
+        """The compressed archive. It is made on demand, because most runs install nothing."""
         return gzip.compress(self.tar, 6)
 
 
@@ -56,11 +56,11 @@ class Package:
         raise Failure(f"a server is {arch}, and {candidates[0]} is not built: run make static ARCH={arch}")
 
     def local_programs(self) -> list[pathlib.Path]:
-        """Those that may run on the operator's machine."""
+        """The programs that may run on the operator's machine."""
         return self.named() + built(platform.machine()) if platform.system() == "Linux" else []
 
     def named(self) -> list[pathlib.Path]:
-        """Version 0.3 looked for a relative path in the sources, so that is the second choice."""
+        """The paths that --program may mean. The second is in the sources, where version 0.3 looked."""
         return [folder / self.program for folder in (pathlib.Path.cwd(), ROOT)] if self.program else []
 
     def options(self) -> list[str]:
@@ -70,7 +70,10 @@ class Package:
 def built(arch: str) -> list[pathlib.Path]:
     if not HAS_SOURCES:
         return [ROOT / f"linux-{arch}/picored"]
-    return [ROOT / f"target/static/picored-{arch}"] + [ROOT / "target/release/picored"] * (arch == platform.machine())
+    programs = [ROOT / f"target/static/picored-{arch}"]
+    if arch == platform.machine():
+        programs.append(ROOT / "target/release/picored")
+    return programs
 
 
 @functools.cache
@@ -88,13 +91,13 @@ def pack(program: pathlib.Path) -> Archive:
 
 
 def files_in(folder: pathlib.Path) -> dict[str, pathlib.Path]:
-    """A Mac adds hidden files to the folders that it shows."""
+    """The files by their relative paths, without the hidden ones that a Mac adds to the folders that it shows."""
     files = (path for path in sorted(folder.rglob("*")) if path.is_file() and not path.name.startswith("."))
     return {str(file.relative_to(folder)): file for file in files}
 
 
 def archive_of(files: dict[str, pathlib.Path]) -> Archive:
-    """The same files give the same bytes, so the digest tells whether a server has them."""
+    """Packs the files. The same files give the same bytes, so the digest tells whether a server has them."""
     buffer = io.BytesIO()
     programs: dict[bytes, str] = {}
     with tarfile.open(fileobj=buffer, mode="w") as tar:

@@ -20,7 +20,7 @@ from .ssh.server import Server
 from .ssh.shell import MARK, Lost
 from .wanted import Entry, read_entries, unchecked_listing
 
-# The operator's file on the server. No other word of a message has this name in it.
+# The name of the operator's file on the server. It is random, so that it can be replaced safely in messages.
 COPY = f"{MARK}.json"
 CHAT = "chat.env"
 
@@ -136,7 +136,7 @@ def entry_of(node: str) -> Entry:
 
 
 def replace(file: pathlib.Path, content: bytes) -> None:
-    """Keeps the earlier file, as `picored init` does."""
+    """Replaces the file, and keeps the earlier one as FILE.old, as `picored init` does."""
     new = pathlib.Path(f"{file}.new")
     new.unlink(missing_ok=True)
     new.touch(0o600, exist_ok=False)

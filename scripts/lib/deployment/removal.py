@@ -10,7 +10,7 @@ from .setup import phases
 from .ssh.cluster import Cluster, at_once, begin_job
 from .ssh.server import Server
 
-# For a server that has just returned, and a handler's run.
+# How long to wait for a server that has just returned to be published.
 SETTLE_SECS = 60
 
 
@@ -42,7 +42,8 @@ def uninstall(cluster: Cluster, package: Package, options: Options, purges: bool
         wait_for_records(running[0])
 
     # All stop at once, so that none is left to remove the others from DNS.
-    for said in at_once(lambda server: server.call("uninstall", *["--purge"] * purges), servers):
+    flags = ["--purge"] if purges else []
+    for said in at_once(lambda server: server.call("uninstall", *flags), servers):
         if said:
             say(said)
     say("Done. The DNS records stay as they are, and get no more failover. You can revoke picored's DNS token.")

@@ -13,12 +13,12 @@ from typing import Any
 from . import Failure
 from .json_edit import members_of, with_member
 
-# These are true of the first site only. Without them, the handler finds each name's zone.
+# The variables that are right only for the first site. Without them, the handler finds each name's zone.
 OF_ONE_ZONE = ("DNS_ZONE", "CLOUDFLARE_ZONE_ID")
 
 
 def with_templates(text: bytes) -> bytes:
-    """`text` is a valid file. It stays as it is unless it has sites, and nothing that is repeated for them."""
+    """Adds an app and a handler with {site} to a valid file that has "sites" but no such template."""
     config = json.loads(text)
     apps, handlers = config.get("apps", {}), config.get("handlers", {})
     sites = members_of(config.get("sites"), str)
@@ -66,6 +66,6 @@ def app_template(apps: Any, app: str, names: list[str]) -> Any:
         )
     if "{host}" not in template.get("version", "{host}"):
         del template["version"]
-    # Even an entry with {host} goes. A copy of the folder without the database would pass for a whole one.
+    # `copy` goes even if an entry has {host}: a copy of the folder without its database would look complete.
     template.pop("copy", None)
     return template

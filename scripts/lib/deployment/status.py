@@ -15,7 +15,7 @@ from .ssh.cluster import at_once, log_in
 from .ssh.server import Server
 from .wanted import CONFIG, Files, read_entries, settings
 
-# As for a Nagios plugin.
+# The exit codes of a Nagios plugin.
 WARNING = 1
 UNKNOWN = 3
 
@@ -54,7 +54,7 @@ def show(file: pathlib.Path, skipped: set[str], ssh: Ssh) -> int:
 
 
 def show_releases(servers: list[Server], root: str) -> list[str]:
-    """Returns a warning if the servers use different ones."""
+    """Prints the releases in `root`. Returns a warning if the servers use different ones."""
     try:
         folders = at_once(lambda server: SiteFolder(server, Recipe(root)), servers)
     except Failure:
@@ -70,7 +70,7 @@ def show_releases(servers: list[Server], root: str) -> list[str]:
 
 
 def own_copy(file: pathlib.Path) -> bytes:
-    """picored has not checked the file. A faulty one differs from the servers' anyway."""
+    """The file as deploy would install it. A faulty one stays as it is, since it differs from the servers' anyway."""
     try:
         return with_templates(file.read_bytes())
     except (Failure, LookupError, TypeError, AttributeError):

@@ -32,7 +32,7 @@ class Entry:
 @dataclass
 class Wanted:
     entries: list[Entry]
-    # By server. A secret that is missing here stays as it is on the server.
+    # The files for each server. A secret that is missing here stays as it is on the server.
     files: dict[str, Files]
 
     @staticmethod
@@ -57,7 +57,7 @@ class Wanted:
 
 
 def parsed(text: bytes, kind: type) -> Any:
-    """A server's file may be missing or damaged. It then counts as empty."""
+    """Parses JSON of this kind. A missing or damaged file counts as empty."""
     try:
         value = json.loads(text)
     except ValueError:
@@ -83,7 +83,7 @@ def expanded(files: Files, section: str) -> dict[str, Any]:
 
 
 def for_site(text: str, site: str, names: str) -> str:
-    """As in src/config/sites.rs."""
+    """Fills in a template for one site, as src/config/sites.rs does."""
     return text.replace("{site}", site).replace("{host}", names.split()[0].rstrip(".")).replace("{names}", names)
 
 
@@ -125,7 +125,7 @@ def unchecked_listing(file: pathlib.Path) -> str:
 
 
 def gossip_keys(files: Files) -> list[str]:
-    """The first one encrypts."""
+    """The gossip keys. The first one encrypts."""
     config = settings(files)
     return list(config.get("keys") or parsed(files.get(config.get("keys_file"), b""), list))
 

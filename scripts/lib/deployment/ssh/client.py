@@ -17,14 +17,15 @@ from collections.abc import Iterator
 from .shell import MARK, Lost, Shell
 from .terminal import Askpass, Terminal
 
-# scp turns these off too. They are meant for an interactive session, and some would clash between two connections.
+# The options that scp turns off too. They are meant for an interactive session, and some would clash between
+# two connections.
 OVERRIDES = ["RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no", "ControlMaster=no"]
 PROXIES = {"proxyjump", "proxycommand"}
 LOGIN_SECS = 60
 # How ssh says that a server was reached, and has turned the user away.
 DENIALS = ("Permission denied", "Too many authentication failures")
 SSH_FAILED = 255
-# Before this version, a server's prompt cannot be told from ssh's own.
+# The first version of OpenSSH in which a server's prompt can be told from ssh's own.
 ASKPASS_SINCE = (8, 5)
 INCLUDE_DEPTH_MAX = 4
 
@@ -69,7 +70,7 @@ class Ssh:
         return settings
 
     def logins_at(self, host: str) -> list[str]:
-        """The user that ssh's configuration names. Without one, root and then the operator's own name."""
+        """The logins to try: the user that ssh's configuration names, or else root and then the operator's name."""
         user = self.settings(host).get("user")
         if user != getpass.getuser():
             return [host]
@@ -110,7 +111,7 @@ class Ssh:
     def defaults(self, login: str) -> list[str]:
         settings = self.settings(login)
         options = [] if self.can_ask else ["-oBatchMode=yes"]
-        # The timeout would include the login at a jump host, with its questions.
+        # No timeout with a proxy: it would include the login at the jump host, with its questions.
         if settings.get("connecttimeout") == "none" and not PROXIES & set(settings):
             options.append("-oConnectTimeout=10")
         if settings.get("serveraliveinterval") == "0":
@@ -130,7 +131,7 @@ class Ssh:
             shell.send(f"{password}\n".encode())
 
     def close(self) -> None:
-        """Each shell cleans up when its input ends."""
+        """Ends all connections. Each shell cleans up when its input ends."""
         self.terminal.close()
         for shell in self.shells:
             with contextlib.suppress(OSError):

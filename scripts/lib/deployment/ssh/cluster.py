@@ -41,7 +41,7 @@ class Cluster:
 
 
 def begin_job(servers: list[Server], job: str = "", gives_way: bool = False) -> None:
-    """All jobs begin at the same server, so that two never wait for each other."""
+    """Claims the servers for a job. Every job claims the same server first, so that two never wait for each other."""
     first, *others = sorted(servers, key=lambda server: server.name)
     first.begin(job, gives_way)
     at_once(lambda server: server.begin(job, gives_way), others)
@@ -77,7 +77,7 @@ def unreachable(lost: dict[str, Lost]) -> Failure:
 
 
 def at_once(function: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
-    """Unlike those of a pool, these threads do not hold up the exit after Control-C."""
+    """Calls the function for all items in parallel. It uses no pool, which would hold up the exit after Control-C."""
 
     def work(item: Item, future: Future[Result]) -> None:
         try:
@@ -89,6 +89,6 @@ def at_once(function: Callable[[Item], Result], items: Sequence[Item]) -> list[R
     for item in items:
         futures.append(Future())
         threading.Thread(target=work, args=(item, futures[-1]), daemon=True).start()
-    # After a failure, the caller may go on to use the connections.
+    # Wait for all even after a failure, because the caller may go on to use the connections.
     wait(futures)
     return [future.result() for future in futures]

@@ -38,7 +38,7 @@ class Login:
         raise Lost(f"{self.entry.name}: cannot log in." + "".join(f"\n    {line}" for line in lines))
 
     def with_key(self) -> Shell | None:
-        """The server's name may mean another machine, or none, so its address is the last choice."""
+        """Tries the server's name, its aliases in ssh's configuration, and last its address."""
         name, address = self.entry.name, self.entry.address
         for host in dict.fromkeys([name, *self.ssh.aliases_of(address), address] if address else [name]):
             for login in self.ssh.logins_at(host):
@@ -54,7 +54,7 @@ class Login:
         return any(self.ssh.effective(login) == self.ssh.effective(denied) for denied in self.denied)
 
     def with_password(self) -> Shell | None:
-        """This comes second, because a server asks for root's password even if it accepts none."""
+        """Retries the denied logins. Passwords come last, because a server asks for root's even if it accepts none."""
         # ssh lists the methods that the server offers.
         offered = [login for login in self.denied if "password" in self.problems[login]]
         for login in offered if self.ssh.can_ask else []:

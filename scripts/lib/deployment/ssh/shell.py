@@ -22,7 +22,7 @@ from .. import Failure
 # The longest silence of a command, such as a restart that waits for a handler.
 SILENCE_SECS = 900
 OUTPUT_MAX = 16 << 20
-# It also tells this run from others.
+# The mark that ends a command's output. It is random, so it also tells this run of deploy from others.
 MARK = f"picored-{secrets.token_hex(8)}"
 END = f"printf '\\n{MARK} %s\\n' $?"
 HEARTBEAT_SECS = 0.5
@@ -31,7 +31,7 @@ HEARTBEAT_SECS = 0.5
 class Lost(Failure):
     """The connection has ended, or never began."""
 
-    # Without the output of the command that was running.
+    # ssh's own messages, without the output of the command that was running.
     said_by_ssh = ""
 
 
@@ -68,7 +68,7 @@ class Shell:
         return self.receive(SILENCE_SECS, sink=sink)
 
     def follow(self, command: str, show: Callable[[str], None]) -> int:
-        """Shows the output as it comes, for any time. Empty lines on its input tell the command that we are there."""
+        """Runs a command without a time limit, and shows its output. Empty lines on its input are our heartbeat."""
         has_ended = threading.Event()
 
         def beat() -> None:
@@ -85,7 +85,7 @@ class Shell:
             heart.join(1)
 
     def end(self) -> None:
-        """Returns once the shell has cleaned up."""
+        """Ends the shell's input, and returns once the shell has cleaned up."""
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             self.input.close()
             self.process.wait(SILENCE_SECS)
@@ -99,6 +99,7 @@ class Shell:
     def receive(
         self, silence: int | None, show: Callable[[str], None] | None = None, sink: IO[bytes] | None = None
     ) -> tuple[int, bytes]:
+        """Reads up to the next mark, and returns the exit code and the output. Raises `Lost` if no mark comes."""
         output = bytearray()
         with contextlib.suppress(queue.Empty):
             while len(output) < OUTPUT_MAX and (line := self.lines.get(timeout=silence)):

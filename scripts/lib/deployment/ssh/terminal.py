@@ -16,7 +16,7 @@ import time
 
 from .. import ROOT, printable
 
-# From OpenSSH's sshconnect2.c. Any other answer, such as a one-time code, is used only once.
+# The prompts whose answers can be used again (OpenSSH's sshconnect2.c). Any other may ask for a one-time code.
 LASTING_SECRETS = ("Enter passphrase for key", "'s password:")
 YES_OR_NO = ("(yes/no", "Please type 'yes'")
 
