@@ -1,13 +1,12 @@
 //! Whether this server's certificates would renew. The child that tests the hand-over tests the relay too.
 
 use crate::agent::inputs::own_hand_over::{Fault, Finding};
+use crate::control::children::proof::ProofMessage;
+pub use crate::control::children::proof::RENEWAL_FAULT;
 use crate::delivery::{AppDecision, EventKind};
 use crate::tags::{Entry, Name, from_text};
 use crate::text::visible;
 use crate::time::Instant;
-
-/// A line of the child begins with this, and names a server that has not served this one's token.
-pub const RENEWAL_FAULT: &str = "\trenewal\t";
 
 #[derive(Default)]
 pub struct Renewals {
@@ -20,8 +19,8 @@ pub struct Renewals {
 
 impl Renewals {
     pub fn handle_test(&mut self, output: &str) {
-        let servers = output.lines().filter_map(|line| line.strip_prefix(RENEWAL_FAULT));
-        self.tested = Some(servers.map(Into::into).collect());
+        let servers = ProofMessage(output).failing_servers();
+        self.tested = Some(servers.map(|server| server.name.into()).collect());
     }
 
     /// The CA asks only published servers. One that is down has an alarm of its own.

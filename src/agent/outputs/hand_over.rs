@@ -3,12 +3,13 @@
 use core::time::Duration;
 
 use crate::agent::OwnApp;
-use crate::agent::inputs::renewals::RENEWAL_FAULT;
+use crate::control::children::marks::SiteMarks;
+pub use crate::control::children::marks::{PRIMARY, READ_ONLY};
+use crate::control::children::proof::{ProofMessage, SiteProof};
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
 use crate::safety::hand_over::{LAST_VISITORS, Local, Mark, Protection, mark, refuses_writes, takers};
-use crate::text::printable;
 use crate::time::{Instant, earliest};
 
 /// While a site needs watching, the pause begins with the first and doubles up to the second.
@@ -19,17 +20,12 @@ const PAUSE_WITHOUT_PROOF: Duration = Duration::from_secs(30);
 /// For the sake of status, the pause is never less than this many times as long as the test.
 const PAUSE_TO_TEST_MIN: u32 = 20;
 
-/// After an app's name, a further line of both jobs: its writes are to be refused, or a test write was.
-pub const READ_ONLY: &str = "\tread-only";
-/// The same for the marks alone: this server is the app's primary.
-pub const PRIMARY: &str = "\tprimary";
-
 names! {
-    /// Both have one line for each app, with tabs between its fields.
+    /// The job of a child process.
     pub enum HandOverJob {
-        /// Prints the app, its [`Protection`], and a third field if the hand-over has ever worked.
+        /// Tests the hand-over, and prints a [`ProofMessage`].
         Prove = "prove",
-        /// Reads the app, its [`Mark`], how many servers may get its visitors, and the candidates in their order.
+        /// Reads the [`SiteMarks`] of each app, and writes them as files.
         Mark = "mark",
     }
 }
@@ -86,10 +82,11 @@ impl HandOver {
         match (job, output) {
             (HandOverJob::Mark, Some(_)) => return,
             (HandOverJob::Prove, Some(output)) => {
+                let message = ProofMessage(output);
                 for own in apps.iter_mut() {
-                    self.read_result(now, own, output);
+                    self.read_result(now, own, message);
                 }
-                self.has_plan = !output.is_empty();
+                self.has_plan = message.has_sites();
                 let lacks_proof = apps.iter().any(lacks_proof);
                 if !self.has_plan && !lacks_proof {
                     return;
@@ -98,7 +95,7 @@ impl HandOver {
 
                 if !self.are_marks_stale
                     && !lacks_proof
-                    && !output.contains(RENEWAL_FAULT)
+                    && !message.has_renewal_fault()
                     && !apps.iter().any(|own| own.hand_over.needs_watching())
                 {
                     self.test_at = earliest([self.test_at, Some(now + PAUSE_MAX)]);
@@ -130,16 +127,13 @@ impl HandOver {
         }
     }
 
-    fn read_result(&self, now: Instant, own: &mut OwnApp, output: &str) {
-        let line = output.lines().find_map(|line| line.strip_prefix(own.name())?.strip_prefix('\t'));
-        let mut fields = line.unwrap_or_default().split('\t');
-
-        let found = fields.next().and_then(Protection::parse).unwrap_or_default();
+    fn read_result(&self, now: Instant, own: &mut OwnApp, message: ProofMessage<'_>) {
+        let SiteProof { protection: found, has_ever_worked, refuses_writes: has_refused, .. } =
+            message.site(own.name());
         let protection = if found.works() && self.are_marks_stale { Protection::Broken } else { found };
-        own.hand_over.handle_test(now, protection, fields.next().is_some());
+        own.hand_over.handle_test(now, protection, has_ever_worked);
 
         // A web server that is stopped takes no write either, and has an alarm of its own.
-        let has_refused = output.lines().any(|line| line.strip_suffix(READ_ONLY) == Some(own.name()));
         if has_refused || !(self.tests_next_marks || own.app.has_just_failed()) {
             own.standby.handle_test(now, has_refused);
         }
@@ -187,17 +181,15 @@ impl HandOver {
             }
 
             let places = own.policy.backup.as_ref().map_or(takers.len(), |backup| backup.publish_max);
-            marks.extend([own.name(), "\t", mark.as_str(), "\t", &places.to_string()]);
-            for node in takers {
-                marks.extend(["\t", &printable(node)]);
-            }
-            marks.push('\n');
-            if refuses_writes(local, &own.policy) {
-                marks.extend([own.name(), READ_ONLY, "\n"]);
-            }
-            if app.confirmed_primary(me) == Some(me) {
-                marks.extend([own.name(), PRIMARY, "\n"]);
-            }
+            let site = SiteMarks {
+                app: own.name(),
+                mark,
+                places,
+                takers,
+                is_read_only: refuses_writes(local, &own.policy),
+                is_primary: app.confirmed_primary(me) == Some(me),
+            };
+            site.write(&mut marks);
         }
 
         let hash = Some(Fnv::start().write(marks.as_bytes()).hash());

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
 use super::facts::plan::{Plan, Site};
-use crate::agent::{PRIMARY, READ_ONLY};
+use crate::control::children::marks::{MarksMessage, SiteMarks};
 use crate::safety::hand_over::Mark;
 use crate::text::typed;
 
@@ -34,27 +34,29 @@ const PRIMARY_FOLDER: &str = ".primary";
 pub const MARKS: &str = "/var/lib/picored-web";
 pub const MARKS_IN_MEMORY: &str = "/run/picored-web";
 
-/// One site's marks.
-struct SiteMarks<'a> {
-    app: &'a str,
+/// One folder in `apps/`: that of a site, [`READ_ONLY_FOLDER`] or [`PRIMARY_FOLDER`].
+struct MarkFolder<'a> {
+    name: &'a str,
+    /// All marks that can be set in this folder.
     possible: Vec<String>,
+    /// The marks that should be set now.
     wanted: Vec<String>,
 }
 
-/// `input` is that of [`crate::agent::HandOverJob::Mark`].
-pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
-    let mut sites = vec![SiteMarks::read_only(plan, input), SiteMarks::primary(plan, input)];
-    sites.extend(input.lines().filter_map(|line| SiteMarks::parse(plan, line)));
+/// Sets the marks that the daemon asks for, and clears the others.
+pub fn write(plan: &Plan, message: MarksMessage<'_>) -> io::Result<()> {
+    let mut folders = vec![MarkFolder::read_only(plan, message), MarkFolder::primary(plan, message)];
+    folders.extend(message.sites().filter_map(|marks| MarkFolder::of_site(plan, &marks)));
 
     // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
-    for site in &sites {
-        let _ = site.write_to_memory(plan);
+    for folder in &folders {
+        let _ = folder.write_to_memory(plan);
     }
 
     let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
-    for site in &sites {
-        if let Err(error) = site.write_to_disk(plan)
-            && !site.is_in_effect(plan)
+    for folder in &folders {
+        if let Err(error) = folder.write_to_disk(plan)
+            && !folder.is_in_effect(plan)
         {
             result = Err(error);
         }
@@ -62,41 +64,32 @@ pub fn write(plan: &Plan, input: &str) -> io::Result<()> {
     result
 }
 
-impl<'a> SiteMarks<'a> {
-    fn parse(plan: &Plan, line: &'a str) -> Option<Self> {
-        let [app, mark, places, takers @ ..] = &line.split('\t').collect::<Vec<_>>()[..] else { return None };
-        let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == *app)?);
+impl<'a> MarkFolder<'a> {
+    /// Returns `None` if the plan has no site for this app.
+    fn of_site(plan: &Plan, marks: &SiteMarks<'a>) -> Option<Self> {
+        let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == marks.app)?);
 
-        let known = takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
-        let chosen = known.take(places.parse().ok()?).map(|(_, peer)| peer.addr);
+        let known = marks.takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
+        let chosen = known.take(marks.places).map(|(_, peer)| peer.addr);
         Some(Self {
-            app,
+            name: marks.app,
             possible: entries(peers.iter().map(|(_, peer)| peer.addr), Mark::Out),
-            wanted: entries(chosen, Mark::parse(mark)?),
+            wanted: entries(chosen, marks.mark),
         })
     }
 
-    fn read_only(plan: &Plan, input: &str) -> Self {
-        let refuses = |site: &Site| input.lines().any(|line| line.strip_suffix(READ_ONLY) == Some(&site.app));
-        let names = |counts: &dyn Fn(&Site) -> bool| {
-            let sites = plan.sites.iter().filter(|site| counts(site));
-            let mut names = Vec::from_iter(sites.flat_map(Site::all_names).cloned());
-            if !names.is_empty() && plan.sites.iter().all(counts) {
-                names.push(ANY_NAME.into());
-            }
-            names
-        };
+    fn read_only(plan: &Plan, message: MarksMessage<'_>) -> Self {
         Self {
-            app: READ_ONLY_FOLDER,
-            possible: names(&|site| site.only_writer.is_some()),
-            wanted: names(&refuses),
+            name: READ_ONLY_FOLDER,
+            possible: read_only_entries(plan, |site| site.only_writer.is_some()),
+            wanted: read_only_entries(plan, |site| message.is_read_only(&site.app)),
         }
     }
 
-    fn primary(plan: &Plan, input: &str) -> Self {
+    fn primary(plan: &Plan, message: MarksMessage<'_>) -> Self {
         let possible = plan.sites.iter().filter(|site| site.has_primary).map(|site| site.app.clone());
-        let wanted = input.lines().filter_map(|line| line.strip_suffix(PRIMARY)).map(String::from);
-        Self { app: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
+        let wanted = message.primary_apps().map(String::from);
+        Self { name: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
     }
 
     fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
@@ -134,11 +127,11 @@ impl<'a> SiteMarks<'a> {
     }
 
     fn on_disk(&self, plan: &Plan) -> PathBuf {
-        plan.marks.join("apps").join(self.app)
+        plan.marks.join("apps").join(self.name)
     }
 
     fn in_memory(&self, plan: &Plan) -> Option<PathBuf> {
-        Some(plan.marks_in_memory.as_ref()?.join(self.app))
+        Some(plan.marks_in_memory.as_ref()?.join(self.name))
     }
 }
 
@@ -254,6 +247,16 @@ fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
         entries.push(OUT.into());
     }
     entries
+}
+
+/// The files in [`READ_ONLY_FOLDER`] that make the chosen sites refuse writes.
+fn read_only_entries(plan: &Plan, is_chosen: impl Fn(&Site) -> bool) -> Vec<String> {
+    let sites = plan.sites.iter().filter(|site| is_chosen(site));
+    let mut names = Vec::from_iter(sites.flat_map(Site::all_names).cloned());
+    if !names.is_empty() && plan.sites.iter().all(is_chosen) {
+        names.push(ANY_NAME.into());
+    }
+    names
 }
 
 /// It replaces a link in one step.

@@ -1,6 +1,9 @@
 //! The marks of the hand-over. Real web servers read them in `tests/servers/hand_over/`.
 
-use picored::agent::{HandOverJob, READ_ONLY, RENEWAL_FAULT};
+use picored::agent::HandOverJob;
+use picored::control::children::marks::MarksMessage;
+use picored::control::children::proof::{FailingServer, SiteProof};
+use picored::safety::hand_over::{Mark, Protection};
 use picored::safety::ranking::backup::Backup;
 
 use crate::engine::event_loop::What;
@@ -24,15 +27,14 @@ impl World {
     /// `Health::Down` is a stopped web server.
     pub fn run_hand_over(&mut self, index: usize, job: HandOverJob, input: &str) {
         let node = &mut self.nodes[index];
-        if let Some(line) = input.lines().next() {
-            let fields: Vec<String> = line.split('\t').map(Into::into).collect();
-            let takers = fields[3..].iter().take(fields[2].parse().expect("a number")).cloned().collect();
+        let message = MarksMessage(input);
+        if let Some(first) = message.sites().next() {
             node.marks = Marks {
-                is_out: fields[1] == "out",
-                passes: ["doubt", "out"].contains(&&*fields[1]),
-                passes_writes: fields[1] != "in",
-                is_read_only: input.contains(READ_ONLY),
-                takers,
+                is_out: first.mark == Mark::Out,
+                passes: matches!(first.mark, Mark::Doubt | Mark::Out),
+                passes_writes: first.mark != Mark::In,
+                is_read_only: message.sites().any(|site| site.is_read_only),
+                takers: first.takers.into_iter().take(first.places).map(Into::into).collect(),
             };
         }
 
@@ -41,18 +43,15 @@ impl World {
         let works = is_open(node) && self.nodes.iter().filter(|node| is_open(node)).count() > 1;
         let node = &self.nodes[index];
 
-        let refuses = node.marks.is_read_only && is_open(node);
-        let output = match job {
-            HandOverJob::Prove if refuses && !works => "web\tbroken\tworked\nweb\tread-only\n",
-            HandOverJob::Prove if refuses => "web\ton\tworked\nweb\tread-only\n",
-            HandOverJob::Prove if self.settings.hands_over && !works => "web\tbroken\tworked\n",
-            HandOverJob::Prove if self.settings.hands_over => "web\ton\tworked\n",
-            _ => "",
-        };
-        let lacking =
-            self.nodes.iter().filter(|other| other.lacks_relay && is_open(other) && !output.is_empty());
-        let output =
-            lacking.fold(output.to_owned(), |lines, other| format!("{lines}{RENEWAL_FAULT}{}\n", other.name));
+        let refuses_writes = node.marks.is_read_only && is_open(node);
+        let mut output = String::new();
+        if job == HandOverJob::Prove && (refuses_writes || self.settings.hands_over) {
+            let protection = if works { Protection::On } else { Protection::Broken };
+            SiteProof { app: "web", protection, has_ever_worked: true, refuses_writes }.write(&mut output);
+            for other in self.nodes.iter().filter(|other| other.lacks_relay && is_open(other)) {
+                FailingServer { name: &other.name }.write(&mut output);
+            }
+        }
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
         let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };
         self.push(self.now + takes, input);

@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 use super::facts::plan::Plan;
 use super::servers::command::follow_marks;
 use super::{marks, renewals};
-use crate::agent::{HandOverJob, READ_ONLY, RENEWAL_FAULT};
+use crate::agent::HandOverJob;
+use crate::control::children::marks::MarksMessage;
+use crate::control::children::proof::{FailingServer, SiteProof};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
@@ -37,7 +39,8 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
     match HandOverJob::parse(step) {
         Some(HandOverJob::Prove) => prove(&plan, config).map_err(about_marks),
         Some(HandOverJob::Mark) => {
-            let written = io::read_to_string(io::stdin()).and_then(|input| marks::write(&plan, &input));
+            let written =
+                io::read_to_string(io::stdin()).and_then(|input| marks::write(&plan, MarksMessage(&input)));
             let followed = follow_marks(&plan, &Plan::folder_of(config));
             written.map_err(about_marks).and(followed).map(|()| String::new())
         }
@@ -60,16 +63,18 @@ fn prove(plan: &Plan, config: &Path) -> io::Result<String> {
         for (name, ways) in &proof.links {
             marks::link(plan, site, name, ways.as_deref())?;
         }
-        let past = if marks::has_ever_worked(plan, site, proof.protection.works()) { "\tworked" } else { "" };
-        output += &format!("{}\t{}{past}\n", site.app, proof.protection);
-        if proof.writes == Some(standby::Writes::Refused) {
-            output += &format!("{}{READ_ONLY}\n", site.app);
-        }
+        let result = SiteProof {
+            app: &site.app,
+            protection: proof.protection,
+            has_ever_worked: marks::has_ever_worked(plan, site, proof.protection.works()),
+            refuses_writes: proof.writes == Some(standby::Writes::Refused),
+        };
+        result.write(&mut output);
     }
-    if !output.is_empty() {
-        output.extend(
-            renewals::failing_servers(config).iter().map(|server| format!("{RENEWAL_FAULT}{server}\n")),
-        );
+    if !plan.sites.is_empty() {
+        for name in &renewals::failing_servers(config) {
+            FailingServer { name }.write(&mut output);
+        }
     }
     Ok(output)
 }
