@@ -6,19 +6,20 @@ use crate::delivery::EventKind;
 use crate::safety::hand_over::Protection;
 use crate::time::Instant;
 
-/// Tests must fail for this long, so that a restart of a web server is no alarm.
+/// The time for which tests must fail before that is an alarm. A restart of a web server takes less.
 const BROKEN_MAX: Duration = Duration::from_secs(90);
 
+/// The state of one site's hand-over on this server.
 #[derive(Default)]
 pub struct OwnHandOver {
     pub protection: Protection,
-    /// By the hand-over rule, as of the last pass.
+    /// Set if the last pass has marked this server as `out`.
     pub is_out: bool,
-    /// Until then, visitors may still have this server's address.
+    /// The time until which visitors may still have this server's address.
     pub visited_until: Instant,
-    /// The app is not up on some server, which may be why a test fails.
+    /// Set if the app is not up on some server, which may be why a test fails.
     pub has_down_server: bool,
-    /// It has worked before, and does not now.
+    /// The fault that the hand-over has worked before, and does not work now.
     loss: Fault,
 }
 
@@ -26,25 +27,28 @@ pub struct OwnHandOver {
 #[derive(Default)]
 pub struct OwnStandby {
     is_standby: bool,
+    /// The fault that this standby has not refused the test write.
     no_proof: Fault,
 }
 
-/// What tests find, and is an alarm if it lasts.
+/// A fault that repeated tests find. It becomes an alarm if it lasts for [`BROKEN_MAX`].
 #[derive(Default)]
 pub(super) struct Fault {
+    /// Set if the last test has failed.
     is_present: bool,
-    /// The first failed test that had no excuse.
+    /// The time of the first failed test that no other alarm explains.
     since: Option<Instant>,
-    /// `None` until a test has decided.
+    /// Whether the fault is an alarm. It is `None` until a test has decided that.
     is_alarm: Option<bool>,
+    /// The value of `is_alarm` that the last event has reported.
     reported: Option<bool>,
 }
 
-/// A change of an alarm.
+/// The start or the end of an alarm.
 pub struct Finding {
     pub kind: EventKind,
     pub text: &'static str,
-    /// It belongs in the log.
+    /// Set if the event belongs in the log. An all-clear after the daemon's start does not.
     pub is_news: bool,
 }
 
@@ -54,14 +58,14 @@ impl OwnHandOver {
         self.loss.handle_test(now, has_worked && !protection.works());
     }
 
-    /// A child could not write the marks or their links.
+    /// Notes that a child has failed, so that the marks or their links could not be written.
     pub fn handle_failure(&mut self, now: Instant) {
         if self.protection.works() || self.loss.is_present {
             self.handle_test(now, Protection::Broken, true);
         }
     }
 
-    /// A fault that has an alarm of its own explains why the tests fail.
+    /// Restarts the wait for the alarm, because another fault, which has its own alarm, explains why the tests fail.
     pub fn excuse(&mut self) {
         self.loss.since = None;
     }
@@ -73,16 +77,17 @@ impl OwnHandOver {
         )
     }
 
-    /// It has worked, and its tests have failed for long enough to be an alarm.
+    /// Whether the hand-over has worked before, and its tests have now failed for long enough to be an alarm.
     pub fn is_lost(&self) -> bool {
         self.loss.is_alarm()
     }
 
-    /// The last test has found a fault.
+    /// Whether the last test has found a fault.
     pub fn has_fault(&self) -> bool {
         matches!(self.protection, Protection::Broken | Protection::Partly)
     }
 
+    /// Whether to test more often than usual: something is wrong, or this server relies on the hand-over right now.
     pub fn needs_watching(&self) -> bool {
         match self.protection {
             Protection::Off => self.loss.is_present,
@@ -108,11 +113,12 @@ impl OwnStandby {
         }
     }
 
-    /// Its tests have failed for long enough to be an alarm.
+    /// Whether the test write has not been refused for long enough to be an alarm.
     pub fn has_lost_proof(&self) -> bool {
         self.no_proof.is_alarm()
     }
 
+    /// Whether this standby has failed its last test, in which it had to refuse a write.
     pub fn lacks_proof(&self) -> bool {
         self.no_proof.is_present
     }
@@ -141,7 +147,7 @@ impl Fault {
         }
     }
 
-    /// For a fault that has its own rule for when it is an alarm.
+    /// Raises or ends the alarm directly, for a fault that has its own rule for that.
     pub(super) fn set(&mut self, is_alarm: bool) {
         self.is_alarm = Some(is_alarm);
     }
@@ -154,12 +160,16 @@ impl Fault {
         *self = Self { is_alarm: Some(false), reported: self.reported, ..Self::default() };
     }
 
+    /// Returns the `alarm` or the `recovery`, once for each change.
     pub(super) fn poll_event(
         &mut self,
         alarm: (EventKind, &'static str),
         recovery: (EventKind, &'static str),
     ) -> Option<Finding> {
-        let is_alarm = self.is_alarm.filter(|_| self.is_alarm != self.reported)?;
+        let is_alarm = self.is_alarm?;
+        if self.reported == Some(is_alarm) {
+            return None;
+        }
         let before = self.reported.replace(is_alarm);
         let (kind, text) = if is_alarm { alarm } else { recovery };
         Some(Finding { kind, text, is_news: is_alarm || before.is_some() })

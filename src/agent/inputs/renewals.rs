@@ -8,11 +8,12 @@ use crate::tags::{Entry, Name, from_text};
 use crate::text::visible;
 use crate::time::Instant;
 
+/// The results of the relay's tests, and the alarm about them.
 #[derive(Default)]
 pub struct Renewals {
-    /// The servers that the last test has named, until a pass has judged them.
+    /// The failing servers that the last test has named. They are kept until a pass has judged them.
     tested: Option<Vec<Box<str>>>,
-    /// The one that counts.
+    /// The first failing server that would really make a renewal fail.
     cause: Option<Box<str>>,
     fault: Fault,
 }
@@ -23,17 +24,12 @@ impl Renewals {
         self.tested = Some(servers.map(|server| server.name.into()).collect());
     }
 
-    /// The CA asks only published servers. One that is down has an alarm of its own.
+    /// Judges the result of a new test, and returns the change of the alarm, if any.
     pub fn update(&mut self, now: Instant, me: &str, apps: &[AppDecision]) -> Option<Finding> {
         let servers = self.tested.take()?;
-        let matters = |server: &str, app: &AppDecision| {
-            let mut published = app.published.iter().flat_map(|set| set.iter());
-            app.instance(server).is_some_and(|instance| instance.is_up())
-                && published.any(|address| *address.node != *me && (server == me || *address.node == *server))
-        };
-
         let had_faults = !servers.is_empty();
-        self.cause = servers.into_iter().find(|server| apps.iter().any(|app| matters(server, app)));
+        self.cause =
+            servers.into_iter().find(|server| apps.iter().any(|app| affects_renewals(server, me, app)));
         // A fault that is excused for now does not end the alarm.
         if self.cause.is_some() || !had_faults {
             self.fault.handle_test(now, had_faults);
@@ -41,6 +37,7 @@ impl Renewals {
         self.fault.poll_event((EventKind::RenewalFailing, ""), (EventKind::RenewalRecovered, ""))
     }
 
+    /// The explanation for the alarm. It is empty if no server is failing.
     pub fn text(&self) -> String {
         self.cause.as_deref().map(explain).unwrap_or_default()
     }
@@ -50,6 +47,17 @@ impl Renewals {
     }
 }
 
+/// Whether a failed test of `server` would make a renewal on this server, `me`, fail.
+///
+/// The CA asks only published servers, so another server counts only while it is published. This server counts while any
+/// other is published. A server that is down never counts, because it has an alarm of its own.
+fn affects_renewals(server: &str, me: &str, app: &AppDecision) -> bool {
+    let mut published = app.published.iter().flat_map(|set| set.iter());
+    app.instance(server).is_some_and(|instance| instance.is_up())
+        && published.any(|address| *address.node != *me && (server == me || *address.node == *server))
+}
+
+/// Says what is wrong with the failing server `cause`, and what to do.
 pub fn explain(cause: &str) -> String {
     format!("the web server on {} does not relay the CA's requests; run `picored doctor`", visible(cause))
 }

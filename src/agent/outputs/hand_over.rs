@@ -1,4 +1,5 @@
-//! Decides when the hand-over is tested, and when its marks are written. Children in `tools/web/hand_over/` do both.
+//! Decides when the hand-over is tested, and when its marks are written. Child processes do both, with the code in
+//! `tools/web/hand_over/`.
 
 use core::time::Duration;
 
@@ -12,12 +13,14 @@ use crate::encoding::names::names;
 use crate::safety::hand_over::{LAST_VISITORS, Local, Mark, Protection, mark, refuses_writes, takers};
 use crate::time::{Instant, earliest};
 
-/// While a site needs watching, the pause begins with the first and doubles up to the second.
+/// The first pause between two tests while a site needs watching. It doubles with each test.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
+/// The longest pause between two tests, and the usual one while all is well.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// A standby stays out of DNS until its next test passes, and status warns until then.
+/// The longest pause while a standby has not refused a test write. It stays out of DNS until a test passes, and status
+/// warns.
 const PAUSE_WITHOUT_PROOF: Duration = Duration::from_secs(30);
-/// For the sake of status, the pause is never less than this many times as long as the test.
+/// A fault shortens the pause, so that status soon shows a repair, but not below this multiple of the test's duration.
 const PAUSE_TO_TEST_MIN: u32 = 20;
 
 names! {
@@ -30,21 +33,24 @@ names! {
     }
 }
 
+/// The schedule of the two children: the one that tests the hand-over, and the one that writes its marks.
 pub struct HandOver {
-    /// deploy has prepared a site. Otherwise only a reload starts a test. It is assumed until the first test has ended,
-    /// which takes long with many sites.
+    /// Set if install or deploy has prepared a site. Otherwise only a reload starts a test. It is assumed to be true until
+    /// the first test has ended, which takes long with many sites.
     has_plan: bool,
+    /// The time of the next test, if one is planned.
     test_at: Option<Instant>,
     test_began: Instant,
+    /// The next pause, if the next test finds that a site needs watching.
     pause: Duration,
     running: Vec<HandOverJob>,
-    /// The hash of the last marks.
-    written: Option<u32>,
-    /// This process has replaced those of the last one.
+    /// The hash of the marks that a child was last given. `None` has them written again.
+    marks_hash: Option<u32>,
+    /// Set once this daemon has started to write marks, which replace those of the previous daemon.
     has_written: bool,
-    /// They could not be written.
+    /// Set if the last attempt to write the marks has failed.
     are_marks_stale: bool,
-    /// This server has become a read-only standby, which can be tested once the marks say so.
+    /// Set if this server has just become a read-only standby. A test starts once the marks that say so are written.
     tests_next_marks: bool,
 }
 
@@ -56,23 +62,27 @@ impl HandOver {
             test_began: now,
             pause: PAUSE_MIN,
             running: Vec::new(),
-            written: None,
+            marks_hash: None,
             has_written: false,
             are_marks_stale: false,
             tests_next_marks: false,
         }
     }
 
+    /// Makes a test due now, and resets the pause.
     pub fn test_soon(&mut self, now: Instant) {
         self.test_at = Some(now);
         self.pause = PAUSE_MIN;
     }
 
+    /// Makes a test due after the shortest pause, unless one is due earlier.
     pub fn test_after_pause(&mut self, now: Instant) {
         self.test_at = earliest([self.test_at, Some(now + PAUSE_MIN)]);
     }
 
-    /// `output` is `None` if the child has failed. The next test is followed by new marks, so it repeats both.
+    /// Takes the output of a child, or `None` if it has failed, and plans the next test.
+    ///
+    /// The marks are written again after each test. So one more test repeats both jobs, whichever has failed.
     pub fn handle_end(&mut self, now: Instant, job: HandOverJob, output: Option<&str>, apps: &mut [OwnApp]) {
         self.running.retain(|running| *running != job);
         if job == HandOverJob::Mark {
@@ -84,14 +94,14 @@ impl HandOver {
             (HandOverJob::Prove, Some(output)) => {
                 let message = ProofMessage(output);
                 for own in apps.iter_mut() {
-                    self.read_result(now, own, message);
+                    self.apply_proof(now, own, message);
                 }
                 self.has_plan = message.has_sites();
                 let lacks_proof = apps.iter().any(lacks_proof);
                 if !self.has_plan && !lacks_proof {
                     return;
                 }
-                self.written = None;
+                self.marks_hash = None;
 
                 if !self.are_marks_stale
                     && !lacks_proof
@@ -112,11 +122,14 @@ impl HandOver {
                 }
             }
         }
+
+        // Something needs watching, so the next test comes early.
         self.test_at = earliest([self.test_at, Some(now + self.pause.min(self.pause_max(now, apps)))]);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
     }
 
-    /// A fault may be mended on another server, and nothing tells this one.
+    /// The longest pause that is allowed now. It is short during a fault, because that may be fixed on another server, and
+    /// nothing would tell this one.
     fn pause_max(&self, now: Instant, apps: &[OwnApp]) -> Duration {
         if apps.iter().any(lacks_proof) {
             PAUSE_WITHOUT_PROOF
@@ -127,13 +140,15 @@ impl HandOver {
         }
     }
 
-    fn read_result(&self, now: Instant, own: &mut OwnApp, message: ProofMessage<'_>) {
+    /// Updates an app's hand-over and its standby's proof with the result of a test.
+    fn apply_proof(&self, now: Instant, own: &mut OwnApp, message: ProofMessage<'_>) {
         let SiteProof { protection: found, has_ever_worked, refuses_writes: has_refused, .. } =
             message.site(own.name());
         let protection = if found.works() && self.are_marks_stale { Protection::Broken } else { found };
         own.hand_over.handle_test(now, protection, has_ever_worked);
 
-        // A web server that is stopped takes no write either, and has an alarm of its own.
+        // A missing refusal does not count before the read-only mark is written, or just after a failed check: a stopped
+        // web server takes no write either, and has an alarm of its own.
         if has_refused || !(self.tests_next_marks || own.app.has_just_failed()) {
             own.standby.handle_test(now, has_refused);
         }
@@ -141,7 +156,8 @@ impl HandOver {
         saved.is_proven = has_refused || (saved.is_proven && !own.standby.has_lost_proof());
     }
 
-    /// Returns the input for [`HandOverJob::Mark`], if that is to start.
+    /// Decides each app's marks. Returns the input for [`HandOverJob::Mark`] if they have changed, and that child is not
+    /// running.
     pub fn poll_marks(
         &mut self,
         now: Instant,
@@ -196,14 +212,14 @@ impl HandOver {
         if self.running.contains(&HandOverJob::Mark) {
             return None;
         }
-        if marks.is_empty() || hash == self.written {
+        if marks.is_empty() || hash == self.marks_hash {
             if self.tests_next_marks && self.running.is_empty() {
                 self.tests_next_marks = false;
                 self.test_soon(now);
             }
             return None;
         }
-        self.written = hash;
+        self.marks_hash = hash;
         self.has_written = true;
         self.running.push(HandOverJob::Mark);
         Some(marks)
@@ -225,10 +241,12 @@ impl HandOver {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.test_at.filter(|_| !self.running.contains(&HandOverJob::Prove))
+        if self.running.contains(&HandOverJob::Prove) { None } else { self.test_at }
     }
 }
 
+/// Whether the app needs a test that shows that its web server refuses writes: the last one has failed, or the app has a
+/// role, but no term and no saved proof.
 fn lacks_proof(own: &OwnApp) -> bool {
     own.standby.lacks_proof() || (own.has_role() && own.role.term.is_none() && !own.role.saved.is_proven)
 }

@@ -9,27 +9,30 @@ use super::facts::FOLDER;
 use super::facts::learned::{self, Learned, Renewals};
 use super::facts::plan::Copied;
 use super::facts::survey::Survey;
-use super::render::hand_over::HandOver;
-use super::render::relay::{self, Relay};
+use super::render::hand_over::HandOverInput;
+use super::render::relay::{self, RelayInput};
 use super::servers::ADAPTERS;
 use crate::encoding::json;
 
 /// The command for `scripts/deploy`. It reads a [`Request`], and prints the [`Files`]. It runs on any machine.
 pub const WEB_FILES: &str = "__web-files";
 
-/// Contents by their paths.
+/// The contents of files, by their paths.
 pub type Files = BTreeMap<String, String>;
 
+/// The input of [`WEB_FILES`]: the surveys that deploy has collected.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Request {
-    /// Of the server that gets the files.
+    /// The renewals of the server that gets the files.
     renewals: Renewals,
+    /// The survey of the server that gets the files.
     sites: Option<Survey>,
-    /// Of all servers in the file.
+    /// The renewals of all servers in the configuration.
     all_renewals: Vec<Renewals>,
+    /// The surveys of all servers in the configuration.
     all_sites: Vec<Survey>,
-    /// The benchmarks run several servers on one machine.
+    /// A folder to use instead of [`FOLDER`], for the benchmarks, which run several servers on one machine.
     folder: Option<String>,
 }
 
@@ -39,6 +42,7 @@ pub fn serve() -> Result<String, String> {
     Ok(json::text(&with_cluster(&request)) + "\n")
 }
 
+/// The files of one server, made from the surveys of all servers. They include `learned.json`.
 fn with_cluster(request: &Request) -> Files {
     let folder = request.folder.as_deref().unwrap_or(FOLDER);
     let mut learned = Learned::default();
@@ -60,8 +64,9 @@ pub fn alone(renewals: &Renewals, sites: Option<&Survey>) -> Files {
     with_learned(renewals, sites, Learned::stored())
 }
 
+/// The files of this server, made from its own surveys and from what the last deploy has `stored`.
 fn with_learned(renewals: &Renewals, sites: Option<&Survey>, stored: Option<Learned>) -> Files {
-    // Another server may need the relay, so it is left out only if it would hide a rule of the site.
+    // Without deploy's findings, another server may need the relay. So it is left out only if it would hide a rule of the site.
     let needs_relay = sites.is_some_and(|own| !own.challenges.has_rules);
     let mut learned = stored.unwrap_or(Learned { needs_relay, ..Learned::default() });
 
@@ -74,7 +79,7 @@ fn with_learned(renewals: &Renewals, sites: Option<&Survey>, stored: Option<Lear
 }
 
 fn render(renewals: &Renewals, sites: Option<&Survey>, learned: &Learned, folder: &str) -> Files {
-    let relay = &Relay::new(renewals, sites, learned);
+    let relay = &RelayInput::new(renewals, sites, learned);
     let mut files = Files::new();
 
     if learned.needs_relay && !renewals.token.is_empty() {
@@ -87,7 +92,7 @@ fn render(renewals: &Renewals, sites: Option<&Survey>, learned: &Learned, folder
         }
     }
     if let Some(own) = sites {
-        let hand_over = HandOver { own, learned, relay, folder };
+        let hand_over = HandOverInput { own, learned, relay, folder };
         let adapted = ADAPTERS.iter().flat_map(|adapter| adapter.render(&hand_over));
         for (name, text) in adapted.chain(hand_over.common_files()) {
             files.insert(format!("{folder}/{name}"), text);

@@ -18,17 +18,20 @@ use crate::control::children::marks::{MarksMessage, SiteMarks};
 use crate::safety::hand_over::Mark;
 use crate::text::typed;
 
-/// This server takes no visitors from the others.
+/// The mark that makes this server refuse the visitors of other servers.
 const OUT: &str = "out";
-/// It passes the writes of its own visitors on.
+/// The mark that makes this server pass its visitors' writes on.
 const WRITES: &str = "writes";
-/// It passes all their requests on. Any other mark is the address of a peer that may get them.
+/// The mark that makes this server pass all its visitors' requests on. The remaining marks are named after the addresses of
+/// the peers that may get them.
 const PASS: &str = "pass";
-/// A folder beside the apps'. It has each name whose writes are refused, without links, so that no test can lift that.
+/// The folder in `apps/` with a file for each name whose writes are refused. The web server looks there directly, not
+/// through a link, so that no failed test can lift the refusal.
 pub const READ_ONLY_FOLDER: &str = ".read-only";
-/// In that folder: all sites refuse writes, so the names that picored does not know do too.
+/// The file in [`READ_ONLY_FOLDER`] that is set if all sites refuse writes. Then the names that picored does not know
+/// refuse them too.
 pub const ANY_NAME: &str = "_any";
-/// Another such folder. It has each app whose primary this server is.
+/// The folder in `apps/` with a file for each app whose primary this server is.
 const PRIMARY_FOLDER: &str = ".primary";
 
 pub const MARKS: &str = "/var/lib/picored-web";
@@ -120,6 +123,7 @@ impl<'a> MarkFolder<'a> {
         keep_only(&folder, &kept)
     }
 
+    /// Whether the web server sees exactly the wanted marks, on the disk or through a link into memory.
     fn is_in_effect(&self, plan: &Plan) -> bool {
         self.possible
             .iter()
@@ -147,7 +151,8 @@ pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
     works || folder.join(&site.app).exists()
 }
 
-/// `ways` are the peers to which this name can be handed over. It is `None` without the line.
+/// Makes the links of one name. `ways` are the peers to which it can be handed over. If the name lacks picored's line,
+/// `ways` is `None`, and all its links are removed.
 pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io::Result<()> {
     let folder = folder_of(plan, name);
     let Some(ways) = ways else { return keep_only(&folder, &[]) };
@@ -160,6 +165,7 @@ pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io
     keep_only(&folder, &wanted)
 }
 
+/// Removes the links of the names that are no longer in the plan.
 pub fn unlink_unknown_names(plan: &Plan) -> io::Result<()> {
     let names = plan.sites.iter().flat_map(Site::all_names);
     keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
@@ -173,7 +179,8 @@ pub fn is_primary(plan: &Plan, site: &Site) -> bool {
     plan.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
 }
 
-/// For a user who can read neither the configuration nor the plan. The marks in memory do not outlast a reboot.
+/// Whether this server is the app's primary. This works for a user who can read neither the configuration nor the plan. It
+/// reads the marks in memory, because those do not outlast a reboot.
 pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
     let running = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
     let daemon = running.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
@@ -190,13 +197,13 @@ pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
     Ok(memory.join(PRIMARY_FOLDER).join(app).is_file())
 }
 
-/// What a web server finds for one name. It is for those that cannot look at files themselves.
+/// The marks that are in effect for one name, for a web server that cannot look at the files itself.
 pub struct NameMarks {
     pub is_read_only: bool,
     pub is_out: bool,
     pub passes_writes: bool,
     pub passes_all: bool,
-    /// The number of the first peer that may get its visitors.
+    /// The number of the first peer that may get the name's visitors.
     pub peer: Option<usize>,
 }
 
@@ -212,10 +219,12 @@ pub fn of_name(plan: &Plan, site: &Site, name: &str) -> NameMarks {
     }
 }
 
+/// Whether the last test that got an answer has found picored's line in effect for the name.
 pub fn had_line(plan: &Plan, name: &str) -> bool {
     folder_of(plan, name).join(OUT).is_symlink()
 }
 
+/// Whether earlier tests have found that the name can be handed over to this peer.
 pub fn had_way(plan: &Plan, name: &str, peer: IpAddr) -> bool {
     folder_of(plan, name).join(peer.to_string()).is_symlink()
 }
@@ -235,6 +244,7 @@ fn folder_of(plan: &Plan, name: &str) -> PathBuf {
     plan.marks.join("sites").join(name)
 }
 
+/// The names of the files that express this mark, with these peers to take the visitors.
 fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
     let mut entries = Vec::from_iter(peers.map(|addr| addr.to_string()));
     if mark != Mark::In && !entries.is_empty() {
@@ -259,7 +269,7 @@ fn read_only_entries(plan: &Plan, is_chosen: impl Fn(&Site) -> bool) -> Vec<Stri
     names
 }
 
-/// It replaces a link in one step.
+/// Makes sure that the path is a regular file. A link is replaced in one step.
 fn set_file(path: &Path) -> io::Result<()> {
     if path.is_file() && !path.is_symlink() {
         return Ok(());
@@ -279,6 +289,7 @@ fn set_link(path: &Path, target: &Path) -> io::Result<()> {
     symlink(target, path)
 }
 
+/// Deletes everything in the folder except the `wanted` names.
 fn keep_only(folder: &Path, wanted: &[String]) -> io::Result<()> {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         if wanted.iter().any(|name| entry.file_name() == **name) {

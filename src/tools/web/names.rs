@@ -6,7 +6,8 @@ use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::tools::lookup;
 
-/// An operator's own handler need not have `DNS_NAME`, so the names of HTTPS checks count too.
+/// The DNS names that the app's handlers update, and the hosts of its HTTPS checks. Those count too, because an operator's
+/// own handler need not have `DNS_NAME`.
 pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for managed in lookup::managed(config) {

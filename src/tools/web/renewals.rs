@@ -24,13 +24,13 @@ use crate::tools::web::facts::plan::answer_of;
 use crate::tools::web::names::names_of_app;
 use crate::tools::web::render::relay::{FOLDER, PEERS_MAX, TOKEN_CONTENT};
 use crate::tools::web::request::is_from;
-use crate::tools::web::servers::{Line, WebServers};
+use crate::tools::web::servers::{LineAdvice, WebServers};
 
 pub const RENEWALS: &str = "__renewals";
 
-/// Each dead server delays the relay by 2 s.
+/// The time limit for one request. It is long because each dead server delays the relay by 2 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// With many names, those delays add up.
+/// The time limit for the whole test, in which the delays of many names add up.
 const TEST_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The output of `__renewals`, from which deploy makes this server's relay.
@@ -45,16 +45,29 @@ pub struct Survey<'a> {
     pub includes: Vec<String>,
 }
 
+/// A reason why this server's certificates might not renew.
 #[derive(Serialize, Deserialize)]
 pub struct Fault {
-    /// The server on which to mend it.
+    /// The server on which to fix the fault.
     pub server: String,
     pub text: String,
-    /// The likely cause is that its web server does not include the relay.
+    /// Set if the likely cause is that this server's web server does not include the relay.
     pub lacks_include: bool,
-    /// It does not rest on a missing answer.
+    /// Set unless the only evidence is a missing answer.
     #[serde(skip)]
     is_certain: bool,
+}
+
+impl Fault {
+    /// A fault that is known to make renewals fail.
+    fn certain(server: &Server, text: String) -> Self {
+        Self { server: server.name.to_string(), text, lacks_include: false, is_certain: true }
+    }
+
+    /// A fault that may only be a delay or a missing answer.
+    fn possible(server: &Server, text: String) -> Self {
+        Self { is_certain: false, ..Self::certain(server, text) }
+    }
 }
 
 /// A name that this server shares with others.
@@ -63,34 +76,39 @@ struct SharedName<'a> {
     app: &'a str,
 }
 
-/// Only root can read the files of some clients.
+/// Finds the names whose certificates this server renews over HTTP. Only root can read the files of some ACME clients.
 pub fn find() -> Vec<Renewal> {
     let done =
         Command::new("/bin/sh").args(["-c", include_str!("acme-clients.sh")]).current_dir("/").output();
     let printed = done.map(|done| done.stdout).unwrap_or_default();
 
-    let parse = |line: &str| {
-        let (client, rest) = line.split_once(' ')?;
-        rest.split_once(' ').map(|(name, source)| Renewal::new(client, name, source))
-    };
     String::from_utf8_lossy(&printed)
         .lines()
-        .filter_map(parse)
+        .filter_map(parse_renewal)
         .chain(WebServers::find(None).renewals())
         .collect()
 }
 
-/// The servers that are known to make a renewal fail, for the daemon. One that does not answer proves nothing.
+/// Reads one line that `acme-clients.sh` has printed.
+fn parse_renewal(line: &str) -> Option<Renewal> {
+    let (client, rest) = line.split_once(' ')?;
+    let (name, source) = rest.split_once(' ')?;
+    Some(Renewal::new(client, name, source))
+}
+
+/// The servers that are known to make a renewal fail, for the daemon. A server that does not answer is left out.
 pub fn failing_servers(path: &Path) -> Vec<String> {
     let renewals = find();
-    let Some(Ok((config, _))) = (!renewals.is_empty()).then(|| files::load_parts(path)) else {
+    if renewals.is_empty() {
         return Vec::new();
-    };
+    }
+    let Ok((config, _)) = files::load_parts(path) else { return Vec::new() };
+    let Some(survey) = survey(&config, &renewals) else { return Vec::new() };
 
-    let is_renewed =
-        |survey: &Survey<'_>| renewals.iter().any(|renewal| survey.names.contains(&renewal.name));
-    let faults = survey(&config, &renewals).filter(is_renewed).into_iter().flat_map(|survey| survey.faults);
-    faults.filter(|fault| fault.is_certain).map(|fault| fault.server).collect()
+    if !renewals.iter().any(|renewal| survey.names.contains(&renewal.name)) {
+        return Vec::new();
+    }
+    survey.faults.into_iter().filter(|fault| fault.is_certain).map(|fault| fault.server).collect()
 }
 
 /// `picored __renewals FILE`. It prints `null` if this server shares no name.
@@ -99,6 +117,7 @@ pub fn list(path: &Path) -> Result<String, String> {
     Ok(json::text(&survey(&config, &find())) + "\n")
 }
 
+/// Collects what this server's relay is made from, and tests the relay. Returns `None` if this server shares no name.
 pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut shared = shared_names(config, own, renewals);
@@ -121,11 +140,11 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>
     } else if peers.len() > PEERS_MAX {
         let text =
             format!("the relay reaches only the first {} servers of a site; use DNS-01", PEERS_MAX + 1);
-        vec![Fault { server: own.name.to_string(), text, lacks_include: false, is_certain: true }]
+        vec![Fault::certain(own, text)]
     } else {
         faults(config, own, &shared, renewals)
     };
-    let advice = |line: Line| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
+    let advice = |line: LineAdvice| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
     let includes = WebServers::find(None).lines().into_iter().map(advice).collect();
     Some(Survey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
 }
@@ -133,7 +152,7 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>
 fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> Vec<SharedName<'a>> {
     let mut shared = Vec::new();
     for (app, _) in &own.apps {
-        // The last server's relay must still lose the retired ones.
+        // A server that is now alone still counts if it has a relay, because the retired servers must be removed from that.
         let serving = config.servers.iter().filter(|server| !server.addresses(app).is_empty());
         if serving.count() < 2 && !Path::new(FOLDER).exists() {
             continue;
@@ -151,12 +170,13 @@ fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> V
     shared
 }
 
-/// Prefers IPv4, because a web server more often lacks a listener for IPv6.
+/// The address at which the relay asks the other server. IPv4 is preferred, because a web server more often lacks a
+/// listener for IPv6.
 fn relay_address(own: &Server, other: &Server, shared: &[SharedName<'_>]) -> Option<IpAddr> {
     shared.iter().flat_map(|shared| reachable(own, other, shared.app)).min_by_key(IpAddr::is_ipv6)
 }
 
-/// The other server's addresses in the families that this one has, or else all.
+/// The other server's addresses in the families that this server has. If there are none, all its addresses.
 fn reachable(own: &Server, other: &Server, app: &str) -> Vec<IpAddr> {
     let has_family = |addr: &IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
     let mut addresses = other.addresses(app).to_vec();
@@ -166,38 +186,10 @@ fn reachable(own: &Server, other: &Server, app: &str) -> Vec<IpAddr> {
     addresses
 }
 
+/// Tests this server's files, then its own answer, and then each other server. It stops at a fault of this server.
 fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal]) -> Vec<Fault> {
-    let local = |text, lacks_include| {
-        vec![Fault { server: own.name.to_string(), text, lacks_include, is_certain: true }]
-    };
-
-    let is_shared = |renewal: &&Renewal| shared.iter().any(|shared| shared.name == renewal.name);
-    if let Some(Renewal { client, name, .. }) =
-        renewals.iter().filter(is_shared).find(|it| it.source == Renewal::OTHER)
-    {
-        return local(
-            format!(
-                "{client} renews {name} in a way that cannot be relayed; use HTTP-01 with a webroot, or DNS-01"
-            ),
-            false,
-        );
-    }
-
-    let Ok(snippet) = fs::read_to_string(format!("{FOLDER}/nginx.conf")) else {
-        let text = format!(
-            "the CA may ask another server for the token; let `picored install` or deploy write {FOLDER} first"
-        );
-        return local(text, true);
-    };
-    for Renewal { client, source, .. } in renewals.iter().filter(is_shared) {
-        if source.starts_with('/') && !snippet.contains(&format!(" {source}/")) {
-            return local(
-                format!(
-                    "the relay lacks {client}'s folder {source}; run `picored install` or scripts/deploy"
-                ),
-                false,
-            );
-        }
+    if let Some(fault) = fault_in_files(own, shared, renewals) {
+        return vec![fault];
     }
 
     // If this server does not serve its token, the others cannot fetch it.
@@ -209,17 +201,43 @@ fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[
     others.filter_map(|server| first_fault(own, server, shared, deadline)).collect()
 }
 
+/// A fault of this server that shows without sending a request.
+fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal]) -> Option<Fault> {
+    let mut of_shared_names =
+        renewals.iter().filter(|renewal| shared.iter().any(|shared| shared.name == renewal.name));
+
+    if let Some(Renewal { client, name, .. }) =
+        of_shared_names.clone().find(|renewal| renewal.source == Renewal::OTHER)
+    {
+        let text = format!(
+            "{client} renews {name} in a way that cannot be relayed; use HTTP-01 with a webroot, or DNS-01"
+        );
+        return Some(Fault::certain(own, text));
+    }
+
+    // The relay is written for all web servers, so nginx's file shows its folders whichever one is in use.
+    let Ok(snippet) = fs::read_to_string(format!("{FOLDER}/nginx.conf")) else {
+        let text = format!(
+            "the CA may ask another server for the token; let `picored install` or deploy write {FOLDER} first"
+        );
+        return Some(Fault { lacks_include: true, ..Fault::certain(own, text) });
+    };
+
+    let Renewal { client, source, .. } = of_shared_names.find(|Renewal { source, .. }| {
+        source.starts_with('/') && !snippet.contains(&format!(" {source}/"))
+    })?;
+    let text = format!("the relay lacks {client}'s folder {source}; run `picored install` or scripts/deploy");
+    Some(Fault::certain(own, text))
+}
+
 /// Asks a server for this server's token, as the CA would.
 fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline: Instant) -> Option<Fault> {
-    let fault = |text, lacks_include| {
-        Some(Fault { server: asked.name.to_string(), text, lacks_include, is_certain: lacks_include })
-    };
     let path = format!("/.well-known/acme-challenge/{}", answer_of(&own.name));
 
     for SharedName { name, app } in shared {
         for addr in reachable(own, asked, app) {
             if Instant::now() > deadline {
-                return fault(format!("there was no time left to test {name}"), false);
+                return Some(Fault::possible(asked, format!("there was no time left to test {name}")));
             }
 
             let mut request = HttpTarget::new((addr, 80).into(), name, &path);
@@ -230,19 +248,25 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
             if !outcome.passed() && !has_answer_in_header(&request, &outcome, own) {
                 let text =
                     format!("port 80 of {addr} does not relay challenges for {name}: {}", outcome.text());
-                return fault(text, outcome.is_wrong_answer());
+                if outcome.is_wrong_answer() {
+                    return Some(Fault { lacks_include: true, ..Fault::certain(asked, text) });
+                }
+                return Some(Fault::possible(asked, text));
             }
         }
     }
     None
 }
 
+/// Whether a request that has failed its check still has this server's answer. A web server that cannot send the token's
+/// text answers with a header.
 fn has_answer_in_header(request: &HttpTarget, outcome: &Outcome, own: &Server) -> bool {
     matches!(outcome, Outcome::Mismatch(..) | Outcome::Wrong(_))
         && Page::fetch(request, REQUEST_TIMEOUT).is_ok_and(|page| is_from(&page, &own.name))
 }
 
-/// A relay may work only behind the redirect to HTTPS. Like the CA, this accepts any certificate there.
+/// Requests the token. If the relay works only behind the redirect to HTTPS, this follows the redirect and, like the CA,
+/// accepts any certificate.
 fn fetch(mut request: HttpTarget) -> Outcome {
     let send = |request: HttpTarget| blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT);
     let redirect = HttpTarget { status: vec![301, 302, 307, 308], body: Body::Any, ..request.clone() };
@@ -256,5 +280,6 @@ fn fetch(mut request: HttpTarget) -> Outcome {
     }
     request.addr.set_port(443);
     request.tls = Some(Tls { any_certificate: true, ..Tls::default() }.into());
-    Some(send(request)).filter(Outcome::passed).unwrap_or(outcome)
+    let over_https = send(request);
+    if over_https.passed() { over_https } else { outcome }
 }

@@ -7,8 +7,11 @@ use crate::check::attempt::{HttpTarget, Tls};
 use crate::tools::host::page::Page;
 
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+/// The path of the test that is answered by whichever server would serve the request.
+pub const TEST_PATH: &str = "/.picored-web/test/0";
 
-/// To this server's web server. The checks judge its certificate, and it judges the peer's.
+/// An HTTPS request to this server's own web server. It accepts any certificate, because the health checks verify this
+/// server's, and the web server verifies the peer's.
 pub fn request(site: &Site, name: &str, path: &str, headers: &str) -> HttpTarget {
     let mut request = HttpTarget {
         is_published: true,
@@ -20,18 +23,18 @@ pub fn request(site: &Site, name: &str, path: &str, headers: &str) -> HttpTarget
     request
 }
 
-/// `number` is that of a peer, or 0 for whichever server would serve the request.
-pub fn test_path(number: usize) -> String {
+/// The path of the test that the web server hands over to the peer with this number.
+pub fn peer_test_path(number: usize) -> String {
     format!("/.picored-web/test/{number}")
 }
 
-/// A site without TLS has the line at port 80.
+/// Sends the request to port 443, and if that fails to port 80, where a site without TLS has picored's line.
 pub fn fetch_at_any_port(secure: &HttpTarget) -> Result<Page, String> {
     let plain = HttpTarget { addr: (secure.addr.ip(), 80).into(), tls: None, ..secure.clone() };
     Page::fetch(secure, TIMEOUT).or_else(|why| Page::fetch(&plain, TIMEOUT).map_err(|_| why))
 }
 
-/// Whether this server has answered a test. A web server that cannot send a text answers with a header.
+/// Whether the page is this node's answer to a test. A web server that cannot send a fixed body answers with a header.
 pub fn is_from(page: &Page, node: &str) -> bool {
     let answer = page.header("picored-answer").map_or(page.body.trim_ascii(), str::as_bytes);
     page.status == 200 && answer == answer_of(node).as_bytes()

@@ -3,21 +3,21 @@
 use serde::{Deserialize, Serialize};
 
 pub const CHALLENGES: &str = "/.well-known/acme-challenge";
-/// Any rule for them has this word.
+/// A word that occurs in any web server's rule for ACME challenges.
 pub const CHALLENGE_WORD: &str = "acme-challenge";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Challenges {
-    /// Those that it serves tokens from.
+    /// The folders from which the web server serves tokens.
     pub folders: Vec<String>,
-    /// It also answers in another way, such as by a proxy or a fixed text.
+    /// Set if the web server also answers challenges in another way, such as by a proxy or with a fixed text.
     pub has_rules: bool,
-    /// Its container has yet to start, so nothing is known.
+    /// Set if the web server's container has not started yet, so that nothing is known.
     #[serde(default)]
     pub is_unread: bool,
 }
 
-/// A path as a configuration has it, without quotes and the last slash.
+/// A path from a web server's configuration, without its quotes, nginx's `^~` and the last slash.
 pub fn trimmed(path: &str) -> &str {
     path.trim_matches('"').trim_start_matches("^~").trim_end_matches('/')
 }

@@ -1,9 +1,11 @@
 //! The faults in a web server's configuration that no request to a healthy site can show, and their remedies.
 
+/// A fault in a web server's configuration. [`Flaw::text`] explains each one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Flaw {
-    /// This user may not read the configuration, but root may have.
+    /// This user may not read the configuration. Root may have read it during the installation.
     Unreadable,
+    /// picored cannot read all of the configuration that the web server runs with.
     Unknown,
     Outdated,
     SlowConnection,
@@ -22,7 +24,7 @@ pub enum Flaw {
 }
 
 impl Flaw {
-    /// With it, a hand-over could do harm, or would never happen.
+    /// Whether the flaw rules the hand-over out, because that could do harm, or would never happen.
     pub fn forbids(self) -> bool {
         matches!(
             self,

@@ -16,23 +16,26 @@ use crate::encoding::json;
 
 pub const FILE: &str = "learned.json";
 
+/// The content of `learned.json`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Learned {
-    pub sources: BTreeSet<Source>,
-    /// A new server has no ACME client yet, so it gets the others' names and webroots.
+    pub sources: BTreeSet<SourceAddress>,
+    /// The names that any server renews. A new server has no ACME client yet, so its relay needs those of the others.
     pub names: BTreeSet<String>,
+    /// The folders in which any server's ACME client puts its tokens.
     pub folders: BTreeSet<String>,
-    /// A certbot answers at port 80 itself, as with `--nginx`.
+    /// Set if some server's certbot answers at port 80 itself, as it does with `--nginx`.
     pub has_certbot: bool,
+    /// Set if any server needs the relay.
     pub needs_relay: bool,
 }
 
-/// An address that a server's connections come from, and that is not in the file.
+/// An address that a server's connections come from, and that is not in picored's configuration.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Source {
+pub struct SourceAddress {
     pub addr: IpAddr,
-    /// That server's address in the file.
+    /// The address that the configuration has for the same server.
     server: IpAddr,
 }
 
@@ -44,7 +47,7 @@ pub struct Renewals {
     pub renewals: Vec<Renewal>,
     pub names: Vec<String>,
     pub peers: Vec<IpAddr>,
-    /// The one that doctor asks for.
+    /// The name of the token that doctor requests to test the relay.
     pub token: String,
 }
 
@@ -57,9 +60,9 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// The client answers at port 80 itself, ahead of the relay.
+    /// The `source` of a client that answers at port 80 itself, ahead of the relay.
     pub const AT_PORT_80: &str = "port-80";
-    /// It cannot be relayed.
+    /// The `source` of a renewal that cannot be relayed.
     pub const OTHER: &str = "other";
 
     pub fn new(client: &str, name: &str, source: &str) -> Self {
@@ -68,7 +71,7 @@ impl Renewal {
     }
 }
 
-/// No other characters go into a web server's configuration.
+/// Whether the path has only characters that are safe to write into a web server's configuration.
 pub fn is_plain(path: &str) -> bool {
     path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte))
 }
@@ -78,7 +81,7 @@ impl Learned {
         json::read(&fs::read(format!("{FOLDER}/{FILE}")).ok()?).ok()
     }
 
-    /// A retired server's addresses may go to a stranger.
+    /// Drops the source addresses of servers that are no longer in the configuration, because they may go to a stranger.
     pub fn forget_retired(&mut self, own: &Survey) {
         self.sources.retain(|source| own.servers.contains(&source.server));
     }
@@ -86,7 +89,7 @@ impl Learned {
     pub fn add_sources(&mut self, other: &Survey, own: &Survey) {
         let Some(site) = other.plan.sites.first() else { return };
         let unknown = other.sources.iter().filter(|addr| !own.servers.contains(addr));
-        self.sources.extend(unknown.map(|&addr| Source { addr, server: site.addr }));
+        self.sources.extend(unknown.map(|&addr| SourceAddress { addr, server: site.addr }));
     }
 
     pub fn add_renewals(&mut self, other: &Renewals) {

@@ -11,67 +11,72 @@ use serde_json::{Value, json};
 
 use super::challenges::Challenges;
 
+/// This server's sites and their peers. The daemon's children test and mark the sites by it.
 #[derive(Serialize, Deserialize)]
 pub struct Plan {
     pub node: String,
     /// The folder of the marks.
     pub marks: PathBuf,
-    /// Where they can be set while the disk cannot be written.
+    /// The folder in memory in which marks can be set while the disk cannot be written.
     pub marks_in_memory: Option<PathBuf>,
-    /// The web servers' files answer the tests that need a real hand-over. Those of version 0.6 do not.
+    /// Set if the web servers' files answer the tests that need a real hand-over. The files of version 0.6 do not.
     #[serde(default)]
     pub has_real_tests: bool,
-    /// The names that must not be handed over, for a daemon that may not read what deploy has read.
+    /// The names that must not be handed over. They are stored because the daemon's user may be unable to read the web
+    /// server's configuration.
     #[serde(default)]
     pub forbidden: Vec<String>,
-    /// The operator does without the hand-over.
+    /// Set if the operator has chosen to do without the hand-over.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_waived: bool,
-    /// The first install has found a proxy that cannot hand over. An upgrade does not set it, and so starts no warning.
+    /// Set if the first install has found a proxy that cannot hand over. An upgrade does not set it, and so starts no
+    /// warning.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_other_proxy: bool,
-    /// The web servers number them from 1.
+    /// The peers of all sites. The web servers' files number them from 1.
     pub peers: Vec<Peer>,
     pub sites: Vec<Site>,
-    /// `None` if the web server runs on the host.
+    /// The web server's container, or `None` if the web server runs on the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Container>,
     #[serde(flatten)]
     pub copied: Copied,
 }
 
+/// Another server to which visitors can be handed over.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Peer {
     pub node: String,
     pub addr: IpAddr,
 }
 
+/// An app that this server shares with at least one peer.
 #[derive(Serialize, Deserialize)]
 pub struct Site {
     pub app: String,
-    /// This server's.
+    /// This server's address for the site.
     pub addr: IpAddr,
     pub names: Vec<String>,
-    /// `www` or the bare domain, which the site may or may not have.
+    /// Each name's counterpart with or without `www`. The site may or may not serve it.
     pub aliases: Vec<String>,
-    /// Positions in [`Plan::peers`].
+    /// The site's peers, as positions in [`Plan::peers`].
     pub peers: Vec<usize>,
-    /// `publish_max` is 1.
+    /// Set if `publish_max` is 1.
     #[serde(default)]
     pub has_primary: bool,
-    /// The primary that the file names, if the standbys are read-only.
+    /// The primary that the configuration names, if the standbys are read-only.
     pub only_writer: Option<String>,
 }
 
-/// What a survey keeps while the container is down.
+/// The facts about a web server's container, which a survey reuses while the container is down.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Container {
-    /// Its own port for HTTPS.
+    /// The port for HTTPS inside the container.
     pub port: u16,
     pub challenges: Challenges,
 }
 
-/// What the adapters have copied from their web servers. Each has its own keys.
+/// The settings that the adapters have copied from their web servers. Each adapter has its own keys.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Copied(BTreeMap<String, Value>);
 
@@ -96,7 +101,7 @@ impl Site {
 }
 
 impl Plan {
-    /// The plan of /etc/picored.json is in /etc/picored-web.
+    /// The folder with the plan for a configuration file: /etc/picored-web for /etc/picored.json.
     pub fn folder_of(config: &Path) -> String {
         format!("{}-web", config.with_extension("").display())
     }
@@ -115,18 +120,19 @@ impl Plan {
         plan.map_err(|why| format!("{path}: {why}; run `picored install` or scripts/deploy"))
     }
 
-    /// Where this server's web server listens.
+    /// The address at which this server's web server listens. It is that of the first site.
     pub fn addr(&self) -> Option<IpAddr> {
         self.sites.first().map(|site| site.addr)
     }
 
-    /// Each with its number.
+    /// The site's peers, each with the number that it has in the web servers' files.
     pub fn peers_of(&self, site: &Site) -> Vec<(usize, &Peer)> {
         site.peers.iter().filter_map(|&position| Some((position + 1, self.peers.get(position)?))).collect()
     }
 }
 
-/// What a server answers to a test. Its name may have characters that a web server's configuration may not.
+/// The text with which a server answers a test. Its name is in hex, because it may have characters that are not allowed in
+/// a web server's configuration.
 pub fn answer_of(node: &str) -> String {
     node.bytes().fold("picored-".into(), |answer, byte| format!("{answer}{byte:02x}"))
 }

@@ -9,33 +9,36 @@ use super::challenges::Challenges;
 use super::plan::Plan;
 use super::trust::Trust;
 
-/// In picored's folder. It has `yes` or `no`, for a web server with which the hand-over is the operator's choice.
+/// The file in picored's folder that says `yes` or `no`, for a web server with which the operator must choose the
+/// hand-over.
 pub const CHOICE_FILE: &str = "hand-over";
 
 #[derive(Serialize, Deserialize)]
 pub struct Survey {
     pub plan: Plan,
+    /// The text with which this server answers a test.
     pub answer: String,
-    /// All addresses in the file.
+    /// All addresses of all servers in picored's configuration.
     pub servers: Vec<IpAddr>,
     /// The public addresses that this server's connections come from.
     pub sources: Vec<IpAddr>,
-    /// Where the web server reaches itself over IPv4.
+    /// The IPv4 address at which the web server reaches itself.
     pub local: IpAddr,
     pub trust: Trust,
-    /// How each web server includes picored's file, with all other changes that go with that. Each may have several lines.
+    /// For each web server, the advice on how to include picored's file, with all changes that go with that. Each text may
+    /// have several lines.
     pub lines: Vec<String>,
     #[serde(default)]
     pub challenges: Challenges,
     /// A new file that would make the web server keep its connections to the peers.
     pub pools_file: Option<PathBuf>,
-    /// What [`CHOICE_FILE`] says.
+    /// The operator's choice in [`CHOICE_FILE`], or `None` if he has not made one.
     pub wants_hand_over: Option<bool>,
-    /// What the operator must still change in the way that the web server is started, or in a configuration that has
-    /// the line already, as lines of text.
+    /// The lines of advice on what the operator must still change, either in the way that the web server is started, or in
+    /// a configuration that has picored's line already.
     #[serde(default)]
     pub preparations: Vec<String>,
-    /// Why renewals would fail once DNS has several servers, each with its remedy.
+    /// The reasons why renewals would fail once DNS has several servers, each with its remedy.
     #[serde(default)]
     pub warnings: Vec<String>,
 }

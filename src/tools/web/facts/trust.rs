@@ -17,33 +17,34 @@ const PEM_END: &str = "-----END CERTIFICATE-----";
 pub struct Trust {
     /// The path of the system's trust store.
     pub bundle: String,
-    /// All certificates to trust, unless the bundle is just that.
+    /// All certificates to trust, as PEM, if any site has a `ca_file`.
     private: Option<String>,
-    /// If the system has a hashed folder: those that it lacks, and at least one.
+    /// The certificates missing from the system's hashed folder, and always at least one. `None` if that folder is not
+    /// used.
     unhashed: Option<String>,
-    /// The bundle's certificates, for a container. Its next image may lack the file, and then it would not start.
+    /// A copy of the bundle, for a container. Its next image may lack the bundle, and then the web server would not start.
     copy: Option<String>,
 }
 
 impl Trust {
-    /// Takes each site's `ca_file`.
+    /// Collects the certificates. `ca_files` has the `ca_file` of each site, or `None` for a site that uses the system's.
     pub fn new(ca_files: &[Option<&str>], is_for_container: bool) -> Self {
         let bundle = BUNDLES.into_iter().find(|path| Path::new(path).exists()).unwrap_or(BUNDLES[0]);
         let paths = BTreeSet::from_iter(ca_files.iter().map(|path| path.unwrap_or(bundle)));
         let wanted = Vec::from_iter(paths.iter().flat_map(|path| certificates(path.as_ref())));
-        let private = ca_files.iter().any(Option::is_some).then(|| wanted.concat());
+        let private = if ca_files.iter().any(Option::is_some) { Some(wanted.concat()) } else { None };
 
         let hashed = Place::Host.matching(&Path::new(HASHED_FOLDER).join("*.0")).unwrap_or_default();
         let hashed = Vec::from_iter(hashed.iter().flat_map(|path| certificates(path)));
         let uses_folder = paths.contains(bundle) && !hashed.is_empty() && !is_for_container;
-        let lacking = wanted.iter().skip(1).filter(|one| !hashed.contains(one));
-        let unhashed = uses_folder.then(|| wanted.iter().take(1).chain(lacking).cloned().collect());
+        let unhashed = if uses_folder { Some(first_and_missing(&wanted, &hashed)) } else { None };
 
-        let copy = (is_for_container && private.is_none()).then(|| wanted.concat());
+        let copy = if is_for_container && private.is_none() { Some(wanted.concat()) } else { None };
         Self { bundle: bundle.into(), private, unhashed, copy }
     }
 
-    /// A web server refuses a file without certificates.
+    /// All certificates to trust, if a site has a `ca_file`. Never empty, because a web server refuses a file without
+    /// certificates.
     pub fn private(&self) -> Option<&str> {
         self.private.as_deref().filter(|pem| !pem.is_empty())
     }
@@ -57,9 +58,15 @@ impl Trust {
     }
 }
 
-/// The copies are readable by all, and the file may also hold a key.
+/// The certificates in a PEM file. The rest is dropped, because the file may hold a key, and everyone can read our copies.
 fn certificates(path: &Path) -> Vec<String> {
     let text = fs::read_to_string(path).unwrap_or_default();
     let bodies = text.split(PEM_BEGIN).skip(1).filter_map(|rest| rest.split_once(PEM_END));
     bodies.map(|(body, _)| format!("{PEM_BEGIN}{body}{PEM_END}\n")).collect()
+}
+
+/// Joins the `wanted` certificates that `hashed` lacks. The first is always included, because a web server refuses an empty file.
+fn first_and_missing(wanted: &[String], hashed: &[String]) -> String {
+    let missing = wanted.iter().skip(1).filter(|certificate| !hashed.contains(certificate));
+    wanted.iter().take(1).chain(missing).cloned().collect()
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::text::visible;
 use crate::tools::host::page::Page;
 
-/// Any proxy may change these.
+/// The headers that any proxy may change.
 const TRANSPORT: [&str; 10] = [
     "accept-ranges",
     "alt-svc",
@@ -18,13 +18,13 @@ const TRANSPORT: [&str; 10] = [
     "vary",
     "via",
 ];
-/// These differ from one answer to the next, so it only counts whether they arrive.
+/// The headers whose values differ from one response to the next. Only their presence is compared.
 const CHANGING: [&str; 6] = ["age", "date", "etag", "expires", "last-modified", "set-cookie"];
-/// Browsers reject these if they come twice.
+/// The prefixes of the headers that browsers reject if they come twice.
 const SINGLE: [&str; 2] = ["access-control-allow-", "cross-origin-"];
 
-/// Describes how all the `handed` pages differ from the `direct` ones. A value in which those differ among themselves,
-/// such as a nonce, does not count.
+/// Describes how all the `handed` pages differ from the `direct` ones. A value that varies among the `direct` pages, such
+/// as a nonce, does not count.
 pub fn difference(direct: &[Page], handed: &[Page]) -> Option<String> {
     let (first, status) = (direct.first()?, handed.first()?.status);
     if handed.iter().any(|page| page.status != status)
@@ -39,11 +39,14 @@ pub fn difference(direct: &[Page], handed: &[Page]) -> Option<String> {
     let names = BTreeSet::from_iter(first.headers.iter().map(|(name, _)| name.as_str()));
     let mut faults = Vec::new();
     for name in names.into_iter().filter(|name| !TRANSPORT.contains(name)) {
-        faults.extend(fault(name, direct, handed).map(|fault| format!("{fault} {}", visible(name))));
+        if let Some(fault) = fault(name, direct, handed) {
+            faults.push(format!("{fault} {}", visible(name)));
+        }
     }
-    (!faults.is_empty()).then(|| faults.join(", and "))
+    if faults.is_empty() { None } else { Some(faults.join(", and ")) }
 }
 
+/// The words for what the hand-over does to this header, if anything. The header's name follows them.
 fn fault(name: &str, direct: &[Page], handed: &[Page]) -> Option<&'static str> {
     let expected = values(&direct[0], name);
     let is_always_sent = direct.iter().all(|page| page.header(name).is_some());
@@ -58,6 +61,7 @@ fn fault(name: &str, direct: &[Page], handed: &[Page]) -> Option<&'static str> {
     }
 }
 
+/// The sorted values of a header. Duplicates are dropped, unless browsers reject them.
 fn values<'a>(page: &'a Page, name: &str) -> Vec<&'a str> {
     let fields = page.headers.iter().filter(|(known, _)| known == name);
     let mut values = Vec::from_iter(fields.flat_map(|(_, value)| value.split(',')).map(str::trim));

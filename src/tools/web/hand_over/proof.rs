@@ -15,74 +15,98 @@ use crate::tools::host::page::Page;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::{Peer, Plan, Site};
 use crate::tools::web::marks;
-use crate::tools::web::request::{TIMEOUT, is_from, request, test_path};
+use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, peer_test_path, request};
 use crate::tools::web::servers::WebServers;
 
-/// With these headers, a request from this server counts as a visitor's who comes through a tunnel.
+/// The headers that make a request from this server look like that of a visitor who comes through a tunnel.
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
-/// A web server gives up on a dead peer after 2 s.
+/// A request that fails after this long has met a dead peer, on which a web server gives up after 2 s.
 const SILENCE: Duration = Duration::from_millis(1_900);
-/// So often must a page fail when it is handed over, and work when it is not. An overloaded peer fails either at random.
+/// The number of times that a page must fail when it is handed over, and work when it is not. One time proves nothing,
+/// because an overloaded peer fails at random.
 const FAILURES_MIN: usize = 3;
 
+/// The full result of testing one site's hand-over.
 #[derive(Default, Serialize)]
 pub struct Proof {
     pub app: String,
     pub protection: Protection,
     pub faults: Vec<String>,
+    /// Set if the operator still has to add picored's line.
     pub lacks_line: bool,
-    /// The web server hands over only once picored has noticed a fault.
+    /// Set if the web server hands over only once picored has noticed a fault.
     pub needs_mark: bool,
-    /// It makes a new connection for each request.
+    /// Set if the web server makes a new connection for each request that it hands over.
     pub lacks_pools: bool,
     #[serde(skip)]
     pub writes: Option<Writes>,
-    /// What install and deploy say about that.
+    /// The notice that install and deploy print about `writes`.
     pub about_writes: Option<String>,
-    /// For [`marks::link`]. A name is left out if nothing new is known about it.
+    /// The arguments for [`marks::link`]: each name with its usable peers, or with `None` if it lacks picored's line. A
+    /// name that has not answered is left out, and so keeps its links.
     #[serde(skip)]
     pub links: Vec<(String, Option<Vec<IpAddr>>)>,
 }
 
+/// Tests one site after another, and remembers the servers that time out.
 pub struct Tester<'a> {
     plan: &'a Plan,
-    /// Those that serve this address.
+    /// The web servers that listen at `addr`.
     web_servers: WebServers,
+    /// The address of the site that is being tested.
     addr: Option<IpAddr>,
-    /// The peers that have cost their timeout.
+    /// The peers whose test has timed out. They are not asked again.
     silent: Vec<IpAddr>,
-    /// The servers whose home page has done that.
+    /// The servers whose home page has not arrived. They are not asked for it again.
     hanging: Vec<IpAddr>,
 }
 
-/// What has been found about one name.
-enum Finding {
+/// The result of testing one name of a site.
+enum NameResult {
+    /// This server's web server does not answer, for this reason.
     NoAnswer(String),
-    /// The name has no application of its own.
+    /// The name only redirects, so it has no application of its own.
     Redirects,
+    /// The web server answers, but picored's line is not in effect for the name.
     NoLine,
-    /// `ways` keeps the peers that have worked before, and do not answer now.
+    /// picored's line is in effect for the name.
     Line {
-        /// A peer has answered.
-        is_open: bool,
+        /// Set if the hand-over to at least one peer has worked in this test.
+        has_working_peer: bool,
         lacks_pools: bool,
-        ways: Vec<IpAddr>,
+        /// The peers that may get the visitors. A peer that has worked before stays while it does not answer.
+        usable_peers: Vec<IpAddr>,
         faults: Vec<String>,
     },
 }
 
-enum Way {
-    Open,
+/// The result of sending a test request through this server's web server to one peer.
+enum PeerResult {
+    Reached,
+    /// No answer has arrived, or only a server error.
     Silent,
-    Wrong(&'static str),
+    /// The answer shows this fault in the set-up.
+    Misconfigured(&'static str),
 }
 
 /// What the hand-over to one peer does to the home page.
-enum Effect {
-    /// Nothing, or the peer's application is in trouble, which is for the checks to find.
+enum PageEffect {
+    /// The page is the same, or the peer's application is in trouble, which the health checks will find.
     None,
+    /// The page arrives, with this difference.
     Changes(String),
+    /// The page works on the peer, but fails in this way when it is handed over.
     Fails(String),
+}
+
+/// Three ways to request the same home page.
+struct HomePageRequests {
+    /// A request to this server's own application.
+    here: HttpTarget,
+    /// A request straight to the peer.
+    there: HttpTarget,
+    /// A request that this server's web server hands over to the peer.
+    through: HttpTarget,
 }
 
 impl<'a> Tester<'a> {
@@ -101,27 +125,28 @@ impl<'a> Tester<'a> {
         let (mut has_line, mut all_work) = (false, true);
 
         for name in &site.names {
-            let finding = self.test_name(site, name);
-            proof.note_links(name, &finding);
-            all_work &= matches!(finding, Finding::Redirects | Finding::Line { is_open: true, .. });
+            let result = self.test_name(site, name);
+            proof.note_links(name, &result);
+            all_work &=
+                matches!(result, NameResult::Redirects | NameResult::Line { has_working_peer: true, .. });
 
-            match finding {
-                Finding::NoAnswer(why) => {
+            match result {
+                NameResult::NoAnswer(why) => {
                     has_line |= marks::had_line(self.plan, name);
                     proof.faults.push(format!("{name} does not answer at port 443: {why}"));
                 }
-                Finding::Redirects => {}
-                Finding::NoLine => {
+                NameResult::Redirects => {}
+                NameResult::NoLine => {
                     let flaws = self.web_servers.flaws(self.plan, name, false);
                     has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
-                    // The web server refuses the test itself then.
+                    // A web server that demands a client certificate refuses the test, even if it has the line.
                     if !flaws.contains(&Flaw::ClientCertificates) {
                         proof.lacks_line = true;
                         proof.faults.push(format!("picored's line is not in effect for {name}"));
                     }
                     proof.faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
                 }
-                Finding::Line { faults, lacks_pools, .. } => {
+                NameResult::Line { faults, lacks_pools, .. } => {
                     proof.lacks_pools |= lacks_pools;
                     has_line = true;
                     proof.faults.extend(faults.iter().map(|fault| format!("{name}: {fault}")));
@@ -132,8 +157,8 @@ impl<'a> Tester<'a> {
         proof.lacks_line |= !has_line && all_work;
 
         for alias in site.aliases.iter().filter(|alias| has_line || marks::had_line(self.plan, alias)) {
-            let finding = self.test_name(site, alias);
-            proof.note_links(alias, &finding);
+            let result = self.test_name(site, alias);
+            proof.note_links(alias, &result);
         }
 
         proof.protection = match (has_line, all_work) {
@@ -157,7 +182,8 @@ impl<'a> Tester<'a> {
         proof
     }
 
-    /// The server may have become a standby only a moment ago.
+    /// Tests that a standby refuses writes. It tries again for a while, because the server may have become a standby only a
+    /// moment ago.
     fn test_writes(&self, site: &Site) -> Option<Writes> {
         let deadline = Instant::now() + (2 * self.mark_delay(site)).min(TIMEOUT);
         loop {
@@ -180,118 +206,121 @@ impl<'a> Tester<'a> {
         site.names.iter().map(|name| self.web_servers.mark_delay(self.plan, name)).max().unwrap_or_default()
     }
 
+    /// Whether a visitor of this name is now answered by a peer. With the files of version 0.6, it only tests that a chosen
+    /// peer can be reached.
     fn hands_name_over(&mut self, site: &Site, name: &str) -> bool {
         let mut peers = self.plan.peers_of(site);
         peers.retain(|(_, peer)| marks::passes_to(self.plan, name, peer.addr));
         if !self.plan.has_real_tests || peers.is_empty() {
-            return peers
-                .iter()
-                .any(|(number, peer)| matches!(self.way(site, name, *number, peer), Way::Open));
+            return peers.iter().any(|(number, peer)| {
+                matches!(self.test_peer(site, name, *number, peer), PeerResult::Reached)
+            });
         }
 
-        let answer = Page::fetch(&request(site, name, &test_path(0), AS_VISITOR), TIMEOUT);
+        let answer = Page::fetch(&request(site, name, TEST_PATH, AS_VISITOR), TIMEOUT);
         answer.is_ok_and(|page| peers.iter().any(|(_, peer)| is_from(&page, &peer.node)))
     }
 
-    fn test_name(&mut self, site: &Site, name: &str) -> Finding {
-        let lacks_pools = match Page::fetch(&request(site, name, &test_path(0), ""), TIMEOUT) {
+    fn test_name(&mut self, site: &Site, name: &str) -> NameResult {
+        let lacks_pools = match Page::fetch(&request(site, name, TEST_PATH, ""), TIMEOUT) {
             Ok(page) if is_from(&page, &self.plan.node) => page.header("picored-pools") == Some("()"),
-            Ok(page) if page.status / 100 == 3 => return Finding::Redirects,
-            Ok(_) => return Finding::NoLine,
-            Err(why) => return Finding::NoAnswer(why),
+            Ok(page) if page.status / 100 == 3 => return NameResult::Redirects,
+            Ok(_) => return NameResult::NoLine,
+            Err(why) => return NameResult::NoAnswer(why),
         };
 
         let flaws = self.web_servers.flaws(self.plan, name, true);
         let mut faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
-        let (mut is_open, mut ways) = (false, Vec::new());
+        let (mut has_working_peer, mut usable_peers) = (false, Vec::new());
         let was_forbidden =
             flaws.contains(&Flaw::Unreadable) && self.plan.forbidden.iter().any(|one| one == name);
         if was_forbidden || flaws.iter().any(|flaw| flaw.forbids()) {
-            return Finding::Line { is_open, lacks_pools, ways, faults };
+            return NameResult::Line { has_working_peer, lacks_pools, usable_peers, faults };
         }
 
         for (number, peer) in self.plan.peers_of(site) {
-            match self.way(site, name, number, peer) {
-                Way::Open => {
+            match self.test_peer(site, name, number, peer) {
+                PeerResult::Reached => {
                     let effect = self.compare(site, name, number, peer);
-                    if !matches!(effect, Effect::Fails(_)) {
-                        is_open = true;
-                        ways.push(peer.addr);
+                    if !matches!(effect, PageEffect::Fails(_)) {
+                        has_working_peer = true;
+                        usable_peers.push(peer.addr);
                     }
-                    if let Effect::Changes(what) | Effect::Fails(what) = effect {
+                    if let PageEffect::Changes(what) | PageEffect::Fails(what) = effect {
                         let node = &peer.node;
                         faults.push(format!(
                             "when it is handed over to {node}, the home page {what}; see web-servers.md"
                         ));
                     }
                 }
-                Way::Silent => {
-                    ways.extend(Some(peer.addr).filter(|addr| marks::had_way(self.plan, name, *addr)));
+                PeerResult::Silent => {
+                    if marks::had_way(self.plan, name, peer.addr) {
+                        usable_peers.push(peer.addr);
+                    }
                     // With that flaw, the test ends at the site's error page, and never asks the peer.
                     if !flaws.contains(&Flaw::PageFirst) {
                         faults.push(format!("no way to {}: {SILENT}", peer.node));
                     }
                 }
-                Way::Wrong(why) => faults.push(format!("no way to {}: {why}", peer.node)),
+                PeerResult::Misconfigured(why) => faults.push(format!("no way to {}: {why}", peer.node)),
             }
         }
-        Finding::Line { is_open, lacks_pools, ways, faults }
+        NameResult::Line { has_working_peer, lacks_pools, usable_peers, faults }
     }
 
-    fn way(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> Way {
+    fn test_peer(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> PeerResult {
         if self.silent.contains(&peer.addr) {
-            return Way::Silent;
+            return PeerResult::Silent;
         }
 
         let began = Instant::now();
-        match Page::fetch(&request(site, name, &test_path(number), ""), TIMEOUT) {
-            Ok(page) if is_from(&page, &peer.node) => Way::Open,
-            Ok(Page { status: 409, .. }) => Way::Wrong(NO_MARKS),
-            Ok(Page { status: 412, .. }) => Way::Wrong(NOT_TRUSTED),
-            Ok(Page { status: ..500, .. }) => Way::Wrong(NO_LINE),
+        match Page::fetch(&request(site, name, &peer_test_path(number), ""), TIMEOUT) {
+            Ok(page) if is_from(&page, &peer.node) => PeerResult::Reached,
+            Ok(Page { status: 409, .. }) => PeerResult::Misconfigured(NO_MARKS),
+            Ok(Page { status: 412, .. }) => PeerResult::Misconfigured(NOT_TRUSTED),
+            Ok(Page { status: ..500, .. }) => PeerResult::Misconfigured(NO_LINE),
             _ => {
                 if began.elapsed() >= SILENCE {
                     self.silent.push(peer.addr);
                 }
-                Way::Silent
+                PeerResult::Silent
             }
         }
     }
 
-    fn compare(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> Effect {
+    /// Compares the home page that is handed over to the peer with the same page straight from that peer.
+    fn compare(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> PageEffect {
         let here = request(site, name, "/", "");
         let there = to_peer(peer, here.clone());
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
+        let requests = HomePageRequests { here, there, through };
         if !self.plan.has_real_tests {
-            return Effect::None;
+            return PageEffect::None;
         }
 
         let mut failure = String::new();
         for _ in 0..FAILURES_MIN {
-            let Some(direct) = self.home_page(&there) else { return Effect::None };
-            failure = match Page::fetch(&through, TIMEOUT) {
-                Ok(Page { status: 429, .. }) => return Effect::None,
+            let Some(direct) = self.home_page(&requests.there) else { return PageEffect::None };
+            failure = match Page::fetch(&requests.through, TIMEOUT) {
+                Ok(Page { status: 429, .. }) => return PageEffect::None,
                 Ok(handed @ Page { status: ..500, .. }) => {
-                    let change = self.steady_change(direct, handed, [&there, &through, &here]);
-                    return change.map_or(Effect::None, Effect::Changes);
+                    let change = self.steady_change(direct, handed, &requests);
+                    return change.map_or(PageEffect::None, PageEffect::Changes);
                 }
                 Ok(Page { status, .. }) => format!("has the status {status} instead of {}", direct.status),
                 Err(why) => format!("does not arrive ({why})"),
             };
             if self.may_be_out(site, name, peer) {
-                return Effect::None;
+                return PageEffect::None;
             }
         }
-        Effect::Fails(format!("{failure}; {INNER_BLOCK}"))
+        PageEffect::Fails(format!("{failure}; {INNER_BLOCK}"))
     }
 
-    /// Asks for the page again: straight from the peer, through this server, and from this server's application.
-    fn steady_change(
-        &mut self,
-        direct: Page,
-        handed: Page,
-        [there, through, here]: [&HttpTarget; 3],
-    ) -> Option<String> {
+    /// Describes how the `handed` page differs from the `direct` one, if the difference remains when both are requested
+    /// again.
+    fn steady_change(&mut self, direct: Page, handed: Page, requests: &HomePageRequests) -> Option<String> {
+        let HomePageRequests { here, there, through } = requests;
         let (mut direct, mut handed) = (vec![direct], vec![handed]);
         difference(&direct, &handed)?;
 
@@ -305,14 +334,15 @@ impl<'a> Tester<'a> {
         difference(&direct, &handed)
     }
 
-    /// A peer that is out refuses what it is handed. It passes its own visitors on, unless it has no server for them.
+    /// Whether the peer may be marked `out`, and so refuses what it is handed. Such a peer passes a visitor's request on.
+    /// If it has no server for that, only this server's own marks hint at it.
     fn may_be_out(&self, site: &Site, name: &str, peer: &Peer) -> bool {
-        let as_visitor = to_peer(peer, request(site, name, &test_path(0), AS_VISITOR));
+        let as_visitor = to_peer(peer, request(site, name, TEST_PATH, AS_VISITOR));
         marks::is_out_without(self.plan, site, peer.addr)
             || !Page::fetch(&as_visitor, TIMEOUT).is_ok_and(|page| is_from(&page, &peer.node))
     }
 
-    /// `None` if the application is in trouble.
+    /// Fetches a home page. Returns `None` if the application is in trouble.
     fn home_page(&mut self, request: &HttpTarget) -> Option<Page> {
         if self.hanging.contains(&request.addr.ip()) {
             return None;
@@ -330,11 +360,13 @@ fn to_peer(peer: &Peer, request: HttpTarget) -> HttpTarget {
 }
 
 impl Proof {
-    fn note_links(&mut self, name: &str, finding: &Finding) {
-        match finding {
-            Finding::NoAnswer(_) => {}
-            Finding::Redirects | Finding::NoLine => self.links.push((name.into(), None)),
-            Finding::Line { ways, .. } => self.links.push((name.into(), Some(ways.clone()))),
+    fn note_links(&mut self, name: &str, result: &NameResult) {
+        match result {
+            NameResult::NoAnswer(_) => {}
+            NameResult::Redirects | NameResult::NoLine => self.links.push((name.into(), None)),
+            NameResult::Line { usable_peers, .. } => {
+                self.links.push((name.into(), Some(usable_peers.clone())))
+            }
         }
     }
 }

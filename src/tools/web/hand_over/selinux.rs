@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 
 pub const FILE_SYSTEM: &str = "/sys/fs/selinux";
-/// Either lets a web server connect to the ports for HTTP.
+/// The SELinux booleans that let a web server connect to the ports for HTTP. One is enough.
 const BOOLEANS: [&str; 2] = ["httpd_can_network_connect", "httpd_can_network_relay"];
 
-/// `None` unless SELinux is enforcing. The file of a boolean has its current value, and then its pending one.
+/// The advice for a broken hand-over, if SELinux is enforcing. The file of a boolean has its current value, and then its
+/// pending one.
 pub fn advice(file_system: &Path) -> Option<&'static str> {
     let is_on = |path: &str| fs::read(file_system.join(path)).is_ok_and(|value| value.starts_with(b"1"));
 

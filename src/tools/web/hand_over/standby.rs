@@ -3,20 +3,20 @@
 use crate::tools::host::page::Page;
 use crate::tools::web::facts::plan::{Plan, Site};
 use crate::tools::web::marks;
-use crate::tools::web::request::{fetch_at_any_port, request, test_path};
+use crate::tools::web::request::{TEST_PATH, fetch_at_any_port, request};
 
 /// What a standby does with writes.
 #[derive(PartialEq)]
 pub enum Writes {
-    /// The file allows them.
+    /// The standby takes writes, and the configuration allows that.
     Taken,
     Refused,
-    /// It should refuse them, but this has happened.
+    /// The standby should refuse writes, but the test has failed for this reason.
     Unproven(String),
 }
 
 impl Writes {
-    /// It names no site, so that many sites share one notice.
+    /// The notice for the operator. It names no site, so that many sites can share one notice.
     pub fn notice(&self, node: &str) -> String {
         match self {
             Self::Taken => "Note: with \"publish_max\": 1, a backup takes writes, also while the primary only restarts. If you copy\n      \
@@ -30,9 +30,12 @@ impl Writes {
     }
 }
 
-/// `None` for a site without a primary, and on the primary of read-only standbys.
+/// Finds out what this server does with writes as a standby. Returns `None` for a site without a primary, and on the
+/// primary of read-only standbys.
 pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
-    let Some(writer) = &site.only_writer else { return site.has_primary.then_some(Writes::Taken) };
+    let Some(writer) = &site.only_writer else {
+        return if site.has_primary { Some(Writes::Taken) } else { None };
+    };
     if (*writer == plan.node || marks::is_primary(plan, site)) && !marks::is_read_only(plan, site) {
         return None;
     }
@@ -52,7 +55,7 @@ pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
     Some(writes)
 }
 
-/// A web server that does not answer takes none.
+/// Whether any of the site's names lets a test write through. A name that redirects or does not answer lets none through.
 pub fn takes_test_write(site: &Site) -> bool {
     let mut pages = site.names.iter().filter_map(|name| post(site, name).ok());
     pages.any(|page| !is_refusal(&page) && page.status / 100 != 3)
@@ -63,7 +66,7 @@ fn is_refusal(page: &Page) -> bool {
 }
 
 fn post(site: &Site, name: &str) -> Result<Page, String> {
-    let mut secure = request(site, name, &test_path(0), "Content-Length: 0\r\n");
+    let mut secure = request(site, name, TEST_PATH, "Content-Length: 0\r\n");
     secure.extras.is_post = true;
     fetch_at_any_port(&secure)
 }

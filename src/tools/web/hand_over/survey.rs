@@ -25,16 +25,18 @@ use crate::tools::web::names::{https_checks, names_of_app};
 use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
 
-/// For one site. Each takes one of nginx's ten internal redirects.
+/// The most peers that one site can have. Each takes one of nginx's ten internal redirects.
 const PEERS_MAX: usize = 4;
 
-/// It is empty if this server has never shared a site.
+/// The survey as a line of JSON. It is empty if this server has never shared a site.
 pub fn text(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     Ok(survey(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
 }
 
-/// `choose` is asked once, if the hand-over is the operator's choice with this web server. It gets what he must know.
+/// Surveys this server. Returns `None` if it has never shared a site.
+///
+/// `choose` is called with the web server's caveat if the operator must choose the hand-over, and no choice is stored.
 pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<Survey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut plan = plan(config, own);
@@ -43,16 +45,20 @@ pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<
     }
 
     let web_servers = WebServers::find(plan.addr());
-    let caveat = web_servers.caveat().filter(|_| !plan.sites.is_empty());
+    let caveat = if plan.sites.is_empty() { None } else { web_servers.caveat() };
     describe_web_server(&mut plan, &web_servers);
 
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
-    let local = all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr));
+    let own_ipv4 = all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr));
+    let local = match own_ipv4 {
+        Some(addr) if plan.container.is_none() => addr,
+        _ => Ipv4Addr::LOCALHOST.into(),
+    };
     let mut survey = Survey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().flat_map(all_addresses).collect(),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
-        local: local.filter(|_| plan.container.is_none()).unwrap_or(Ipv4Addr::LOCALHOST.into()),
+        local,
         challenges: plan
             .container
             .as_ref()
@@ -80,6 +86,7 @@ fn stored_choice() -> Option<bool> {
     Some(fs::read_to_string(format!("{FOLDER}/{CHOICE_FILE}")).ok()?.trim().eq_ignore_ascii_case("yes"))
 }
 
+/// Adds the facts about the web server to the plan: its container, its settings, and the names that it must not hand over.
 fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
     let stored = Plan::read_in(FOLDER).unwrap_or_default();
     let is_first_install = !Path::new(CONFIG_DEFAULT).exists();
@@ -94,6 +101,7 @@ fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
         return;
     }
 
+    // A container that has yet to start is assumed to listen at the usual port.
     let challenges = Challenges { is_unread: true, ..Challenges::default() };
     let awaited = web_servers.is_absent().then_some(Container { port: 443, challenges });
     plan.container = web_servers.container().or(awaited);
@@ -106,6 +114,7 @@ fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
         plan.sites.iter().flat_map(Site::all_names).filter(|name| !is_safe(name)).cloned().collect();
 }
 
+/// The part of the plan that follows from picored's configuration.
 fn plan(config: &Config, own: &Server) -> Plan {
     let mut plan = Plan {
         node: own.name.to_string(),
@@ -121,7 +130,7 @@ fn plan(config: &Config, own: &Server) -> Plan {
         copied: Copied::default(),
     };
 
-    // A name follows one app: that of its DNS records, or else the first that checks it.
+    // A name belongs to one app: the one whose handler updates its DNS records, or else the first that checks it.
     let managed = lookup::managed(config);
     let mut apps = Vec::from_iter(&own.apps);
     apps.sort_by_key(|(app, _)| !managed.iter().any(|name| name.handler.has_app(app)));
@@ -129,7 +138,8 @@ fn plan(config: &Config, own: &Server) -> Plan {
 
     for (app, addresses) in apps {
         let mut names = Vec::from_iter(names_of_app(config, app));
-        names.retain(|name| is_tested(config, app, name) && taken.insert(name.clone()));
+        names.retain(|name| is_tested(config, app, name) && !taken.contains(name));
+        taken.extend(names.iter().cloned());
         let peers = peers_for(config, own, app);
         let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
 
@@ -158,7 +168,8 @@ fn plan(config: &Config, own: &Server) -> Plan {
     plan
 }
 
-/// A name also becomes that of a folder.
+/// Whether the hand-over covers this name. It must not be among the app's untested names, and must be safe as a folder's
+/// name.
 fn is_tested(config: &Config, app: &str, name: &str) -> bool {
     let mut apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
     name.starts_with(char::is_alphanumeric)
@@ -166,16 +177,12 @@ fn is_tested(config: &Config, app: &str, name: &str) -> bool {
         && !apps.any(|app| app.check.names.untested.contains(&name.into()))
 }
 
-/// The servers in `prefer`, and then those that follow this one in the file, as in a ring. IPv4 is preferred.
+/// The app's peers, in order: the servers in `prefer`, and then those that follow this one in the configuration, as in a
+/// ring.
 fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
-    let has_family = |addr: &&IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
-    let peer = |server: &Server| {
-        let addr = *server.addresses(app).iter().filter(has_family).min_by_key(|addr| addr.is_ipv6())?;
-        Some(Peer { node: server.name.to_string(), addr })
-    };
-
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
-    let mut peers = Vec::from_iter(ring.skip(1).take(config.servers.len() - 1).filter_map(peer));
+    let others = ring.skip(1).take(config.servers.len() - 1);
+    let mut peers = Vec::from_iter(others.filter_map(|other| as_peer(own, other, app)));
 
     if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
         peers.sort_by_key(|peer| {
@@ -186,10 +193,18 @@ fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     peers
 }
 
+/// The other server as a peer, if it has an address for the app in a family that this server has too. IPv4 is preferred.
+fn as_peer(own: &Server, other: &Server, app: &str) -> Option<Peer> {
+    let has_family = |addr: &&IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
+    let addr = *other.addresses(app).iter().filter(has_family).min_by_key(|addr| addr.is_ipv6())?;
+    Some(Peer { node: other.name.to_string(), addr })
+}
+
 fn policy_of<'a>(config: &'a Config, app: &str) -> Option<&'a AppPolicy> {
     config.agent.apps.iter().find(|other| *other.check.name == *app).map(|settings| &settings.policy)
 }
 
+/// Returns the peer's position in the list, and appends the peer if it is new.
 fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {
     peers.iter().position(|known| *known == peer).unwrap_or_else(|| {
         peers.push(peer);
@@ -201,7 +216,8 @@ fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
     server.apps.iter().flat_map(|(_, addresses)| addresses).chain(&server.addrs).copied()
 }
 
-/// Connecting a UDP socket sends nothing. A private address may be a stranger's at the peer's provider.
+/// The public address that this server's connections to the peer come from. A private one is left out, because it may be a
+/// stranger's at the peer's provider. Connecting a UDP socket sends nothing.
 fn source_towards(peer: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

@@ -14,26 +14,29 @@ use super::sockets::{self, Socket};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The program that takes the connections to an address.
 pub enum Front {
     /// Nothing listens.
     Nobody,
-    /// Something does, but this user may not see what, or it runs on another machine.
+    /// Something listens, but this user may not see which process, or it runs on another machine.
     Hidden,
-    Found(Listener),
+    Found(FrontListener),
 }
 
+/// The process that has taken a connection, and where it runs.
 #[derive(Clone)]
-pub struct Listener {
+pub struct FrontListener {
     pub process: Process,
     pub place: Place,
-    /// A container may publish another port as 443.
+    /// The port at which the process listens. A container may publish another port as 443.
     pub port: u16,
 }
 
-/// Several processes may share a socket, as with systemd. One of the `known` programs is preferred.
+/// Finds the process that takes the connections to `addr`. Several may share a socket, as with systemd, and then one of the
+/// `known` programs is preferred.
 pub fn find(addr: SocketAddr, known: &[&str]) -> Front {
     match find_directly(addr, known) {
-        // It takes the connections that Docker's NAT does not.
+        // docker-proxy forwards the connections that Docker's NAT misses, so the real listener is behind it.
         Front::Found(proxy) if proxy.process.name == "docker-proxy" && !proxy.place.is_container() => {
             container_behind(&proxy.process).map_or(Front::Hidden, |addr| find_directly(addr, known))
         }
@@ -51,13 +54,15 @@ fn find_directly(addr: SocketAddr, known: &[&str]) -> Front {
     let Ok(connection) = TcpStream::connect_timeout(&addr, TIMEOUT) else { return Front::Nobody };
     let Ok(own_end) = connection.local_addr() else { return Front::Hidden };
 
-    // A busy server's table can change while it is read, and then lacks a line.
+    // A busy server's table can change while it is read, and then lacks a line. So each network is searched twice.
     let networks = networks(known);
-    let found = networks.iter().chain(&networks).find_map(|processes| listener(processes, own_end));
+    let mut twice = networks.iter().chain(&networks);
+    let found = twice.find_map(|processes| listener(processes, own_end));
     found.map_or(Front::Hidden, Front::Found)
 }
 
-/// The processes of each network. The host's comes first, so that no container can imitate its loopback connections.
+/// All processes, grouped by network namespace. The host's comes first, so that no container can imitate its loopback
+/// connections.
 fn networks(known: &[&str]) -> Vec<Vec<Process>> {
     let own = fs::read_link("/proc/self/ns/net").unwrap_or_default();
     let mut processes = Process::all();
@@ -72,7 +77,8 @@ fn networks(known: &[&str]) -> Vec<Vec<Process>> {
     networks.into_values().collect()
 }
 
-fn listener(processes: &[Process], own_end: SocketAddr) -> Option<Listener> {
+/// Finds the one of these processes that listens for our connection from `own_end`. They all share one network namespace.
+fn listener(processes: &[Process], own_end: SocketAddr) -> Option<FrontListener> {
     let member = processes.iter().find(|process| process.path("net/tcp").exists())?;
     let (mut listeners, accepted): (Vec<_>, Vec<_>) = tcp_sockets(member)
         .filter(|socket| socket.is_listening || socket.remote == own_end)
@@ -85,7 +91,7 @@ fn listener(processes: &[Process], own_end: SocketAddr) -> Option<Listener> {
     let socket = listeners.into_iter().min_by_key(takes_any)?;
 
     let process = processes.iter().find(|process| holds(process, &socket))?.clone().master();
-    Some(Listener { place: process.place().ok()?, process, port: other_end.port() })
+    Some(FrontListener { place: process.place().ok()?, process, port: other_end.port() })
 }
 
 fn holds(process: &Process, socket: &Socket) -> bool {

@@ -21,14 +21,14 @@ use rustix::io::Errno;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const ENTRIES_MAX: usize = 20_000;
-/// As in Linux.
+/// The most symbolic links that one path may lead through, as in Linux.
 const LINKS_MAX: usize = 40;
 
 #[derive(Clone, Default)]
 pub enum Place {
     #[default]
     Host,
-    /// With its root folder.
+    /// A container, with its open root folder.
     Container(Rc<File>),
 }
 
@@ -50,6 +50,7 @@ impl Place {
         }
     }
 
+    /// Whether the path may exist. Any error other than "not found" counts as yes.
     pub fn has(&self, path: impl AsRef<Path>) -> bool {
         !self.open(path.as_ref()).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
@@ -59,7 +60,7 @@ impl Place {
         self.open(folder.as_ref()).is_ok_and(|own| is_same(&own, folder.as_ref()))
     }
 
-    /// The kernel's own files have the size 0, so none of them is read.
+    /// Reads a file, up to the size that it reports. So the kernel's own files, whose size is 0, read as empty.
     pub fn text(&self, path: &Path) -> io::Result<String> {
         let file = self.open(path)?;
         let size = file.metadata()?.len();
@@ -124,17 +125,19 @@ pub fn link_to(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
+/// Whether the path leads to this open file.
 fn is_same(file: &File, path: &Path) -> bool {
     let identity = |facts: io::Result<fs::Metadata>| facts.ok().map(|facts| (facts.dev(), facts.ino()));
     identity(file.metadata()).is_some_and(|own| Some(own) == identity(fs::metadata(path)))
 }
 
+/// Opens a file for reading, without blocking if it is a named pipe.
 fn open_without_waiting(path: &Path) -> io::Result<File> {
     Ok(open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 
-/// Walks the path itself, because the kernel would begin an absolute link at the host's root. It opens only a folder or
-/// a regular file.
+/// Opens a folder or a regular file below `root`. It follows links itself, because the kernel would resolve an absolute one
+/// from the host's root.
 fn open_below(root: &File, path: &Path, mut links_left: usize) -> io::Result<File> {
     let (mut opened, mut rest) = (Vec::<File>::new(), reversed_parts(path));
 
@@ -169,8 +172,9 @@ fn reversed_parts(path: &Path) -> Vec<OsString> {
     parts.rev().map(|part| part.as_os_str().into()).collect()
 }
 
-/// As fnmatch(3), with `*`, `?` and sets such as `[^.#]`.
+/// Whether the name matches the pattern, as in fnmatch(3), with `*`, `?` and sets such as `[^.#]`.
 fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
+    // The pattern after the last star, and the part of the name that this star has not taken yet.
     let mut last_star = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
@@ -194,14 +198,17 @@ fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
 /// The rest of the pattern, if it begins with something that matches this byte.
 fn after_match(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (&first, rest) = pattern.split_first()?;
-    let Some(end) = rest.iter().position(|next| *next == b']').filter(|_| first == b'[') else {
-        return (first == b'?' || first == byte).then_some(rest);
+    let end = match rest.iter().position(|next| *next == b']') {
+        Some(end) if first == b'[' => end,
+        _ if first == b'?' || first == byte => return Some(rest),
+        _ => return None,
     };
 
     let is_negated = matches!(rest[0], b'!' | b'^');
     let set = &rest[usize::from(is_negated)..end];
     let is_in_range = set.windows(3).any(|range| range[1] == b'-' && (range[0]..=range[2]).contains(&byte));
-    ((set.contains(&byte) || is_in_range) != is_negated).then_some(&rest[end + 1..])
+    let is_in_set = set.contains(&byte) || is_in_range;
+    if is_in_set == is_negated { None } else { Some(&rest[end + 1..]) }
 }
 
 #[cfg(test)]

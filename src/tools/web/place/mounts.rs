@@ -7,14 +7,15 @@ use super::process::Process;
 use super::{Place, is_same, link_to, open_shared_folder};
 
 /// A line of `mountinfo`.
-struct Mount {
+struct MountInfo {
     device: String,
     /// The mounted folder, from the root of its file system.
     source: PathBuf,
     target: PathBuf,
 }
 
-/// It has no links. `None` if the folder is not mounted from the host, so that a new container would lack its files.
+/// The host's path of a folder that the process sees, without links. Returns `None` if the folder is not mounted from the
+/// host, so that a new container would lack its files.
 pub fn on_host(process: &Process, place: &Place, folder: &Path) -> Option<PathBuf> {
     if !place.is_container() {
         return folder.canonicalize().ok();
@@ -29,20 +30,27 @@ pub fn on_host(process: &Process, place: &Place, folder: &Path) -> Option<PathBu
         .find(|path| open_shared_folder(path).is_ok_and(|found: File| is_same(&found, &link_to(&wanted))))
 }
 
-impl Mount {
-    /// Where `other` would show a path that is below this mount.
+impl MountInfo {
+    fn parse(line: &str) -> Option<Self> {
+        let [_, _, device, source, target, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let [source, target] = [source, target].map(|field| PathBuf::from(field.replace(r"\040", " ")));
+        Some(Self { device: device.into(), source, target })
+    }
+
+    /// Translates a path below this mount into the path of the same file below `other`, if `other` has it.
     fn path_in(&self, other: &Self, path: &Path) -> Option<PathBuf> {
+        if other.device != self.device {
+            return None;
+        }
         let in_file_system = self.source.join(path.strip_prefix(&self.target).ok()?);
-        let rest = in_file_system.strip_prefix(&other.source).ok().filter(|_| other.device == self.device)?;
+        let rest = in_file_system.strip_prefix(&other.source).ok()?;
         Some(other.target.join(rest).components().collect())
     }
 }
 
-fn mounts(table: &Path) -> Vec<Mount> {
-    let path = |field: &str| PathBuf::from(field.replace(r"\040", " "));
-    let parse = |line: &str| {
-        let [_, _, device, source, target, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        Some(Mount { device: device.into(), source: path(source), target: path(target) })
-    };
-    String::from_utf8_lossy(&fs::read(table).unwrap_or_default()).lines().filter_map(parse).collect()
+fn mounts(table: &Path) -> Vec<MountInfo> {
+    String::from_utf8_lossy(&fs::read(table).unwrap_or_default())
+        .lines()
+        .filter_map(MountInfo::parse)
+        .collect()
 }

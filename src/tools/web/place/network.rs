@@ -21,7 +21,7 @@ impl Network {
         Self::at(OWN.as_ref())
     }
 
-    /// `path` is a process's `ns/net`.
+    /// Opens the namespace at `path`, which is a process's `ns/net`.
     pub fn at(path: &Path) -> io::Result<Self> {
         File::open(path).map(Self)
     }

@@ -13,6 +13,7 @@ use super::Place;
 use super::network::Network;
 
 const PROGRAM_BYTES_MAX: u64 = 1 << 30;
+/// The most bytes after a delimiter that [`Process::find_in_program`] looks at.
 const PIECE_BYTES_MAX: u64 = 200;
 
 #[derive(Clone, PartialEq)]
@@ -33,7 +34,10 @@ impl Process {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
         let mut fields = rest.split(' ');
-        fields.next().filter(|state| *state != "Z")?;
+        let is_zombie = fields.next()? == "Z";
+        if is_zombie {
+            return None;
+        }
         Some(Self { pid, parent: fields.next()?.parse().ok()?, name: name.into() })
     }
 
@@ -45,7 +49,7 @@ impl Process {
         Place::at(&self.path("root"))
     }
 
-    /// The master of a worker, or else itself.
+    /// The master process if this is one of its workers, or else this process.
     pub fn master(self) -> Self {
         Self::with_pid(self.parent).filter(|parent| parent.name == self.name).unwrap_or(self)
     }
@@ -54,12 +58,12 @@ impl Process {
         Self::all().into_iter().filter(|other| other.parent == self.pid).collect()
     }
 
-    /// With the program's name.
+    /// The command line, beginning with the program's name.
     pub fn arguments(&self) -> Vec<String> {
         self.list("cmdline")
     }
 
-    /// Each is `NAME=VALUE`.
+    /// The environment, as `NAME=VALUE` strings.
     pub fn variables(&self) -> Vec<String> {
         self.list("environ")
     }
@@ -73,7 +77,7 @@ impl Process {
         String::from_utf8_lossy(&bytes).split_terminator('\0').map(String::from).collect()
     }
 
-    /// What a path means to this process, from its own root.
+    /// Resolves a path against the process's working directory. The result starts at the process's own root.
     pub fn absolute(&self, path: &str) -> PathBuf {
         let [root, folder] = ["root", "cwd"].map(|entry| fs::read_link(self.path(entry)).unwrap_or_default());
         Path::new("/").join(folder.strip_prefix(root).unwrap_or(&folder)).join(path)
@@ -114,6 +118,7 @@ impl Process {
 pub fn option<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {
     arguments.iter().enumerate().find_map(|(position, word)| match word.split_once('=') {
         Some((start, value)) if start.eq_ignore_ascii_case(name) => Some(value),
-        _ => arguments.get(position + 1).filter(|_| word.eq_ignore_ascii_case(name)).map(String::as_str),
+        _ if word.eq_ignore_ascii_case(name) => arguments.get(position + 1).map(String::as_str),
+        _ => None,
     })
 }

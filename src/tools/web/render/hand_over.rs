@@ -4,47 +4,54 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::relay::{Relay, TIMEOUT_SECS, in_url};
+use super::relay::{RelayInput, TIMEOUT_SECS, in_url};
 use super::template::{merged, only_if};
 use crate::tools::web::facts::learned::Learned;
 use crate::tools::web::facts::plan::Site;
 use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
 use crate::tools::web::marks::{ANY_NAME, READ_ONLY_FOLDER};
 
-/// No server has this address. A tunnel on the same machine brings visitors from 127.0.0.1.
+/// The address from which a web server sends a request to itself. No server has it. 127.0.0.1 would not do, because a
+/// tunnel on the same machine brings visitors from there.
 pub const HOP: &str = "127.112.105.99";
-/// An address for documentation, which no server has.
+/// The visitor's address in a test. It is reserved for documentation, so no server has it.
 const TEST_VISITOR: &str = "192.0.2.255";
-/// The last digit of half of all addresses.
+/// A pattern for an address's last digit, which matches half of all visitors.
 pub const ODD: &str = "[13579bdf]";
 const EVEN: &str = "[^13579bdf]";
-/// Kept connections for one name and one peer.
+/// The most idle connections that are kept for one name and one peer.
 pub const KEPT_MAX: usize = 32;
 pub const IDLE_SECS: usize = 10;
 const RETRY_AFTER_SECS: usize = 30;
 
-/// Names in picored's folder, with their contents.
+/// Rendered files: each one's name in picored's folder, and its content.
 pub type Rendered = Vec<(&'static str, String)>;
 
-pub struct HandOver<'a> {
+/// The input from which the adapters render one server's files for the hand-over.
+pub struct HandOverInput<'a> {
     pub own: &'a Survey,
     pub learned: &'a Learned,
-    pub relay: &'a Relay,
+    pub relay: &'a RelayInput,
     pub folder: &'a str,
 }
 
-impl HandOver<'_> {
+impl HandOverInput<'_> {
     /// The files that belong to no single web server.
     pub fn common_files(&self) -> Rendered {
         let Survey { answer, plan, trust, wants_hand_over, .. } = self.own;
         let plan = serde_json::to_string_pretty(plan).unwrap_or_default() + "\n";
 
         let mut files = vec![("answer", answer.clone()), ("plan.json", plan)];
-        files.extend(trust.private().map(|pem| ("private.pem", pem.into())));
-        files.extend(trust.copy().map(|pem| ("bundle.pem", pem.into())));
-        files.extend(
-            wants_hand_over.map(|is_wanted| (CHOICE_FILE, if is_wanted { "yes\n" } else { "no\n" }.into())),
-        );
+        if let Some(pem) = trust.private() {
+            files.push(("private.pem", pem.into()));
+        }
+        if let Some(pem) = trust.copy() {
+            files.push(("bundle.pem", pem.into()));
+        }
+        if let Some(is_wanted) = *wants_hand_over {
+            let choice = if is_wanted { "yes\n" } else { "no\n" };
+            files.push((CHOICE_FILE, choice.into()));
+        }
         files
     }
 
@@ -75,7 +82,7 @@ impl HandOver<'_> {
         merged(&common, own_values)
     }
 
-    /// At which the web server itself listens for HTTPS.
+    /// The port at which the web server itself listens for HTTPS.
     pub fn port(&self) -> u16 {
         self.own.plan.container.as_ref().map_or(443, |container| container.port)
     }
@@ -89,7 +96,8 @@ impl HandOver<'_> {
         }
     }
 
-    /// The addresses that may hand a request over. The web servers take no empty list.
+    /// The addresses that may hand a request over to this server. Never empty, because the web servers refuse an empty
+    /// list.
     pub fn senders(&self) -> Vec<String> {
         let sources = self.learned.sources.iter().map(|source| &source.addr);
         let mut senders =
@@ -98,14 +106,17 @@ impl HandOver<'_> {
         if senders.is_empty() { vec![HOP.into()] } else { Vec::from_iter(senders) }
     }
 
+    /// The senders and the loopback addresses.
     pub fn servers(&self) -> Vec<String> {
         [vec!["127.0.0.1".into(), "::1".into()], self.senders()].concat()
     }
 
+    /// The peers' addresses, as they are written in a URL.
     pub fn hosts(&self) -> Vec<String> {
         self.own.plan.peers.iter().map(|peer| in_url(peer.addr)).collect()
     }
 
+    /// The template's rows for the peers, numbered from 1.
     pub fn peers(&self) -> Vec<Value> {
         let numbered = self.own.plan.peers.iter().zip(1..);
         numbered
@@ -116,7 +127,8 @@ impl HandOver<'_> {
     }
 }
 
-/// A standby hands over while it is well. On a kept connection, its visitors would wait longer when the primary dies.
+/// Whether the site's connections to its peers are kept open. Not with a primary: a standby hands over all the time, and on
+/// a kept connection its visitors would wait longer when the primary dies.
 pub fn keeps_connections(site: &Site) -> bool {
     !site.has_primary
 }
@@ -135,12 +147,13 @@ pub fn attempts(peers: &[Value]) -> Value {
         .collect()
 }
 
-/// A regular expression, which matches nothing if there is no text.
+/// A regular expression that matches any of these texts. Without texts, it matches nothing.
 pub fn one_of<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     let patterns = Vec::from_iter(texts.into_iter().map(|text| escaped(text)));
     if patterns.is_empty() { "(?!)".into() } else { patterns.join("|") }
 }
 
+/// Escapes a text for use in a regular expression.
 pub fn escaped(text: &str) -> String {
     let mut pattern = String::new();
     for letter in text.chars() {

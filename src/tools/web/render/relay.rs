@@ -16,23 +16,25 @@ use crate::tools::web::facts::survey::Survey;
 
 pub const FOLDER: &str = "/etc/picored-acme";
 pub const TOKEN_CONTENT: &str = "relayed by picored\n";
-/// Each peer takes an internal redirect. nginx allows ten, and the relay needs three more.
+/// The most peers that the relay asks. Each takes one of nginx's ten internal redirects, and the relay needs three more.
 pub const PEERS_MAX: usize = 7;
-/// What a dead peer costs. It leaves time to repeat one lost SYN.
+/// The timeout for connecting to a peer, and so the delay that a dead peer causes. It leaves time to repeat one lost SYN.
 pub const TIMEOUT_SECS: usize = 2;
-/// For a peer that has taken the connection. A small server is busy while it makes its keys.
+/// The time that a peer has to answer once it has taken the connection. A small server is busy while it makes its keys.
 const ANSWER_SECS: usize = 5;
 
-/// One server's relay.
-pub struct Relay {
+/// The input from which the adapters render one server's relay.
+pub struct RelayInput {
     values: Value,
+    /// The folders in which picored puts its own test token.
     own_folders: Vec<String>,
     pub peers: Vec<IpAddr>,
-    /// In Apache and Caddy, the relay hides the site's own rules. So the hand-over's line may leave it out.
+    /// Set if the hand-over's file includes the relay. In Apache and Caddy, the relay hides the site's own rules for
+    /// challenges, so a site with such rules gets it only if it is needed.
     pub is_in_line: bool,
 }
 
-impl Relay {
+impl RelayInput {
     pub fn new(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> Self {
         let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
         let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
@@ -65,7 +67,8 @@ impl Relay {
         }
     }
 
-    /// The paths of the token that doctor asks for. A container need not mount the relay's own folder.
+    /// The paths of the token that doctor asks for. A container gets a second one, because it need not mount the relay's
+    /// own folder.
     pub fn token_paths(&self, token: &str) -> Vec<String> {
         self.own_folders.iter().map(|folder| format!("{folder}/{token}")).collect()
     }
@@ -76,12 +79,18 @@ impl Relay {
     }
 }
 
+/// The first [`PEERS_MAX`] different addresses, in their order.
 fn distinct(peers: &[IpAddr]) -> Vec<IpAddr> {
-    let mut seen = BTreeSet::new();
-    peers.iter().filter(|peer| seen.insert(**peer)).take(PEERS_MAX).copied().collect()
+    let mut distinct = Vec::new();
+    for peer in peers {
+        if distinct.len() < PEERS_MAX && !distinct.contains(peer) {
+            distinct.push(*peer);
+        }
+    }
+    distinct
 }
 
-/// Where ACME clients put their tokens.
+/// The folders in which the relay looks for tokens.
 fn folders(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> BTreeSet<String> {
     let mut folders = learned.folders.clone();
     folders.extend(own_folders(sites));

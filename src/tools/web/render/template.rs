@@ -24,7 +24,7 @@ macro_rules! templates {
 pub(crate) use templates;
 
 impl Templates {
-    /// A whole file, with its heading.
+    /// Renders a template as a whole file, with picored's heading.
     pub fn file(self, name: &str, values: &Value) -> String {
         [HEADING, &self.render(name, values)].concat()
     }
@@ -38,7 +38,7 @@ impl Templates {
         found.unwrap_or_else(|| panic!("there is no template {name}")).1
     }
 
-    /// The first of the `scopes` that has a name gives its value.
+    /// Fills in a template's text. A name gets its value from the first of the `scopes` that has it.
     fn fill(self, text: &str, scopes: &[&Value]) -> String {
         let mut filled = String::new();
         let mut lines = text.split_inclusive('\n');
@@ -86,7 +86,7 @@ fn value<'a>(name: &str, scopes: &[&'a Value]) -> &'a Value {
     found.unwrap_or_else(|| panic!("a template lacks the value {name}"))
 }
 
-/// Empty lines stay empty.
+/// Indents each line that is not blank.
 pub fn indented(text: &str, indentation: &str) -> String {
     let lines = text.split_inclusive('\n');
     lines.flat_map(|line| [if line.trim().is_empty() { "" } else { indentation }, line]).collect()
@@ -97,12 +97,12 @@ pub fn rows(name: &str, items: impl IntoIterator<Item: Serialize>) -> Value {
     items.into_iter().map(|item| json!({ name: item })).collect()
 }
 
-/// A list for lines that are either there or not.
+/// A list with one empty row or with none. A `# for` over it works as an `if`.
 pub fn only_if(is_wanted: bool) -> Value {
     if is_wanted { json!([{}]) } else { json!([]) }
 }
 
-/// Joins two objects. The second one wins.
+/// Joins two JSON objects. If both have a key, the second one's value is used.
 pub fn merged(first: &Value, second: Value) -> Value {
     let members = [first, &second].into_iter().filter_map(Value::as_object).flatten();
     members.map(|(name, value)| (name, value.clone())).collect()

@@ -17,74 +17,80 @@ use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::marks::MARKS;
 use crate::tools::web::place::Place;
 use crate::tools::web::place::process::Process;
-use crate::tools::web::render::hand_over::{HandOver, Rendered};
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
+use crate::tools::web::render::relay::RelayInput;
 
 pub const REFUSE_ADVICE: &str = "It has no hand-over either, so use the handler `refuse`; see refuse.md.";
 
+/// One kind of web server, such as nginx.
 pub trait Adapter {
-    /// The names of its processes.
+    /// The names that the web server's processes can have.
     fn programs(&self) -> &'static [&'static str];
 
-    /// One of them exists on a host that has it installed.
+    /// The folders that show that the web server is installed on the host. One is enough.
     fn folders(&self) -> &'static [&'static str];
 
-    fn read(&self, instance: Instance) -> Box<dyn WebServer>;
+    /// Reads the configuration of one such web server.
+    fn read(&self, instance: WebInstance) -> Box<dyn WebServer>;
 
-    /// Its files for the hand-over. A server gets those of all adapters, so that a copied configuration can start.
-    fn render(&self, input: &HandOver<'_>) -> Rendered;
+    /// Renders the files for the hand-over. A server gets the files of all adapters, so that a web server can start with a
+    /// configuration that was copied from another server.
+    fn render(&self, input: &HandOverInput<'_>) -> Rendered;
 
-    /// Its files for the relay alone.
-    fn render_relay(&self, relay: &Relay, copied: &Copied) -> Rendered;
+    /// Renders the files for the relay alone.
+    fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered;
 
-    /// Runs after the marks have changed, for a web server that cannot look at them. `folder` has the `plan`.
+    /// Applies changed marks, for a web server that cannot look at them itself. `folder` is the one that has `plan.json`.
     fn follow_marks(&self, _plan: &Plan, _folder: &str) -> Result<(), String> {
         Ok(())
     }
 }
 
+/// One web server whose configuration picored has read.
 pub trait WebServer {
-    fn instance(&self) -> &Instance;
+    fn instance(&self) -> &WebInstance;
 
-    /// `None` if the operator need not add one.
-    fn line(&self) -> Option<Line>;
+    /// The line that includes picored's file, or `None` if the operator cannot or need not add one.
+    fn line(&self) -> Option<LineAdvice>;
 
-    /// Whether it uses a file from this folder of picored's.
+    /// Whether the web server uses a file from this folder of picored's.
     fn includes(&self, folder: &str) -> bool;
 
-    /// The files of its configuration that lead to picored's.
+    /// The configuration files that refer to picored.
     fn traces(&self) -> Traces;
 
-    /// Why picored knows only a part of its configuration.
+    /// The reason why picored knows only a part of the configuration, if that is so.
     fn gap(&self) -> Option<Flaw>;
 
-    /// Notes what its files must repeat or take into account.
+    /// Stores the operator's settings that picored's files must repeat or take into account.
     fn copy_settings(&self, copied: &mut Copied);
 
-    /// The possible flaws, each with whether it is there. It is empty if no part that serves the name has picored's line.
-    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)>;
+    /// The flaws in the configuration for this name. Returns `None` if no part that serves the name has picored's line.
+    fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>>;
 
-    /// What the operator must change in its files, other than what [`Line::advice`] and [`Self::flaws`] say.
+    /// The changes that the operator must make in his files, other than what [`LineAdvice::advice`] and [`Self::flaws`]
+    /// say.
     fn changes(&self, _survey: &Survey) -> Changes {
         Changes::default()
     }
 
-    /// Tests the new files, and puts them into effect. After an error, it runs with the old ones.
+    /// Tests the new files, and puts them into effect. After an error, the web server keeps running with the old ones.
     fn reload(&self) -> Result<Reloaded, String>;
 
-    /// The names that it is configured for, in their order, as they are written.
+    /// The host names in the configuration, in their order, as they are written.
     fn names(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The paths under which it serves a folder of another name, as they are written.
+    /// The URL paths that are mapped to a folder of another name, as they are written.
     fn aliases(&self) -> Vec<String> {
         Vec::new()
     }
 
+    /// Adds the ways in which the operator's own configuration answers ACME challenges.
     fn add_challenges(&self, _challenges: &mut Challenges) {}
 
-    /// Those that `acme-clients.sh` cannot find on the host.
+    /// The renewals that `acme-clients.sh` cannot find on the host.
     fn renewals(&self) -> Vec<Renewal> {
         Vec::new()
     }
@@ -99,32 +105,32 @@ pub trait WebServer {
         Vec::new()
     }
 
-    /// Why it does not follow the marks now.
+    /// The reason why the web server does not follow the marks now, if it does not.
     fn fault(&self, _plan: &Plan) -> Option<String> {
         None
     }
 
-    /// What the operator must know before he chooses the hand-over. `None` if adding the line is his choice.
+    /// The warning that the operator must read before he chooses the hand-over. `None` if he chooses it by adding the line.
     fn caveat(&self) -> Option<&'static str> {
         None
     }
 
-    /// Whether it hands over only once picored has noticed a fault.
+    /// Whether the web server hands over only once picored has noticed a fault.
     fn needs_mark(&self) -> bool {
         false
     }
 
-    /// Whether its relay works only behind its redirect to HTTPS.
+    /// Whether the relay works only behind the web server's redirect to HTTPS.
     fn relays_behind_redirect(&self) -> bool {
         false
     }
 
-    /// How long it can take until all of its processes follow a new mark.
-    fn mark_delay(&self, _site: &Served<'_>) -> Duration {
+    /// How long it can take until all of the web server's processes follow a new mark.
+    fn mark_delay(&self, _site: &ServedName<'_>) -> Duration {
         Duration::ZERO
     }
 
-    /// The directive with which it caches the application's pages for this name.
+    /// The directive with which the web server caches the application's pages for this name.
     fn page_cache(&self, _name: &str) -> Option<&'static str> {
         None
     }
@@ -134,17 +140,17 @@ pub trait WebServer {
         None
     }
 
-    /// Writes that file.
+    /// Writes the file that [`Self::pools_file`] has named.
     fn add_pools(&self, _file: &Path) -> Result<(), String> {
         Ok(())
     }
 
-    /// The operator's files with the line added for these names. There are none unless it can test them.
+    /// The operator's files with picored's line added for these names. There are none unless picored can test the result.
     fn edits(&self, _names: &[&str]) -> Vec<SiteEdit> {
         Vec::new()
     }
 
-    /// The reverse of [`WebServer::edits`] and [`WebServer::add_pools`]. `None` unless it can test the result.
+    /// The reverse of [`WebServer::edits`] and [`WebServer::add_pools`]. `None` unless picored can test the result.
     fn line_removal(&self) -> Option<LineRemoval> {
         None
     }
@@ -152,54 +158,56 @@ pub trait WebServer {
 
 /// A web server that is installed on the host, or that runs in a container.
 #[derive(Clone, Default)]
-pub struct Instance {
-    /// That of its process.
+pub struct WebInstance {
+    /// The name of the web server's process.
     pub name: String,
     pub place: Place,
-    /// Its main process, if it is running.
+    /// The main process, if the web server is running.
     pub process: Option<Process>,
-    /// The port at which it has taken a connection for the site. `None` if another program has.
+    /// The port at which this web server has taken a connection for the site. `None` if it has not.
     pub port: Option<u16>,
 }
 
 /// One name of a site.
-pub struct Served<'a> {
+pub struct ServedName<'a> {
     pub plan: &'a Plan,
     pub name: &'a str,
-    /// A request has shown that picored's line is in effect.
+    /// Set if a request has shown that picored's line is in effect for the name.
     pub has_line: bool,
 }
 
-/// How a web server includes picored's file.
-pub struct Line {
+/// The advice on how a web server includes picored's file.
+pub struct LineAdvice {
+    /// The line for the hand-over and the relay, and where to put it.
     pub advice: &'static str,
+    /// The line for an operator who wants only the relay.
     pub relay_alone: &'static str,
 }
 
-/// What the operator's own files still need.
+/// The changes that the operator's own files still need.
 #[derive(Default)]
 pub struct Changes {
-    /// The exact lines. They include picored's line wherever that is missing.
+    /// The exact changes, as the lines of a diff. They add picored's line wherever that is missing.
     pub diff: Vec<String>,
-    /// What can only be described. A note may come several times.
+    /// The changes that can only be described in words. A note may come several times.
     pub notes: Vec<String>,
 }
 
 pub enum Reloaded {
     Done,
-    /// picored has no safe way to do it. The new files stay.
+    /// picored has no safe way to reload the web server, so the operator must do it. The new files stay.
     ByOperator,
 }
 
-/// One of the operator's files, with the line in each block that needs it.
+/// One of the operator's files, before and after picored's line is added or removed.
 pub struct SiteEdit {
     pub web_server: String,
-    /// Without links, so that the one in `sites-enabled` stays a link.
+    /// The file's path with all links resolved, so that a link in `sites-enabled` stays a link.
     pub path: PathBuf,
     pub before: String,
     pub after: String,
     pub diff: String,
-    /// Why the line must not be added yet.
+    /// The reason why the line must not be added yet, if there is one.
     pub obstacle: Option<&'static str>,
 }
 
@@ -215,12 +223,12 @@ pub struct LineRemoval {
     pub web_server: String,
     /// The operator's files without the line.
     pub edits: Vec<SiteEdit>,
-    /// The files of picored's own that only the line has needed.
+    /// The files that picored has written, and that are of no use without the line.
     pub deletions: Vec<PathBuf>,
 }
 
-impl Instance {
-    /// The process, if it is known to serve the site. Another of that name may be an application.
+impl WebInstance {
+    /// The main process, if it is known to serve the site. Another process of that name may belong to an application.
     pub fn front(&self) -> Option<&Process> {
         self.process.as_ref().filter(|_| self.port.is_some())
     }
@@ -229,7 +237,8 @@ impl Instance {
         self.front().map(Process::arguments).unwrap_or_default()
     }
 
-    /// The lines for the compose file. A folder that was deleted and made again is no longer the container's.
+    /// The advice for a container that does not mount picored's folders. A folder that was deleted and made again counts as
+    /// missing, because the container still has the old one.
     pub fn missing_mounts(&self) -> Vec<String> {
         let folders = [facts::FOLDER, MARKS];
         if !self.place.is_container() || folders.iter().all(|folder| self.place.shares(folder)) {
@@ -246,7 +255,12 @@ impl Instance {
     }
 }
 
-/// Runs a program of the host. Both results are what it has printed.
+/// Takes a table of flaws, each with whether the configuration has it, and returns those that it has.
+pub fn present_flaws(table: impl IntoIterator<Item = (Flaw, bool)>) -> Vec<Flaw> {
+    table.into_iter().filter(|(_, is_present)| *is_present).map(|(flaw, _)| flaw).collect()
+}
+
+/// Runs a program of the host, and returns all that it has printed: as `Ok` if it has succeeded, and otherwise as `Err`.
 pub fn run(words: &[&str]) -> Result<String, String> {
     let done = Command::new(words[0])
         .args(&words[1..])
@@ -265,7 +279,7 @@ pub fn version_in(text: &str) -> Vec<u32> {
         .collect()
 }
 
-/// The addresses that none of the networks has, in order. A network is an address, with or without a prefix length.
+/// The addresses that are in none of the networks, sorted. A network is an address, with or without a prefix length.
 pub fn outside_of(networks: &[String], addrs: &[IpAddr]) -> Vec<String> {
     let outside = addrs.iter().filter(|addr| !networks.iter().any(|network| contains(network, **addr)));
     BTreeSet::from_iter(outside).iter().map(ToString::to_string).collect()
@@ -281,7 +295,7 @@ fn contains(network: &str, addr: IpAddr) -> bool {
     start.is_ipv4() == addr.is_ipv4() && (bits(start) ^ bits(addr)).leading_zeros() >= length
 }
 
-/// Other characters would need quotes in a configuration.
+/// Whether the word is a header's name that needs no quotes in a configuration.
 pub fn is_header_name(word: &str) -> bool {
     word.starts_with(|letter: char| letter.is_ascii_alphabetic())
         && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')

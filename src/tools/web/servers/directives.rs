@@ -1,26 +1,27 @@
-//! Reads the configuration of nginx or Caddy as a tree, with the files that it includes. It refuses nothing.
+//! Reads the configuration of nginx or Caddy as a tree, with the files that it includes. It reports no syntax errors.
 
 use core::iter::Peekable;
 use core::str::Chars;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::adapter::Served;
-use super::reading::Reading;
+use super::adapter::ServedName;
+use super::reading::ConfigReading;
 use super::traces::{LINE, is_picoreds};
 
-/// Of blocks and of included files.
+/// The deepest nesting of blocks and included files.
 const DEPTH_MAX: usize = 24;
-/// Snippets that import each other can double with each line.
+/// The most directives that are read. Snippets that import each other can double their number with each line.
 const DIRECTIVES_MAX: usize = 500_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Directive {
-    /// As they are written, with any quotes.
+    /// The directive's name and arguments as they are written, with any quotes.
     pub words: Vec<String>,
+    /// The directives between its braces.
     pub block: Vec<Directive>,
-    /// Only a `server` block on the host has it.
-    pub start: Option<Position>,
+    /// The start of the block in its file. It is set only for a `server` block on the host.
+    pub start: Option<BlockStart>,
     /// In a Caddyfile, the line on which its words end.
     pub line: Option<FileLine>,
     /// In a Caddyfile, the line of its closing brace. `None` if it has no braces.
@@ -30,13 +31,13 @@ pub struct Directive {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileLine {
     pub file: Rc<Path>,
-    /// From 1.
+    /// The line's number, counted from 1.
     pub number: usize,
 }
 
 /// The position after the brace that opens a block.
 #[derive(Clone, Debug)]
-pub struct Position {
+pub struct BlockStart {
     pub file: PathBuf,
     /// The number of bytes from there to the end of the file.
     pub bytes_left: usize,
@@ -48,46 +49,56 @@ pub enum Syntax {
     Caddy,
 }
 
-struct Reader<'a> {
+struct DirectiveReader<'a> {
     syntax: Syntax,
-    reading: &'a mut Reading,
-    /// nginx begins all relative paths here, and Caddy at the file that has them.
+    reading: &'a mut ConfigReading,
+    /// The folder of the main file, where nginx begins all relative paths. Caddy begins them at the importing file instead.
     folder: PathBuf,
-    /// The files that are being read, each with its current line. One may include itself.
+    /// The files that are being read, each with its current line. This stops a file from including itself.
     open: Vec<FileLine>,
+    /// The number of directives so far.
     directives: usize,
-    /// Caddy's.
+    /// The snippets that a Caddyfile has defined so far.
     snippets: Vec<Directive>,
 }
 
 impl Directive {
-    /// A file's directives follow the one that includes it. picored's own files are not read.
-    pub fn read(reading: &mut Reading, path: &Path, syntax: Syntax) -> Self {
+    /// Reads a whole configuration into the block of a directive without words. An included file's directives follow the
+    /// directive that includes it. picored's own files are not read.
+    pub fn read(reading: &mut ConfigReading, path: &Path, syntax: Syntax) -> Self {
         let folder = path.parent().unwrap_or(path).into();
-        let mut reader =
-            Reader { syntax, reading, folder, open: Vec::new(), directives: 0, snippets: Vec::new() };
+        let mut reader = DirectiveReader {
+            syntax,
+            reading,
+            folder,
+            open: Vec::new(),
+            directives: 0,
+            snippets: Vec::new(),
+        };
         Self { block: reader.files(path, 0), ..Self::default() }
     }
 
-    /// Without quotes. It is empty past the end.
+    /// The word at this position, without quotes. It is empty past the last word.
     pub fn word(&self, position: usize) -> &str {
         self.words.get(position).map_or("", |word| word.trim_matches(['"', '\'']))
     }
 
+    /// Whether one of the directive's own words contains the text.
     pub fn mentions(&self, text: &str) -> bool {
         self.words.iter().any(|word| word.contains(text))
     }
 
-    /// Whether it, or any directive below it, mentions this.
+    /// Whether this directive, or any below it, mentions the text.
     pub fn has(&self, text: &str) -> bool {
         self.all().iter().any(|one| one.mentions(text))
     }
 
+    /// The directives of this name that stand directly in the block.
     pub fn children(&self, name: &str) -> Vec<&Self> {
         self.block.iter().filter(|child| child.word(0) == name).collect()
     }
 
-    /// Itself, and all below it.
+    /// This directive and all below it, in the order of the file.
     pub fn all(&self) -> Vec<&Self> {
         let (mut all, mut waiting) = (Vec::new(), vec![self]);
         while let Some(next) = waiting.pop() {
@@ -101,12 +112,13 @@ impl Directive {
         1 + self.block.iter().map(Self::depth).max().unwrap_or_default()
     }
 
+    /// The directives of this name at any depth.
     pub fn find(&self, name: &str) -> Vec<&Self> {
         self.all().into_iter().filter(|one| one.word(0) == name).collect()
     }
 }
 
-impl Reader<'_> {
+impl DirectiveReader<'_> {
     fn files(&mut self, pattern: &Path, depth: usize) -> Vec<Directive> {
         let mut directives = Vec::new();
         for (path, text) in self.reading.files(pattern) {
@@ -135,7 +147,7 @@ impl Reader<'_> {
                 "}" => break,
                 "{" => {
                     if open.word(0) == "server" && !self.reading.place.is_container() {
-                        open.start = Some(Position {
+                        open.start = Some(BlockStart {
                             file: path.into(),
                             bytes_left: text.clone().map(char::len_utf8).sum(),
                         });
@@ -158,11 +170,15 @@ impl Reader<'_> {
         block
     }
 
-    /// Only in a Caddyfile is the end of a line a token, and so counted.
+    /// The current line of a Caddyfile. nginx's lines are not counted, because the end of a line is no token there.
     fn line(&self) -> Option<FileLine> {
-        self.open.last().filter(|_| self.syntax == Syntax::Caddy).cloned()
+        match self.syntax {
+            Syntax::Caddy => self.open.last().cloned(),
+            Syntax::Nginx => None,
+        }
     }
 
+    /// Returns the directive together with what it includes or imports. The definition of a snippet is stored instead.
     fn expand(&mut self, directive: Directive, path: &Path, depth: usize) -> Vec<Directive> {
         let (name, target) = (directive.word(0), directive.word(1));
         if name.is_empty() {
@@ -189,7 +205,7 @@ impl Reader<'_> {
                 return Vec::new();
             }
             self.directives += snippet.all().len();
-            // Its arguments can be rules too.
+            // The `import` itself is kept, because its arguments can be rules too.
             return snippet.block.iter().cloned().chain([directive]).collect();
         }
         let included = self.files(&folder.join(target), depth + 1);
@@ -230,7 +246,7 @@ impl Reader<'_> {
 
 /// The blocks that have this name and picored's line. If a request has shown that the line is in effect, and none of
 /// the name's own blocks has it, any block with the line may serve the name.
-pub fn blocks_with_line<'a>(site: &Served<'_>, all: Vec<&'a Directive>) -> Vec<&'a Directive> {
+pub fn blocks_with_line<'a>(site: &ServedName<'_>, all: Vec<&'a Directive>) -> Vec<&'a Directive> {
     let mut blocks = blocks_named(site.name, all.clone());
     blocks.retain(|block| block.block.iter().any(|one| one.mentions(LINE)));
 
@@ -240,18 +256,19 @@ pub fn blocks_with_line<'a>(site: &Served<'_>, all: Vec<&'a Directive>) -> Vec<&
     blocks
 }
 
-/// If no block has the name, any may serve it.
+/// The blocks that may serve the name: those that have it, or all if none has it.
 pub fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
-    let has_name = |block: &&Directive| {
-        let lists = block.children("server_name").into_iter().chain([*block]);
-        lists
-            .flat_map(|list| &list.words)
-            .flat_map(|word| word.split([',', ':', '/', '"']))
-            .any(|word| word == name)
-    };
-
-    if blocks.iter().any(has_name) {
-        blocks.retain(has_name);
+    if blocks.iter().any(|block| has_name(block, name)) {
+        blocks.retain(|block| has_name(block, name));
     }
     blocks
+}
+
+/// Whether the name is in the block's `server_name` (nginx), or in the addresses before its brace (Caddy).
+fn has_name(block: &Directive, name: &str) -> bool {
+    let lists = block.children("server_name").into_iter().chain([block]);
+    lists
+        .flat_map(|list| &list.words)
+        .flat_map(|word| word.split([',', ':', '/', '"']))
+        .any(|word| word == name)
 }

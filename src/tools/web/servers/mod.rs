@@ -1,4 +1,4 @@
-//! Finds the web server that serves the sites. Only the adapters, one in each folder, know which kind it is.
+//! Finds the web server that serves the sites. Each kind has an adapter, in a folder of its own.
 
 mod adapter;
 mod apache;
@@ -24,12 +24,12 @@ use super::facts::learned::Renewal;
 use super::facts::plan::{Container, Copied, Plan, Site};
 use super::facts::survey::Survey;
 use super::place::Place;
-use super::place::front::{self, Front, Listener};
+use super::place::front::{self, Front, FrontListener};
 use super::place::process::Process;
 use super::render::relay;
 use crate::driver::net::advertise;
-use adapter::{Adapter, Instance, Served, WebServer};
-pub use adapter::{Line, LineRemoval, SiteEdit};
+use adapter::{Adapter, ServedName, WebInstance, WebServer};
+pub use adapter::{LineAdvice, LineRemoval, SiteEdit};
 use traces::LINE;
 pub use traces::Traces;
 
@@ -38,22 +38,23 @@ pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy:
 /// The web server in a container that gets the sites' connections, or else all that are installed on the host.
 pub struct WebServers {
     front: Front,
-    /// It was found at port 443. Without a certificate, it may listen only for plain HTTP.
+    /// Set if something listens at port 443. A web server without a certificate may listen only for plain HTTP.
     is_secure: bool,
     all: Vec<Box<dyn WebServer>>,
 }
 
-/// What one web server still has of picored.
+/// The parts of one web server's configuration that still refer to picored.
 pub struct Leftover {
     pub web_server: String,
     pub traces: Traces,
-    /// It includes no file, so picored has written its rules into the web server's own folder.
+    /// Set if the web server includes no file, so that picored has written its rules into the web server's own folder.
     pub is_whole_file: bool,
     pub is_in_container: bool,
 }
 
 impl WebServers {
-    /// `addr` is that of a site on this server, if one is known.
+    /// Finds the web servers, and reads their configurations. `addr` is the address of a site on this server, if one is
+    /// known.
     pub fn find(addr: Option<IpAddr>) -> Self {
         let (front, is_secure) = match find_front(addr, 443) {
             Front::Nobody => (find_front(addr, 80), false),
@@ -61,8 +62,9 @@ impl WebServers {
         };
         let listener = if let Front::Found(listener) = &front { Some(listener) } else { None };
 
-        let mut instances =
-            Vec::from_iter(ADAPTERS.iter().filter_map(|one| Some((one, instance_of(*one, listener)?))));
+        let mut instances = Vec::from_iter(
+            ADAPTERS.iter().filter_map(|adapter| Some((adapter, instance_of(*adapter, listener)?))),
+        );
         if instances.iter().any(|(_, instance)| instance.place.is_container()) {
             instances.retain(|(_, instance)| instance.place.is_container());
         }
@@ -87,13 +89,14 @@ impl WebServers {
         self.is_silent() && (self.all.is_empty() || has_empty_folder)
     }
 
+    /// Whether nothing listens at port 443 or 80.
     pub fn is_silent(&self) -> bool {
         matches!(self.front, Front::Nobody)
     }
 
     pub fn container(&self) -> Option<Container> {
-        let instance = self.each().map(WebServer::instance).find(|instance| instance.place.is_container());
-        let port = instance?.port.filter(|_| self.is_secure).unwrap_or(443);
+        let instance = self.each().map(WebServer::instance).find(|instance| instance.place.is_container())?;
+        let port = if self.is_secure { instance.port.unwrap_or(443) } else { 443 };
         Some(Container { port, challenges: self.challenges() })
     }
 
@@ -101,14 +104,16 @@ impl WebServers {
     pub fn unknown_proxy(&self) -> Option<&str> {
         let Front::Found(listener) = &self.front else { return None };
         let is_known = self.each().any(|server| server.instance().front().is_some());
-        (!is_known && !self.includes(FOLDER) && !self.includes(relay::FOLDER))
-            .then_some(&listener.process.name)
+        if is_known || self.includes(FOLDER) || self.includes(relay::FOLDER) {
+            return None;
+        }
+        Some(&listener.process.name)
     }
 
-    /// Whether the operator has no way to a hand-over.
+    /// Whether the hand-over is impossible with this server's proxy or web server.
     pub fn lacks_hand_over(&self) -> bool {
-        let is_closed = |server: &dyn WebServer| server.line().is_none() && server.caveat().is_none();
-        self.unknown_proxy().is_some() || self.each().any(is_closed)
+        let is_unsupported = |server: &dyn WebServer| server.line().is_none() && server.caveat().is_none();
+        self.unknown_proxy().is_some() || self.each().any(is_unsupported)
     }
 
     /// Whether HTTPS is served by a program that picored cannot make hand over.
@@ -116,22 +121,23 @@ impl WebServers {
         self.is_secure && !self.is_silent() && self.lacks_hand_over()
     }
 
+    /// Whether any web server uses a file from this folder of picored's.
     pub fn includes(&self, folder: &str) -> bool {
         self.each().any(|server| server.includes(folder))
     }
 
-    /// The names of those that are running, and use a file from one of the folders.
+    /// The names of the web servers that are running, and use a file from one of the folders.
     pub fn users(&self, folders: &[&str]) -> Vec<String> {
         let users = self.each().filter(|server| folders.iter().any(|folder| server.includes(folder)));
         let running = users.map(WebServer::instance).filter(|instance| instance.process.is_some());
         running.map(|instance| instance.name.clone()).collect()
     }
 
-    pub fn lines(&self) -> Vec<Line> {
+    pub fn lines(&self) -> Vec<LineAdvice> {
         self.each().filter_map(WebServer::line).collect()
     }
 
-    /// See [`Survey::lines`]. Beside the one that serves the site, another may be installed and unused.
+    /// The texts for [`Survey::lines`]. If it is known which web server serves the site, the others are left out as unused.
     pub fn line_advice(&self, survey: &Survey) -> Vec<String> {
         let mut servers = Vec::from_iter(self.each());
         if servers.iter().any(|server| server.instance().front().is_some()) {
@@ -156,6 +162,7 @@ impl WebServers {
         self.each().flat_map(WebServer::renewals).collect()
     }
 
+    /// The lines for [`Survey::preparations`].
     pub fn preparations(&self, survey: &Survey) -> Vec<String> {
         let mut lines = Vec::new();
         for server in self.each() {
@@ -173,13 +180,18 @@ impl WebServers {
         lines
     }
 
+    /// The texts for [`Survey::warnings`].
     pub fn warnings(&self, survey: &Survey) -> Vec<String> {
-        let mut warnings =
-            Vec::from_iter(self.unknown_proxy().filter(|_| self.is_secure).map(about_unknown_proxy));
+        let mut warnings = Vec::new();
+        if let Some(program) = self.unknown_proxy()
+            && self.is_secure
+        {
+            warnings.push(about_unknown_proxy(program));
+        }
         for server in self.each() {
             warnings.extend(server.warnings(survey));
 
-            let Instance { name, place, .. } = server.instance();
+            let WebInstance { name, place, .. } = server.instance();
             let lacks_line = server.line().is_some() && !server.includes("/etc/picored-");
             if place.is_container() && lacks_line && !server.renewals().is_empty() {
                 warnings.push(format!(
@@ -229,18 +241,13 @@ impl WebServers {
 
     /// The plain DNS names that the web servers are configured for, in their order.
     pub fn site_names(&self) -> Vec<String> {
-        let is_name = |name: &&str| {
-            name.contains('.')
-                && name.ends_with(char::is_alphabetic)
-                && name.chars().all(|letter| letter.is_ascii_alphanumeric() || ".-".contains(letter))
-        };
         let words = Vec::from_iter(self.each().flat_map(WebServer::names));
         let names =
             words.iter().map(|word| word.trim_start_matches("https://").trim_matches([',', '"', '.']));
-        names.filter(is_name).map(str::to_ascii_lowercase).collect()
+        names.filter(|name| is_dns_name(name)).map(str::to_ascii_lowercase).collect()
     }
 
-    /// The paths under which a web server serves a folder of another name, without their last slash.
+    /// The URL paths that a web server maps to a folder of another name, without their last slash.
     pub fn aliases(&self) -> BTreeSet<String> {
         let words = Vec::from_iter(self.each().flat_map(WebServer::aliases));
         let paths = words.iter().map(|path| path.trim_matches('"')).filter(|path| path.starts_with('/'));
@@ -260,22 +267,26 @@ impl WebServers {
     }
 
     pub fn mark_delay(&self, plan: &Plan, name: &str) -> Duration {
-        let site = Served { plan, name, has_line: true };
+        let site = ServedName { plan, name, has_line: true };
         self.each().map(|server| server.mark_delay(&site)).max().unwrap_or_default()
     }
 
-    /// `has_line` says that picored's line is in effect for the name. If no configuration that picored has read has it,
-    /// the web server runs with another one.
+    /// The flaws in the configuration for one name, each once.
+    ///
+    /// `has_line` says that picored's line is in effect for the name. If no configuration that picored has read has the
+    /// line, the web server must be running with another one, and that is a flaw too.
     pub fn flaws(&self, plan: &Plan, name: &str, has_line: bool) -> Vec<Flaw> {
-        let site = Served { plan, name, has_line };
+        let site = ServedName { plan, name, has_line };
         let (mut found, mut is_line_read) = (Vec::new(), false);
         for server in self.each() {
-            let possible = server.flaws(&site);
-            is_line_read |= !possible.is_empty();
-            found.extend(
-                server.gap().filter(|gap| *gap == Flaw::Unreadable || (has_line && !possible.is_empty())),
-            );
-            found.extend(possible.into_iter().filter_map(|(flaw, is_there)| is_there.then_some(flaw)));
+            let own = server.flaws(&site);
+            is_line_read |= own.is_some();
+            if let Some(gap) = server.gap()
+                && (gap == Flaw::Unreadable || (has_line && own.is_some()))
+            {
+                found.push(gap);
+            }
+            found.extend(own.unwrap_or_default());
         }
         if has_line && !is_line_read && !found.contains(&Flaw::Unreadable) {
             let is_hidden = matches!(self.front, Front::Hidden);
@@ -292,17 +303,22 @@ impl WebServers {
     }
 }
 
-/// Once a web server has the line anywhere, its changes are preparations, because they are due even if no test misses it.
+/// The advice on adding picored's line to one web server. Once that has the line anywhere, its other changes are listed as
+/// preparations instead, because they are due even if all tests pass.
 fn line_advice(server: &dyn WebServer, survey: &Survey) -> Option<String> {
     let (line, changes) = (server.line()?, server.changes(survey));
-    let mut text = Vec::from_iter(changes.diff.is_empty().then(|| line.advice.to_owned()));
+    let mut text = Vec::new();
+    if changes.diff.is_empty() {
+        text.push(line.advice.to_owned());
+    }
     if !server.includes(LINE) {
         text.extend(changes.text());
     }
-    (!text.is_empty()).then(|| text.join("\n"))
+    if text.is_empty() { None } else { Some(text.join("\n")) }
 }
 
-/// Behind NAT, no interface has the site's address.
+/// Finds the program that takes the site's connections at this port. Behind NAT, no interface has the site's address, so
+/// the loopback address is tried.
 fn find_front(addr: Option<IpAddr>, port: u16) -> Front {
     let mut addrs = advertise::interface_addresses();
     addrs.retain(|own| !own.is_loopback());
@@ -317,12 +333,13 @@ fn find_front(addr: Option<IpAddr>, port: u16) -> Front {
     fronts.find(|front| !matches!(front, Front::Nobody)).unwrap_or(Front::Nobody)
 }
 
-fn instance_of(adapter: &dyn Adapter, listener: Option<&Listener>) -> Option<Instance> {
+/// Finds the adapter's web server: the `listener` if it is of that kind, or else one that is installed on the host.
+fn instance_of(adapter: &dyn Adapter, listener: Option<&FrontListener>) -> Option<WebInstance> {
     let is_own = |process: &Process| adapter.programs().contains(&&*process.name);
-    if let Some(Listener { process, place, port }) =
+    if let Some(FrontListener { process, place, port }) =
         listener.filter(|listener| is_own(&listener.process)).cloned()
     {
-        return Some(Instance {
+        return Some(WebInstance {
             name: process.name.clone(),
             place,
             process: Some(process),
@@ -336,7 +353,7 @@ fn instance_of(adapter: &dyn Adapter, listener: Option<&Listener>) -> Option<Ins
     let is_on_host = |process: &Process| !process.place().is_ok_and(|place| place.is_container());
     let process = Process::all().into_iter().find(|process| is_own(process) && is_on_host(process));
     let name = process.as_ref().map_or(adapter.programs()[0], |process| &process.name).into();
-    Some(Instance { name, place: Place::Host, process, port: None })
+    Some(WebInstance { name, place: Place::Host, process, port: None })
 }
 
 fn about_unknown_proxy(program: &str) -> String {
@@ -349,4 +366,11 @@ fn about_unknown_proxy(program: &str) -> String {
          from HTTP-01 or TLS-ALPN, most renewals will fail. {remedy} {}",
         adapter::REFUSE_ADVICE
     )
+}
+
+/// Whether a word of a configuration is a plain DNS name, rather than an address, a wildcard or a directive.
+fn is_dns_name(word: &str) -> bool {
+    word.contains('.')
+        && word.ends_with(char::is_alphabetic)
+        && word.chars().all(|letter| letter.is_ascii_alphanumeric() || ".-".contains(letter))
 }

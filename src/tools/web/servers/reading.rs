@@ -10,16 +10,18 @@ use crate::tools::web::place::{Place, is_missing, is_pattern};
 const FILES_MAX: usize = 20_000;
 const BYTES_MAX: usize = 32 << 20;
 
-pub struct Reading {
+pub struct ConfigReading {
     pub place: Place,
-    /// Why a part of the configuration is missing.
+    /// The reason why a part of the configuration could not be read, if that is so.
     pub gap: Option<Flaw>,
     pub traces: Traces,
+    /// The number of files that were read so far.
     files: usize,
+    /// The total size of those files.
     bytes: usize,
 }
 
-impl Reading {
+impl ConfigReading {
     pub fn new(place: &Place) -> Self {
         Self { place: place.clone(), gap: None, traces: Traces::default(), files: 0, bytes: 0 }
     }
@@ -29,10 +31,12 @@ impl Reading {
         self.read(pattern, is_pattern(pattern.as_os_str()))
     }
 
+    /// Like [`Self::files`], but a path without wildcards may be missing too.
     pub fn optional_files(&mut self, pattern: &Path) -> Vec<(PathBuf, String)> {
         self.read(pattern, true)
     }
 
+    /// Records that a part of the configuration stays unknown.
     pub fn give_up(&mut self) {
         self.gap = Some(Flaw::Unknown);
     }
@@ -87,7 +91,7 @@ mod tests {
     #[test]
     fn a_relative_path_is_a_gap_and_is_not_read_from_the_current_folder() {
         assert!(Path::new("Cargo.toml").exists());
-        let mut reading = Reading::new(&Place::Host);
+        let mut reading = ConfigReading::new(&Place::Host);
         assert!(reading.files("Cargo.toml".as_ref()).is_empty() && reading.gap.is_some());
     }
 }

@@ -22,7 +22,7 @@ fn read(adapter: &dyn Adapter, text: &str, part: &str) -> WebServers {
         fs::write(file.with_file_name("a.part"), part).unwrap();
     }
 
-    let server = adapter.read(Instance { place: Place::at(&root).unwrap(), ..Instance::default() });
+    let server = adapter.read(WebInstance { place: Place::at(&root).unwrap(), ..WebInstance::default() });
     fs::remove_dir_all(root).unwrap();
     WebServers { front: Front::Nobody, is_secure: true, all: vec![server] }
 }

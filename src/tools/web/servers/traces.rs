@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// picored's line has this. The folder lies beside the configuration file, which need not be in /etc.
+/// The text by which picored's line is recognized. It lacks `/etc`, because the folder lies beside picored's configuration
+/// file, which may be elsewhere.
 pub const LINE: &str = "/picored-web/";
-/// How a file begins that picored has put among the operator's.
+/// The start of each file that picored puts among the operator's files.
 pub const HEADING: &str = "# picored has written this file";
 /// Caddy's placeholder for the visitor's address.
 const VISITOR: &str = "{picored_visitor}";
@@ -25,7 +26,7 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// A file of picored's that the operator has added to counts as his.
+    /// Records how one file refers to picored. A file of picored's that the operator has added to counts as his.
     pub fn note(&mut self, path: &Path, text: &str) {
         if text.starts_with(HEADING) && text.lines().count() <= 2 {
             self.written.insert(path.into());
@@ -43,7 +44,7 @@ impl Traces {
         }
     }
 
-    /// What else must go with the line. It is empty or begins with a space.
+    /// The sentences that say what must be deleted together with the line. The text is empty, or begins with a space.
     pub fn advice(&self) -> String {
         let dependents = [
             (&self.with_visitor, VISITOR, "your application gets that text as the visitor's address"),

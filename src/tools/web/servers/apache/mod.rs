@@ -2,23 +2,24 @@
 
 mod render;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, Line, Reloaded, Served, WebServer, is_header_name, outside_of, run,
+    Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, is_header_name, outside_of,
+    run,
 };
-use super::reading::Reading;
+use super::reading::ConfigReading;
 use super::traces::{LINE, Traces, is_picoreds};
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::place::process::option;
-use crate::tools::web::render::hand_over::{HandOver, Rendered};
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
+use crate::tools::web::render::relay::RelayInput;
 
-/// As on Debian, Alpine and Red Hat's systems, and in the image `httpd`.
+/// The usual paths of the main file: on Debian, on Alpine, on Red Hat's systems, and in the image `httpd`.
 const FILES: [&str; 4] = [
     "/etc/apache2/apache2.conf",
     "/etc/apache2/httpd.conf",
@@ -28,9 +29,9 @@ const FILES: [&str; 4] = [
 
 pub struct Apache;
 
-struct Server {
-    instance: Instance,
-    /// All lines of all its files, as words, without the comments.
+struct ApacheServer {
+    instance: WebInstance,
+    /// The words of each line in all configuration files, without the comments.
     lines: Vec<Vec<String>>,
     gap: Option<Flaw>,
     traces: Traces,
@@ -45,7 +46,7 @@ impl Adapter for Apache {
         &["/etc/apache2", "/etc/httpd"]
     }
 
-    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+    fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let words = instance.arguments();
         let usual = FILES.into_iter().find(|file| instance.place.has(file)).unwrap_or(FILES[0]);
         let root = Path::new(usual)
@@ -53,28 +54,27 @@ impl Adapter for Apache {
             .map(|folder| folder.join(if folder.ends_with("conf") { ".." } else { "" }));
         let root = option(&words, "-d").map(PathBuf::from).or(root).unwrap_or_default();
 
-        let mut reading = Reading::new(&instance.place);
+        let mut reading = ConfigReading::new(&instance.place);
         let lines = read_lines(&mut reading, &root.join(option(&words, "-f").unwrap_or(usual)), root);
-        Box::new(Server { instance, lines, gap: reading.gap, traces: reading.traces })
+        Box::new(ApacheServer { instance, lines, gap: reading.gap, traces: reading.traces })
     }
 
-    fn render(&self, input: &HandOver<'_>) -> Rendered {
+    fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &Relay, _: &Copied) -> Rendered {
+    fn render_relay(&self, relay: &RelayInput, _: &Copied) -> Rendered {
         render::relay_alone(relay)
     }
 }
 
-/// An `Include` may name a folder, or stand in a condition that is false. So a missing file is no gap.
-fn read_lines(reading: &mut Reading, file: &Path, mut root: PathBuf) -> Vec<Vec<String>> {
+/// Reads the main file and all that it includes. A missing file is no error, because an `Include` may name a folder, or
+/// stand in a condition that is false.
+fn read_lines(reading: &mut ConfigReading, file: &Path, mut root: PathBuf) -> Vec<Vec<String>> {
     let (mut lines, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut files = reading.files(file);
+    let mut files = VecDeque::from(reading.files(file));
 
-    let mut next = 0;
-    while let Some((path, text)) = files.get_mut(next).map(core::mem::take) {
-        next += 1;
+    while let Some((path, text)) = files.pop_front() {
         if !seen.insert(path) {
             continue;
         }
@@ -95,30 +95,35 @@ fn read_lines(reading: &mut Reading, file: &Path, mut root: PathBuf) -> Vec<Vec<
     lines
 }
 
-impl Server {
-    /// The arguments of each such directive.
+impl ApacheServer {
+    /// The arguments of each directive of this name.
     fn arguments<'a>(&'a self, directive: &'a str) -> impl Iterator<Item = &'a [String]> {
         let lines = self.lines.iter().filter_map(|words| words.split_first());
         lines.filter(|(name, _)| name.eq_ignore_ascii_case(directive)).map(|(_, arguments)| arguments)
+    }
+
+    fn has(&self, directive: &str) -> bool {
+        self.arguments(directive).next().is_some()
     }
 
     fn first_arguments(&self, directive: &str) -> Vec<String> {
         self.arguments(directive).filter_map(|arguments| arguments.first().cloned()).collect()
     }
 
+    /// Whether a rule uses the connection's address, which is a server's after a hand-over.
     fn uses_connection(&self) -> bool {
         self.lines.iter().flatten().any(|word| word.contains("CONN_REMOTE_ADDR"))
     }
 
-    /// The servers that may not name a visitor in the operator's `RemoteIPHeader`. Without any list, all may.
+    /// The servers that Apache does not allow to name a visitor in the operator's `RemoteIPHeader`. Without a list of
+    /// proxies, it allows all.
     fn untrusted(&self, survey: &Survey) -> Vec<String> {
         let lists = self.arguments("RemoteIPInternalProxy").chain(self.arguments("RemoteIPTrustedProxy"));
         let trusted = Vec::from_iter(lists.flatten().cloned());
-        let has = |directive| self.arguments(directive).next().is_some();
 
-        let has_list = !trusted.is_empty() || has("RemoteIPTrustedProxyList");
-        // picored does not read that file, which may have the servers.
-        if !has("RemoteIPHeader") || !has_list || has("RemoteIPInternalProxyList") {
+        let has_list = !trusted.is_empty() || self.has("RemoteIPTrustedProxyList");
+        // picored does not read the file that `RemoteIPInternalProxyList` names, and it may list the servers.
+        if !self.has("RemoteIPHeader") || !has_list || self.has("RemoteIPInternalProxyList") {
             return Vec::new();
         }
         outside_of(&trusted, &survey.servers)
@@ -127,6 +132,7 @@ impl Server {
     /// The response headers that `Header always` sets.
     fn header_names(&self) -> BTreeSet<String> {
         let names = self.arguments("Header").filter_map(|arguments| match arguments {
+            // The actions `echo`, `edit` and `unset` add no header.
             [when, action, name, ..]
                 if when.eq_ignore_ascii_case("always") && !action.starts_with(['e', 'u']) =>
             {
@@ -138,13 +144,13 @@ impl Server {
     }
 }
 
-impl WebServer for Server {
-    fn instance(&self) -> &Instance {
+impl WebServer for ApacheServer {
+    fn instance(&self) -> &WebInstance {
         &self.instance
     }
 
-    fn line(&self) -> Option<Line> {
-        Some(Line {
+    fn line(&self) -> Option<LineAdvice> {
+        Some(LineAdvice {
             advice: "Apache, after `a2enmod rewrite headers proxy_http remoteip`, first in the site's <VirtualHost> for \
                      ports 80 and 443: Include /etc/picored-web/apache.conf",
             relay_alone: "Include /etc/picored-acme/apache.conf",
@@ -168,8 +174,11 @@ impl WebServer for Server {
         copied.set(render::HEADERS_KEY, &self.header_names());
     }
 
-    fn flaws(&self, _: &Served<'_>) -> Vec<(Flaw, bool)> {
-        Vec::from_iter(self.includes(LINE).then(|| (Flaw::RuleForPeer, self.uses_connection())))
+    fn flaws(&self, _: &ServedName<'_>) -> Option<Vec<Flaw>> {
+        if !self.includes(LINE) {
+            return None;
+        }
+        Some(if self.uses_connection() { vec![Flaw::RuleForPeer] } else { Vec::new() })
     }
 
     fn changes(&self, survey: &Survey) -> Changes {
@@ -190,7 +199,8 @@ impl WebServer for Server {
         Changes { diff: Vec::new(), notes }
     }
 
-    /// A graceful restart with a wrong file ends Apache, and only its own program can test one.
+    /// Reloads Apache on the host. In a container, that is left to the operator: a graceful restart with a wrong file ends
+    /// Apache, and only its own program could test the file first.
     fn reload(&self) -> Result<Reloaded, String> {
         if self.instance.place.is_container() {
             return Ok(Reloaded::ByOperator);

@@ -4,22 +4,22 @@ use core::net::IpAddr;
 
 use serde_json::{Value, json};
 
-use crate::tools::web::render::hand_over::{HandOver, Rendered, attempts, keeps_connections, one_of};
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered, attempts, keeps_connections, one_of};
+use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::render::template::{Templates, merged, only_if, rows, templates};
 
-/// In the plan: the operator's own `RemoteIPHeader`.
+/// The plan's key for the operator's own `RemoteIPHeader`.
 pub const ADDRESS_HEADER_KEY: &str = "apache_header";
-/// The same for the response headers that both servers would set.
+/// The plan's key for the response headers that both the sender and the peer would set.
 pub const HEADERS_KEY: &str = "apache_response_headers";
 const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache.conf" };
 
-pub fn relay_alone(relay: &Relay) -> Rendered {
+pub fn relay_alone(relay: &RelayInput) -> Rendered {
     vec![("apache.conf", TEMPLATES.file("apache-relay.conf", &relay.values(json!({}))))]
 }
 
-pub fn hand_over(input: &HandOver<'_>) -> Rendered {
-    let HandOver { own, relay, .. } = *input;
+pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
+    let HandOverInput { own, relay, .. } = *input;
     let header: Option<String> = own.plan.copied.get(ADDRESS_HEADER_KEY);
     let response_headers: Vec<String> = own.plan.copied.get(HEADERS_KEY).unwrap_or_default();
     let relay_text = TEMPLATES.render("apache-relay.conf", &relay.values(json!({})));
@@ -44,7 +44,7 @@ pub fn hand_over(input: &HandOver<'_>) -> Rendered {
     vec![("apache.conf", TEMPLATES.file("apache.conf", &values))]
 }
 
-/// Apache has one pool of connections for each URL. So a second pool needs the same address written in another way.
+/// The same address, written in another way. Apache has one pool of connections for each URL, so a second pool needs that.
 fn other_spelling(addr: IpAddr) -> String {
     match addr {
         // As inet_aton(3) reads it.

@@ -4,15 +4,16 @@ use core::net::IpAddr;
 
 use crate::tools::web::servers::directives::Directive;
 
-/// What Caddy tells an application about a visitor who was handed over.
+/// The address that an application sees for a visitor who was handed over.
 #[derive(PartialEq)]
-pub enum Naming {
+pub enum SeenAddress {
     Visitor,
-    /// It names the visitor, but `X-Forwarded-For` has the server.
+    /// The application gets the visitor's address, but `X-Forwarded-For` has the sending server's.
     Both,
     Server,
 }
 
+/// Whether a directive of the site, other than `log`, uses the connection's address.
 pub fn uses_connection(site: &Directive, peers: &[IpAddr]) -> bool {
     let texts =
         ["remote_ip", "{remote}", "{remote_host}", "{http.request.remote}", "{http.request.remote.host"];
@@ -22,27 +23,28 @@ pub fn uses_connection(site: &Directive, peers: &[IpAddr]) -> bool {
     })
 }
 
-/// Whether a condition exempts no server, and only addresses that its matcher also exempts as visitors. Such a matcher
-/// works both with and without the line.
+/// Whether a condition on the connection's address is harmless: it exempts no peer, and its matcher exempts the same
+/// addresses as visitors too. Such a matcher works both with and without picored's line.
 fn is_redundant(condition: &Directive, matcher: &Directive, peers: &[IpAddr]) -> bool {
-    let exempted = |one: &Directive, variable| -> Option<Vec<IpAddr>> {
-        let words = one.words.strip_prefix(&["not", "vars", variable].map(String::from))?;
-        words.iter().map(|word| word.parse().ok()).collect()
-    };
-
     let visitors =
         matcher.block.iter().find_map(|one| exempted(one, "{picored_visitor}")).unwrap_or_default();
     exempted(condition, "{remote_host}")
         .is_some_and(|all| all.iter().all(|addr| visitors.contains(addr) && !peers.contains(addr)))
 }
 
-/// One for each application of the site. An authentication service counts, because it may let an address pass.
+/// The addresses in a condition `not vars VARIABLE ADDRESS...`. Returns `None` for any other directive.
+fn exempted(condition: &Directive, variable: &str) -> Option<Vec<IpAddr>> {
+    let words = condition.words.strip_prefix(&["not", "vars", variable].map(String::from))?;
+    words.iter().map(|word| word.parse().ok()).collect()
+}
+
+/// The directives that pass requests to an application. An authentication service counts, because it may admit by address.
 pub fn proxies(site: &Directive) -> Vec<&Directive> {
     ["reverse_proxy", "php_fastcgi", "forward_auth"].iter().flat_map(|name| site.find(name)).collect()
 }
 
-pub fn namings(site: &Directive) -> Vec<Naming> {
-    proxies(site).into_iter().map(naming).collect()
+pub fn seen_addresses(site: &Directive) -> Vec<SeenAddress> {
+    proxies(site).into_iter().map(seen_address).collect()
 }
 
 /// Whether the proxy has this directive for this name.
@@ -54,14 +56,14 @@ pub fn is_fastcgi(proxy: &Directive) -> bool {
     proxy.word(0) == "php_fastcgi" || sets(proxy, "transport", "fastcgi")
 }
 
-fn naming(proxy: &Directive) -> Naming {
+fn seen_address(proxy: &Directive) -> SeenAddress {
     if is_fastcgi(proxy) && !sets(proxy, "env", "REMOTE_ADDR") {
-        Naming::Server
+        SeenAddress::Server
     } else if sets(proxy, "header_up", "X-Forwarded-For") {
-        Naming::Visitor
+        SeenAddress::Visitor
     } else if is_fastcgi(proxy) || proxy.all().iter().any(|one| one.mentions("{picored_visitor}")) {
-        Naming::Both
+        SeenAddress::Both
     } else {
-        Naming::Server
+        SeenAddress::Server
     }
 }

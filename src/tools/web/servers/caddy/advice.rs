@@ -15,6 +15,7 @@ const IMPORT_REQUESTS: &str = "import /etc/picored-web/caddy-requests";
 const IMPORT_ERRORS: &str = "import /etc/picored-web/caddy-errors";
 const VISITOR: &str = "{picored_visitor}";
 const KEEPALIVE_OFF: &str = "keepalive off";
+/// Caddy's placeholders for the connection's address.
 const SENDERS: [&str; 2] = ["{remote_host}", "{http.request.remote.host}"];
 
 const HAS_STATUSES: &str = "picored's line does not go with a handle_errors for certain statuses. Before you add it, merge \
@@ -22,7 +23,7 @@ const HAS_STATUSES: &str = "picored's line does not go with a handle_errors for 
 const HAS_TRUSTED_PROXIES: &str = "{picored_visitor} ignores a proxy's own trusted_proxies, so the application would see \
     your CDN; move that to the global `servers` option, which needs Caddy 2.7";
 
-/// The new text at each line. A snippet's lines are met once for each site that imports it.
+/// The changes by the line at which they are made. So a snippet's line is changed once, however many sites import it.
 #[derive(Default)]
 struct Diff(BTreeMap<FileLine, Vec<String>>);
 
@@ -56,7 +57,8 @@ pub fn changes(tree: &Directive, plan: &Plan) -> Changes {
     Changes { diff: diff.text(), notes }
 }
 
-/// What no line of the diff repairs. Once the block has the line, the test of the hand-over reports the flaws.
+/// Describes the problems of a block that the diff does not fix. Once the block has picored's line, the test of the
+/// hand-over reports them instead.
 fn notes(block: &Directive, plan: &Plan) -> Vec<String> {
     if block.has(LINE) {
         return Vec::new();
@@ -70,7 +72,7 @@ fn notes(block: &Directive, plan: &Plan) -> Vec<String> {
     possible.into_iter().filter(|(_, is_there)| *is_there).map(|(text, _)| text.into()).collect()
 }
 
-/// A Caddyfile with one site needs no braces.
+/// The Caddyfile's site blocks. If it has one site without braces, a block is made for that.
 fn site_blocks(tree: &Directive) -> Vec<Directive> {
     let mut top = tree.block.iter().skip_while(|one| one.word(0) == "import").cloned().peekable();
     match top.next_if(|first| first.last_line.is_none()) {
@@ -79,20 +81,17 @@ fn site_blocks(tree: &Directive) -> Vec<Directive> {
     }
 }
 
-/// The blocks for ports 80 and 443. A name without a block of its own may be served by a wildcard or a variable.
+/// The blocks that serve the site at port 80 or 443. A name without a block of its own may be served by a wildcard or a
+/// variable.
 fn serving<'a>(site: &Site, blocks: &'a [Directive]) -> Vec<&'a Directive> {
-    let with_host = |matches: &dyn Fn(&str) -> bool| {
-        Vec::from_iter(blocks.iter().filter(|block| hosts(block).iter().any(|host| matches(host))))
-    };
-
     let mut found = Vec::new();
     for name in site.all_names() {
-        let mut named = with_host(&|host| host.eq_ignore_ascii_case(name));
+        let mut named = with_host(blocks, |host| host.eq_ignore_ascii_case(name));
         if named.iter().all(|block| is_plain(block)) && site.names.contains(name) {
             let parent = name.split_once('.').map(|(_, parent)| parent);
-            let mut others = with_host(&|host| parent.is_some() && host.strip_prefix("*.") == parent);
+            let mut others = with_host(blocks, |host| parent.is_some() && host.strip_prefix("*.") == parent);
             if others.is_empty() {
-                others = with_host(&|host| host.is_empty() || host.contains('{'));
+                others = with_host(blocks, |host| host.is_empty() || host.contains('{'));
                 others.retain(|block| !is_plain(block));
             }
             named.extend(others);
@@ -102,12 +101,17 @@ fn serving<'a>(site: &Site, blocks: &'a [Directive]) -> Vec<&'a Directive> {
     found
 }
 
+/// The blocks that have a matching host at port 80 or 443.
+fn with_host(blocks: &[Directive], matches: impl Fn(&str) -> bool) -> Vec<&Directive> {
+    blocks.iter().filter(|block| hosts(block).into_iter().any(&matches)).collect()
+}
+
 fn addresses(block: &Directive) -> impl Iterator<Item = &str> {
     let words = block.words.iter().flat_map(|word| word.split(','));
     words.map(|word| word.trim_matches('"')).filter(|word| !word.is_empty())
 }
 
-/// Those of its addresses with port 80 or 443. A host is empty if the address takes any.
+/// The hosts of the block's addresses with port 80 or 443. A host is empty if the address matches any.
 fn hosts(block: &Directive) -> Vec<&str> {
     let mut hosts = Vec::new();
     for address in addresses(block) {
@@ -122,6 +126,7 @@ fn hosts(block: &Directive) -> Vec<&str> {
     hosts
 }
 
+/// Whether the block serves only plain HTTP.
 fn is_plain(block: &Directive) -> bool {
     addresses(block).all(|address| address.starts_with("http://") || address.ends_with(":80"))
 }
@@ -130,13 +135,13 @@ fn only_redirects(block: &Directive) -> bool {
     !block.find("redir").is_empty() && proxies(block).is_empty() && block.find("file_server").is_empty()
 }
 
-/// Whether it tells the application the connection's address.
+/// Whether the directive passes the connection's address to the application.
 fn names_sender(directive: &Directive) -> bool {
     ["header_up", "request_header", "env"].contains(&directive.word(0))
         && SENDERS.iter().any(|sender| directive.mentions(sender))
 }
 
-/// A copy in which each such directive names the visitor.
+/// A copy of the directive and its block that passes the visitor's address to the application, instead of the connection's.
 fn with_visitor(directive: &Directive) -> Directive {
     let mut words = directive.words.clone();
     if names_sender(directive) {
@@ -153,6 +158,7 @@ fn in_braces(head: &str, lines: &[String]) -> Vec<String> {
 }
 
 impl Diff {
+    /// Adds what a proxy lacks to pass on the visitor's address, and to keep no connections to the application.
     fn complete_proxy(&mut self, proxy: &Directive) {
         let mut missing = Vec::new();
         if !sets(proxy, "header_up", "X-Forwarded-For") {
@@ -186,7 +192,8 @@ impl Diff {
         }
     }
 
-    /// `route` keeps picored's part first, and inside `handle`, Caddy still sorts the operator's directives.
+    /// Adds picored's line to a block, in two parts if the block has its own `handle_errors`. There, `route` keeps
+    /// picored's part first, and Caddy still sorts the operator's directives inside `handle`.
     fn add_imports(&mut self, block: &Directive) {
         let errors = block.children("handle_errors").into_iter().find(|one| one.last_line.is_some());
         self.add_below(block, &[if errors.is_some() { IMPORT_REQUESTS } else { IMPORT }.into()]);
@@ -196,7 +203,7 @@ impl Diff {
         self.set(&errors.last_line, ["+         }", "+     }", "  }"].map(String::from).into());
     }
 
-    /// Gives the directive braces if it has none.
+    /// Adds lines to a directive's block, and gives it braces if it has none.
     fn add_inside(&mut self, directive: &Directive, lines: &[String]) {
         if lines.is_empty() {
             return;
@@ -221,7 +228,9 @@ impl Diff {
     }
 
     fn set(&mut self, line: &Option<FileLine>, text: Vec<String>) {
-        self.0.extend(line.clone().map(|line| (line, text)));
+        if let Some(line) = line {
+            self.0.insert(line.clone(), text);
+        }
     }
 
     fn touches(&self, block: &Directive) -> bool {

@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, Line, Reloaded, Served, WebServer, is_header_name, run, version_in,
+    Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, is_header_name,
+    present_flaws, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
-use super::reading::Reading;
+use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
@@ -20,18 +21,18 @@ use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, Plan};
 use crate::tools::web::facts::survey::Survey;
-use crate::tools::web::place::process::option;
-use crate::tools::web::render::hand_over::{HandOver, Rendered};
-use crate::tools::web::render::relay::Relay;
-use addresses::Naming;
-use render::Settings;
+use crate::tools::web::place::process::{Process, option};
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
+use crate::tools::web::render::relay::RelayInput;
+use addresses::SeenAddress;
+use render::CaddySettings;
 
 const FILE: &str = "/etc/caddy/Caddyfile";
 
 pub struct Caddy;
 
-struct Server {
-    instance: Instance,
+struct CaddyServer {
+    instance: WebInstance,
     file: PathBuf,
     tree: Directive,
     gap: Option<Flaw>,
@@ -47,30 +48,36 @@ impl Adapter for Caddy {
         &["/etc/caddy"]
     }
 
-    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+    fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let words = instance.arguments();
         let named = option(&words, "--config").or(option(&words, "-c")).unwrap_or("Caddyfile");
         let own = instance.front().map(|process| process.absolute(named));
         let file = own.filter(|file| instance.place.has(file)).unwrap_or(FILE.into());
 
-        let mut reading = Reading::new(&instance.place);
+        let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Caddy);
-        Box::new(Server { instance, file, tree, gap: reading.gap, traces: reading.traces })
+        Box::new(CaddyServer { instance, file, tree, gap: reading.gap, traces: reading.traces })
     }
 
-    fn render(&self, input: &HandOver<'_>) -> Rendered {
+    fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &Relay, _: &Copied) -> Rendered {
+    fn render_relay(&self, relay: &RelayInput, _: &Copied) -> Rendered {
         render::relay_alone(relay)
     }
 }
 
-impl Server {
-    /// It is empty if it is unknown. The files for the oldest version also work with the others.
+impl CaddyServer {
+    /// Caddy's process, if it serves the site from a container.
+    fn process_in_container(&self) -> Option<&Process> {
+        if self.instance.place.is_container() { self.instance.front() } else { None }
+    }
+
+    /// Caddy's version. It is empty if it is unknown, and then Caddy gets the files for the oldest version, which work with
+    /// all.
     fn version(&self) -> Vec<u32> {
-        let text = match self.instance.front().filter(|_| self.instance.place.is_container()) {
+        let text = match self.process_in_container() {
             // Go writes the versions of its modules into a program.
             Some(process) => ["dep", "mod"].iter().find_map(|kind| {
                 process.find_in_program(b'\n', &format!("{kind}\tgithub.com/caddyserver/caddy/v2\tv"))
@@ -84,6 +91,7 @@ impl Server {
     fn header_names(&self) -> BTreeSet<String> {
         let mut words = Vec::new();
         for header in self.tree.find("header") {
+            // A matcher may come before the header's name.
             words.extend(
                 [header.word(1), header.word(2)].into_iter().find(|word| !word.starts_with(['@', '/', '*'])),
             );
@@ -94,7 +102,8 @@ impl Server {
         names.filter(|name| !["Defer", "Match", "Set-Cookie"].contains(&&**name)).collect()
     }
 
-    /// Where it keeps its own files, as the XDG specification says.
+    /// The folders in which Caddy may keep its own files, by the XDG specification: below the one in `variable`, or in a
+    /// home folder.
     fn folders(&self, variable: &str, below_home: &str) -> Vec<PathBuf> {
         let process = self.instance.process.as_ref();
         let own = |name| process?.variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
@@ -106,13 +115,13 @@ impl Server {
     }
 }
 
-impl WebServer for Server {
-    fn instance(&self) -> &Instance {
+impl WebServer for CaddyServer {
+    fn instance(&self) -> &WebInstance {
         &self.instance
     }
 
-    fn line(&self) -> Option<Line> {
-        Some(Line {
+    fn line(&self) -> Option<LineAdvice> {
+        Some(LineAdvice {
             advice: "Caddy, first in the site's block: import /etc/picored-web/Caddyfile",
             relay_alone: "import /etc/picored-acme/Caddyfile after all blocks; a name without any certificate needs both",
         })
@@ -131,14 +140,18 @@ impl WebServer for Server {
     }
 
     fn copy_settings(&self, copied: &mut Copied) {
-        copied.set(render::KEY, &Settings { version: self.version(), headers: self.header_names() });
+        copied.set(render::KEY, &CaddySettings { version: self.version(), headers: self.header_names() });
     }
 
-    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)> {
+    fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
         let mut blocks = Vec::from_iter(self.tree.block.iter().filter(|one| !one.block.is_empty()));
         // A Caddyfile with one site needs no braces.
         blocks.push(&self.tree);
-        blocks_with_line(site, blocks).into_iter().flat_map(|block| flaws(block, site.plan)).collect()
+        let blocks = blocks_with_line(site, blocks);
+        if blocks.is_empty() {
+            return None;
+        }
+        Some(blocks.into_iter().flat_map(|block| flaws(block, site.plan)).collect())
     }
 
     fn changes(&self, survey: &Survey) -> Changes {
@@ -146,7 +159,7 @@ impl WebServer for Server {
     }
 
     fn reload(&self) -> Result<Reloaded, String> {
-        match self.instance.front().filter(|_| self.instance.place.is_container()) {
+        match self.process_in_container() {
             Some(process) => reload::in_container(process, &self.file, &self.tree),
             None => reload::on_host(&self.file),
         }
@@ -164,7 +177,8 @@ impl WebServer for Server {
         challenges.has_rules |= self.tree.has(CHALLENGE_WORD);
     }
 
-    /// Caddy does not store which challenge it has used, but it saves the configuration that it runs.
+    /// Finds the names of Caddy's stored certificates. Caddy does not record which challenge it has used, so that is
+    /// inferred from the configuration that it has saved.
     fn renewals(&self) -> Vec<Renewal> {
         let place = &self.instance.place;
         let saved = self.folders("XDG_CONFIG_HOME", ".config").into_iter();
@@ -191,7 +205,7 @@ impl WebServer for Server {
         let uses_only_tls = self.renewals().iter().any(|renewal| renewal.source == Renewal::OTHER);
         let warning = "Caddy gets its certificates with TLS-ALPN, which no server can pass on. Most renewals will fail \
                        unless you remove `disable_http_challenge`.";
-        Vec::from_iter(uses_only_tls.then(|| warning.into()))
+        if uses_only_tls { vec![warning.into()] } else { Vec::new() }
     }
 
     fn relays_behind_redirect(&self) -> bool {
@@ -199,22 +213,22 @@ impl WebServer for Server {
     }
 }
 
-fn flaws(site: &Directive, plan: &Plan) -> [(Flaw, bool); 6] {
+fn flaws(site: &Directive, plan: &Plan) -> Vec<Flaw> {
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
-    let namings = addresses::namings(site);
+    let seen_addresses = addresses::seen_addresses(site);
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(LINE));
 
-    [
+    present_flaws([
         (Flaw::NotFirst, above_line.any(|one| one.word(0).starts_with("handle"))),
         (Flaw::ClientCertificates, site.has("client_auth")),
         (Flaw::OwnErrorRoutes, site.has("handle_errors") && site.has("picored-web/Caddyfile")),
         (Flaw::RuleForPeer, addresses::uses_connection(site, &peers)),
-        (Flaw::PeersAddress, namings.contains(&Naming::Server)),
-        (Flaw::PeerInHeader, namings.contains(&Naming::Both)),
-    ]
+        (Flaw::PeersAddress, seen_addresses.contains(&SeenAddress::Server)),
+        (Flaw::PeerInHeader, seen_addresses.contains(&SeenAddress::Both)),
+    ])
 }
 
-/// Such as `X-Xss-Protection`. A placeholder needs this spelling.
+/// A header's name as Go spells it, such as `X-Xss-Protection`. A placeholder needs this spelling.
 fn as_in_go(name: &str) -> String {
     let parts = name.split_inclusive('-').map(|part| part[..1].to_uppercase() + &part[1..].to_lowercase());
     parts.collect()

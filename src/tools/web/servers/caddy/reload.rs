@@ -15,7 +15,7 @@ const ADMIN_DEFAULT: &str = "localhost:2019";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const ANSWER_BYTES_MAX: u64 = 16 << 10;
 
-/// Its unit knows its environment.
+/// Reloads Caddy on the host. systemd is preferred, because only the unit knows Caddy's environment.
 pub fn on_host(file: &Path) -> Result<Reloaded, String> {
     if Path::new("/run/systemd/system").is_dir() && run(&["systemctl", "-q", "is-active", "caddy"]).is_ok() {
         run(&["systemctl", "reload", "caddy"])?;
@@ -25,7 +25,7 @@ pub fn on_host(file: &Path) -> Result<Reloaded, String> {
     Ok(Reloaded::Done)
 }
 
-/// Asks its admin API to import its own file, as `caddy reload` would.
+/// Asks Caddy's admin API to import the Caddyfile again, as `caddy reload` would.
 pub fn in_container(process: &Process, file: &Path, tree: &Directive) -> Result<Reloaded, String> {
     let global = tree.block.iter().flat_map(|block| block.children("admin")).next();
     let named = global.map(|admin| admin.word(1).to_owned()).filter(|addr| !addr.is_empty());

@@ -7,34 +7,35 @@ use serde_json::{Value, json};
 
 use crate::tools::web::facts::plan::Site;
 use crate::tools::web::render::hand_over::{
-    HandOver, IDLE_SECS, KEPT_MAX, Rendered, keeps_connections, one_of,
+    HandOverInput, IDLE_SECS, KEPT_MAX, Rendered, keeps_connections, one_of,
 };
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::render::template::{Templates, indented, only_if, rows, templates};
 
-/// In the plan.
+/// The plan's key for [`CaddySettings`].
 pub const KEY: &str = "caddy";
 const TEMPLATES: Templates = templates! {
     "caddy-ask.conf" "caddy-errors.conf" "caddy-pass.conf" "caddy-proxy.conf" "caddy-read-only.conf" "caddy-refuse.conf"
     "caddy-relay-site.conf" "caddy-relay-step.conf" "caddy-relay.conf" "caddy-requests.conf" "caddy-single-headers.conf"
     "caddy-visitor.conf" "caddy-write.conf" "caddy.conf"
 };
-/// Caddy needs rules for each name to keep its connections, and every site has them all.
+/// The most names with which connections are kept. Caddy needs rules for each name to do so, and every site gets all of
+/// those rules.
 const KEPT_NAMES_MAX: usize = 2;
 
 #[derive(Default, Serialize, Deserialize)]
-pub struct Settings {
+pub struct CaddySettings {
     pub version: Vec<u32>,
-    /// Both servers would set these.
+    /// The response headers that both the sender and the peer would set.
     pub headers: BTreeSet<String>,
 }
 
-pub fn relay_alone(relay: &Relay) -> Rendered {
+pub fn relay_alone(relay: &RelayInput) -> Rendered {
     vec![("Caddyfile", TEMPLATES.file("caddy-relay-site.conf", &relay.values(json!({ "port": 443 }))))]
 }
 
-pub fn hand_over(input: &HandOver<'_>) -> Rendered {
-    let settings: Settings = input.own.plan.copied.get(KEY).unwrap_or_default();
+pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
+    let settings: CaddySettings = input.own.plan.copied.get(KEY).unwrap_or_default();
     let values = values(input, &settings);
 
     let mut files = vec![("Caddyfile", TEMPLATES.file("caddy.conf", &values))];
@@ -44,8 +45,8 @@ pub fn hand_over(input: &HandOver<'_>) -> Rendered {
     files
 }
 
-fn values(input: &HandOver<'_>, settings: &Settings) -> Value {
-    let HandOver { own, relay, .. } = *input;
+fn values(input: &HandOverInput<'_>, settings: &CaddySettings) -> Value {
+    let HandOverInput { own, relay, .. } = *input;
     let relay_values = relay.values(json!({ "port": input.port() }));
     let relay_text = indented(&TEMPLATES.render("caddy-relay.conf", &relay_values), "\t\t");
     let tokens = if relay.is_in_line { "|[.]well-known/acme-challenge/[A-Za-z0-9_-]+$" } else { "" };
@@ -74,7 +75,7 @@ fn spellings(sites: &[Site]) -> String {
     Vec::from_iter(sites.iter().filter(|site| site.only_writer.is_some()).filter_map(line)).join("\n\t")
 }
 
-/// Caddy 2.7 has changed the spelling of an import's arguments.
+/// Rewrites an import's arguments to the spelling that Caddy had before 2.7, if it is that old.
 fn for_version(mut text: String, version: &[u32]) -> String {
     if version < &[2, 7][..] {
         for digit in 0..10 {
@@ -84,7 +85,7 @@ fn for_version(mut text: String, version: &[u32]) -> String {
     text
 }
 
-/// One that keeps its connections for each name, and one for all other requests.
+/// The template's rows for the transports: one for each name, which keeps its connections, and one for all other requests.
 fn transports(names: &[String]) -> Vec<Value> {
     let mut transports = Vec::new();
     for name in names {

@@ -1,21 +1,23 @@
-//! What a `server` block means for the hand-over, where no request can show it.
+//! Finds the flaws of a `server` block that would harm the hand-over, and that no test request can show.
 
 use core::time::Duration;
 
 use super::settings::{PROTOCOLS, in_effect, is_on, page_for, statuses, time, unset_timeouts};
 use crate::tools::web::facts::flaw::Flaw;
+use crate::tools::web::servers::adapter::present_flaws;
 use crate::tools::web::servers::directives::Directive;
 use crate::tools::web::servers::traces::{LINE, NAMED_LOCATION};
 
-/// Visitors give up after about twice as long.
+/// The longest acceptable timeout for connecting to the application. Visitors give up after about twice as long.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 
-pub fn of(http: &Directive, server: &Directive) -> [(Flaw, bool); 9] {
+/// The flaws of one `server` block.
+pub fn of(http: &Directive, server: &Directive) -> Vec<Flaw> {
     let is_on = |name| is_on(http, server, name);
     let is_unbuffered = |one: &Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
     let above_line = || server.block.iter().take_while(|one| !one.mentions(LINE));
 
-    [
+    present_flaws([
         (Flaw::NotFirst, above_line().any(|one| one.word(0) == "rewrite")),
         (Flaw::PageFirst, above_line().any(|one| page_for(one, "502").is_some())),
         (Flaw::LocationPages, server.find("location").into_iter().any(hides_our_page)),
@@ -28,38 +30,44 @@ pub fn of(http: &Directive, server: &Directive) -> [(Flaw, bool); 9] {
         (Flaw::UnbufferedBody, server.all().into_iter().chain(&http.block).any(is_unbuffered)),
         (Flaw::ClientCertificates, is_on("ssl_verify_client")),
         (Flaw::RuleForPeer, uses_connection(http, server)),
-    ]
+    ])
 }
 
-/// Those that the block would have with the line at its top.
+/// The flaws that the block would have with picored's line at its top.
 pub fn with_line(http: &Directive, server: &Directive) -> impl Iterator<Item = Flaw> {
-    let found = of(http, server).into_iter().filter_map(|(flaw, is_there)| is_there.then_some(flaw));
-    found.filter(|flaw| ![Flaw::NotFirst, Flaw::PageFirst].contains(flaw))
+    of(http, server).into_iter().filter(|flaw| ![Flaw::NotFirst, Flaw::PageFirst].contains(flaw))
 }
 
 /// Whether a location waits long for a connection to its application.
 pub fn connects_slowly(http: &Directive, server: &Directive) -> bool {
     let shortened = unset_timeouts(http);
-    let is_slow = |location: &Directive, protocol: &str| {
-        let name = format!("{protocol}_connect_timeout");
-        match [location.children(&name), in_effect(http, server, &name)].concat().first() {
-            Some(own) => time(own.word(1)).is_some_and(|timeout| timeout > CONNECT_TIME_MAX),
-            None => !shortened.iter().any(|one| one == protocol),
+    for protocol in PROTOCOLS {
+        let (pass, timeout) = (format!("{protocol}_pass"), format!("{protocol}_connect_timeout"));
+        for location in server.find("location") {
+            if location.children(&pass).is_empty() {
+                continue;
+            }
+            let is_slow =
+                match [location.children(&timeout), in_effect(http, server, &timeout)].concat().first() {
+                    Some(setting) => time(setting.word(1)).is_some_and(|time| time > CONNECT_TIME_MAX),
+                    // nginx's default is long, so this is slow unless picored's file sets a timeout.
+                    None => !shortened.iter().any(|one| one == protocol),
+                };
+            if is_slow {
+                return true;
+            }
         }
-    };
-
-    PROTOCOLS.into_iter().any(|protocol| {
-        let passes = |location: &&Directive| !location.children(&format!("{protocol}_pass")).is_empty();
-        server.find("location").into_iter().filter(passes).any(|location| is_slow(location, protocol))
-    })
+    }
+    false
 }
 
-/// The line has an `error_page`, so the block would no longer inherit any.
+/// Whether the block inherits error pages from `http`. It would lose them, because picored's file has an `error_page`.
 pub fn inherits_error_pages(http: &Directive, server: &Directive) -> bool {
     server.children("error_page").is_empty()
         && http.children("error_page").iter().any(|page| statuses(page) != ["502"])
 }
 
+/// Whether a location with an application has error pages of its own, and so does not inherit picored's page for 502.
 fn hides_our_page(location: &Directive) -> bool {
     let pages = location.children("error_page");
     let for_502 = pages.iter().find(|page| statuses(page).contains(&"502".into()));
@@ -67,13 +75,14 @@ fn hides_our_page(location: &Directive) -> bool {
     has_application && !pages.is_empty() && !for_502.is_some_and(|page| page.mentions(NAMED_LOCATION))
 }
 
+/// Whether an `error_page` sends requests to the application, as `error_page 404 = /index.php` does.
 fn is_front_controller(page: &Directive) -> bool {
     let statuses = statuses(page);
     statuses.iter().any(|status| status.starts_with('4')) && page.word(1 + statuses.len()) == "="
 }
 
-/// After a hand-over, the connection comes from a server. This follows its address
-/// through the variables of `map` and `geo`, which all sites share. A log may have it.
+/// Whether a rule uses the connection's address, which is a server's after a hand-over. The address is followed through the
+/// variables of `map` and `geo`, which all sites share.
 fn uses_connection(http: &Directive, server: &Directive) -> bool {
     let mut tables = [http.children("map"), http.children("geo")].concat();
     let mut variables = vec!["realip_remote_addr"];
@@ -86,6 +95,7 @@ fn uses_connection(http: &Directive, server: &Directive) -> bool {
     inherited.chain([server]).any(|one| uses(one, &variables))
 }
 
+/// Whether the block refers to one of the variables, other than for a log.
 fn uses(block: &Directive, variables: &[&str]) -> bool {
     let mut directives = block.all();
     directives.retain(|one| !["log_format", "access_log"].contains(&one.word(0)));

@@ -13,7 +13,8 @@ const INCLUDED_FILES: [&str; 2] = ["/etc/picored-web/nginx.conf", "/etc/picored-
 /// Whether a directive is to go, given its words without quotes.
 type IsUnwanted = fn(&[&str]) -> bool;
 
-/// `None` if there is nothing to take out. A line in an unknown form stays, and then so does everything that it may need.
+/// The changes that take picored's line out, or `None` if there are none. A line in an unknown form stays, and then so does
+/// everything that it may need.
 pub fn of(traces: &Traces, web_server: &str) -> Option<LineRemoval> {
     let with_line = real_paths(&traces.with_line);
     let mut edits = edit_all(&with_line, is_line, web_server);
@@ -30,7 +31,7 @@ pub fn of(traces: &Traces, web_server: &str) -> Option<LineRemoval> {
     Some(LineRemoval { web_server: web_server.into(), edits, deletions })
 }
 
-/// Several links may lead to one file.
+/// Resolves the links in the paths, so that a file with several links is edited once.
 fn real_paths(paths: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
     paths.iter().map(|path| path.canonicalize().unwrap_or_default()).collect()
 }
@@ -39,7 +40,8 @@ fn is_line(words: &[&str]) -> bool {
     matches!(words, ["include", file] if INCLUDED_FILES.contains(file))
 }
 
-/// Without the line, nginx accepts such an `error_page`, but answers 500 once the application fails.
+/// Whether a directive is picored's line, or an `error_page` that leads to picored's location. Without the line, nginx
+/// accepts such a page, but answers 500 once the application fails.
 fn is_line_or_needs_it(words: &[&str]) -> bool {
     is_line(words) || matches!(words, ["error_page", .., NAMED_LOCATION])
 }
@@ -60,17 +62,13 @@ fn edit(path: PathBuf, is_unwanted: IsUnwanted, web_server: &str) -> Option<Site
         }
         after += &rest;
     }
-    (after != before).then(|| SiteEdit {
-        web_server: web_server.into(),
-        path,
-        before,
-        after,
-        diff,
-        obstacle: None,
-    })
+    if after == before {
+        return None;
+    }
+    Some(SiteEdit { web_server: web_server.into(), path, before, after, diff, obstacle: None })
 }
 
-/// One line without the unwanted directives. Each takes one space before it along, and a line that becomes blank goes.
+/// One line without the unwanted directives, and without one space before each. A line that becomes blank is dropped.
 fn without(line: &str, is_unwanted: IsUnwanted) -> String {
     let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
     let mut rest = String::new();

@@ -11,11 +11,11 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use super::adapter::{
-    Adapter, Changes, Instance, Line, LineRemoval, REFUSE_ADVICE, Reloaded, Served, SiteEdit, WebServer, run,
-    version_in,
+    Adapter, Changes, LineAdvice, LineRemoval, REFUSE_ADVICE, Reloaded, ServedName, SiteEdit, WebInstance,
+    WebServer, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
-use super::reading::Reading;
+use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
@@ -24,29 +24,29 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::place::process::option;
-use crate::tools::web::render::hand_over::{HandOver, Rendered};
-use crate::tools::web::render::relay::Relay;
-use settings::{Settings, in_effect, is_on, time};
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
+use crate::tools::web::render::relay::RelayInput;
+use settings::{NginxSettings, in_effect, is_on, time};
 
 const FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
-/// Where the usual builds look without `-c`.
+/// The main files that the usual builds of nginx read without `-c`.
 const FILES: [&str; 4] = [
     "/etc/nginx/nginx.conf",
     "/usr/local/openresty/nginx/conf/nginx.conf",
     "/usr/local/nginx/conf/nginx.conf",
     "/opt/bitnami/nginx/conf/nginx.conf",
 ];
-/// Nginx Proxy Manager writes its sites there, and overwrites any edit.
+/// The folder in which Nginx Proxy Manager writes its sites. It overwrites any edit.
 const MANAGED_SITES: &str = "/data/nginx/proxy_host";
 const HIDES_MARKS: &str =
     "disable_symlinks prevents the hand-over; move it into the locations for static files";
 
 pub struct Nginx;
 
-struct Server {
-    instance: Instance,
+struct NginxServer {
+    instance: WebInstance,
     file: PathBuf,
-    /// That block of its configuration.
+    /// The `http` block of the configuration.
     http: Directive,
     gap: Option<Flaw>,
     traces: Traces,
@@ -61,25 +61,26 @@ impl Adapter for Nginx {
         &["/etc/nginx"]
     }
 
-    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
+    fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let file = main_file(&instance);
-        let mut reading = Reading::new(&instance.place);
+        let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
         let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
-        Box::new(Server { instance, file, http, gap: reading.gap, traces: reading.traces })
+        Box::new(NginxServer { instance, file, http, gap: reading.gap, traces: reading.traces })
     }
 
-    fn render(&self, input: &HandOver<'_>) -> Rendered {
+    fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &Relay, copied: &Copied) -> Rendered {
+    fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered {
         render::relay_alone(relay, copied)
     }
 }
 
-/// The master process shows its arguments as one text.
-fn main_file(instance: &Instance) -> PathBuf {
+/// The path of nginx's main configuration file. The master process shows all its arguments as one text, so they are split
+/// again.
+fn main_file(instance: &WebInstance) -> PathBuf {
     let words = Vec::from_iter(instance.arguments().join(" ").split(' ').map(String::from));
     let prefix = instance.front().zip(option(&words, "-p")).map(|(process, prefix)| process.absolute(prefix));
     let named = option(&words, "-c").map(|file| prefix.clone().unwrap_or("/etc/nginx".into()).join(file));
@@ -89,27 +90,36 @@ fn main_file(instance: &Instance) -> PathBuf {
     named.or_else(|| usual.find(|file| instance.place.has(file))).unwrap_or(FILES[0].into())
 }
 
-impl Server {
+impl NginxServer {
     fn servers(&self) -> Vec<&Directive> {
         self.http.children("server")
     }
 
-    fn settings(&self) -> Settings {
-        Settings::of(&self.http, self.instance.place.is_container())
+    fn settings(&self) -> NginxSettings {
+        NginxSettings::of(&self.http, self.instance.place.is_container())
     }
 
+    /// Whether `nginx -t` can be run, and accepts the configuration.
+    fn passes_test(&self) -> bool {
+        reload::test(&self.instance, &self.file).is_ok()
+    }
+
+    /// Whether this is Nginx Proxy Manager, and does not include picored's files.
     fn is_managed(&self) -> bool {
         self.http.has(MANAGED_SITES) && !self.includes(FOLDER)
     }
 }
 
-impl WebServer for Server {
-    fn instance(&self) -> &Instance {
+impl WebServer for NginxServer {
+    fn instance(&self) -> &WebInstance {
         &self.instance
     }
 
-    fn line(&self) -> Option<Line> {
-        (!self.is_managed()).then_some(Line {
+    fn line(&self) -> Option<LineAdvice> {
+        if self.is_managed() {
+            return None;
+        }
+        Some(LineAdvice {
             advice: "nginx, first in the site's server blocks for ports 80 and 443: include /etc/picored-web/nginx.conf;",
             relay_alone: "include /etc/picored-acme/nginx.conf;",
         })
@@ -134,20 +144,29 @@ impl WebServer for Server {
         }
     }
 
-    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)> {
+    fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
         let is_outdated = self.gap.is_none() && Some(self.settings()) != site.plan.copied.get(settings::KEY);
         let is_in_container = self.instance.place.is_container();
 
-        let mut found = Vec::new();
-        for server in blocks_with_line(site, self.servers()) {
-            found.push((Flaw::Outdated, is_outdated));
-            found.extend(flaws::of(&self.http, server));
-            found.push((Flaw::SlowConnection, is_in_container && flaws::connects_slowly(&self.http, server)));
+        let servers = blocks_with_line(site, self.servers());
+        if servers.is_empty() {
+            return None;
         }
-        found
+
+        let mut found = Vec::new();
+        for server in servers {
+            if is_outdated {
+                found.push(Flaw::Outdated);
+            }
+            found.extend(flaws::of(&self.http, server));
+            if is_in_container && flaws::connects_slowly(&self.http, server) {
+                found.push(Flaw::SlowConnection);
+            }
+        }
+        Some(found)
     }
 
-    /// The flaws of a site that has yet to get the line.
+    /// Describes the flaws that a site would have once it gets picored's line.
     fn changes(&self, survey: &Survey) -> Changes {
         let mut notes = Vec::new();
         for name in survey.plan.sites.iter().flat_map(|site| &site.names) {
@@ -160,7 +179,9 @@ impl WebServer for Server {
                 if self.instance.place.is_container() && flaws::connects_slowly(&self.http, server) {
                     found.push(Flaw::SlowConnection.text());
                 }
-                found.extend(is_on(&self.http, server, "disable_symlinks").then_some(HIDES_MARKS));
+                if is_on(&self.http, server, "disable_symlinks") {
+                    found.push(HIDES_MARKS);
+                }
                 notes.extend(found.into_iter().map(String::from));
             }
         }
@@ -181,13 +202,14 @@ impl WebServer for Server {
         aliased.filter_map(|location| location.words.last().cloned()).collect()
     }
 
-    /// A folder of another customer's site must not answer for ours.
+    /// Looks only at the `server` blocks with picored's line, so that another customer's folder cannot answer for our site.
     fn add_challenges(&self, challenges: &mut Challenges) {
         let has_line = |server: &&Directive| server.block.iter().any(|one| one.mentions("/etc/picored-"));
         self.servers().into_iter().filter(has_line).for_each(|server| add_challenges(server, challenges));
     }
 
-    /// The client runs in a container of its own, and only now and then. Its webroot is all that shows.
+    /// Infers the renewals in a container from nginx's webroots. The ACME client itself cannot be seen, because it runs in
+    /// another container, and only now and then.
     fn renewals(&self) -> Vec<Renewal> {
         let mut renewals = Vec::new();
         if !self.instance.place.is_container() || self.is_managed() {
@@ -213,11 +235,11 @@ impl WebServer for Server {
             "Nginx Proxy Manager serves the site, and cannot pass the CA's challenges on to the other servers. Most renewals \
              will fail unless you request each certificate again with \"Use a DNS Challenge\". {REFUSE_ADVICE}"
         );
-        Vec::from_iter(self.is_managed().then_some(warning))
+        if self.is_managed() { vec![warning] } else { Vec::new() }
     }
 
-    /// A worker may remember that a mark is missing, or that it is set.
-    fn mark_delay(&self, site: &Served<'_>) -> Duration {
+    /// The time for which `open_file_cache` lets a worker remember that a mark is missing, or that it is set.
+    fn mark_delay(&self, site: &ServedName<'_>) -> Duration {
         let mut servers = blocks_with_line(site, self.servers());
         servers.retain(|server| is_on(&self.http, server, "open_file_cache"));
 
@@ -243,7 +265,7 @@ impl WebServer for Server {
     fn pools_file(&self) -> Option<PathBuf> {
         let file = settings::pools_file(&self.http, self.file.parent()?)?;
         let is_free = file.parent()?.is_dir() && !file.exists();
-        (is_free && reload::test(&self.instance, &self.file).is_ok()).then_some(file)
+        if is_free && self.passes_test() { Some(file) } else { None }
     }
 
     fn add_pools(&self, file: &Path) -> Result<(), String> {
@@ -252,15 +274,16 @@ impl WebServer for Server {
 
     fn edits(&self, names: &[&str]) -> Vec<SiteEdit> {
         let edits = site_edit::all(&self.http, names, &self.instance);
-        if edits.is_empty() || reload::test(&self.instance, &self.file).is_err() { Vec::new() } else { edits }
+        if edits.is_empty() || !self.passes_test() { Vec::new() } else { edits }
     }
 
     fn line_removal(&self) -> Option<LineRemoval> {
         let removal = line_removal::of(&self.traces, &self.instance.name)?;
-        reload::test(&self.instance, &self.file).is_ok().then_some(removal)
+        if self.passes_test() { Some(removal) } else { None }
     }
 }
 
+/// Adds the ways in which one `server` block answers ACME challenges.
 fn add_challenges(server: &Directive, challenges: &mut Challenges) {
     for location in server.find("location") {
         let path = trimmed(location.word(location.words.len() - 1));

@@ -8,28 +8,28 @@ use std::time::Instant;
 use rustix::process::Signal;
 
 use crate::tools::web::place::process::Process;
-use crate::tools::web::servers::adapter::{Instance, run};
+use crate::tools::web::servers::adapter::{WebInstance, run};
 use crate::tools::web::servers::traces::HEADING;
 
-/// It may have to resolve the names of its upstreams.
+/// The longest wait for a reload, in which nginx may have to resolve the names of its upstreams.
 const RELOAD_TIME_MAX: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(100);
-/// With the star, nginx also starts without picored's files.
+/// The line that includes the pools of connections. With the star, nginx also starts without picored's files.
 const POOLS_LINE: &str = "include /etc/picored-web/nginx-http*.conf;";
 
-/// Only the host's own program can test a file without loading it.
-pub fn test(instance: &Instance, file: &Path) -> Result<String, String> {
+/// Runs `nginx -t`. That is possible only on the host, because picored runs no program of a container.
+pub fn test(instance: &WebInstance, file: &Path) -> Result<String, String> {
     if !can_test(instance) {
         return Err("no nginx of this machine is running".into());
     }
     run(&["nginx", "-c", &file.to_string_lossy(), "-q", "-t"])
 }
 
-fn can_test(instance: &Instance) -> bool {
+fn can_test(instance: &WebInstance) -> bool {
     !instance.place.is_container() && instance.process.is_some() && run(&["nginx", "-v"]).is_ok()
 }
 
-pub fn reload(instance: &Instance, file: &Path) -> Result<(), String> {
+pub fn reload(instance: &WebInstance, file: &Path) -> Result<(), String> {
     match instance.front() {
         Some(master) if !can_test(instance) => reload_by_signal(master),
         _ => {
@@ -39,19 +39,15 @@ pub fn reload(instance: &Instance, file: &Path) -> Result<(), String> {
     }
 }
 
-/// The master tests the new configuration itself. Only if that passes does it replace its workers.
+/// Sends SIGHUP, and waits for new workers. The master tests the new configuration itself, and replaces its workers only if
+/// that passes.
 fn reload_by_signal(master: &Process) -> Result<(), String> {
-    let workers = || {
-        let takes_requests =
-            |child: &Process| child.arguments().concat().trim_end().ends_with("worker process");
-        Vec::from_iter(master.children().into_iter().filter(takes_requests))
-    };
-    let old = workers();
+    let old = workers(master);
     master.signal(Signal::HUP).map_err(|error| format!("cannot signal it: {error}"))?;
 
     let deadline = Instant::now() + RELOAD_TIME_MAX;
     while Instant::now() < deadline {
-        let now = workers();
+        let now = workers(master);
         if !now.is_empty() && now.iter().all(|worker| !old.contains(worker)) {
             return Ok(());
         }
@@ -60,8 +56,16 @@ fn reload_by_signal(master: &Process) -> Result<(), String> {
     Err("it has refused its configuration; its log says why, as in `docker compose logs`".into())
 }
 
-/// A file that nginx refuses stays as a comment, and is not tried again.
-pub fn add_pools(instance: &Instance, main_file: &Path, file: &Path) -> Result<(), String> {
+/// The master's children that take requests. A worker that is shutting down has another title.
+fn workers(master: &Process) -> Vec<Process> {
+    let mut children = master.children();
+    children.retain(|child| child.arguments().concat().trim_end().ends_with("worker process"));
+    children
+}
+
+/// Writes the `file` that includes the pools. If nginx refuses the line, it stays as a comment, so that it is not tried
+/// again.
+pub fn add_pools(instance: &WebInstance, main_file: &Path, file: &Path) -> Result<(), String> {
     let write = |line: &str| {
         let text = format!("{HEADING}, to keep connections to the other servers.\n{line}\n");
         fs::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))

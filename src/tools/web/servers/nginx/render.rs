@@ -2,46 +2,49 @@
 
 use serde_json::{Value, json};
 
-use super::settings::{self, Pages, Settings};
+use super::settings::{self, ErrorPages, NginxSettings};
 use crate::tools::web::facts::plan::{Copied, Site};
 use crate::tools::web::facts::trust::HASHED_FOLDER;
 use crate::tools::web::render::hand_over::{
-    HOP, HandOver, KEPT_MAX, ODD, Rendered, escaped, keeps_connections, one_of,
+    HOP, HandOverInput, KEPT_MAX, ODD, Rendered, escaped, keeps_connections, one_of,
 };
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::render::template::{Templates, merged, only_if, rows, templates};
 use crate::tools::web::servers::directives::Directive;
 
-/// In the plan.
+/// The plan's key for nginx's version.
 pub const VERSION_KEY: &str = "nginx_version";
-/// The first with `proxy_ssl_conf_command`.
+/// The first version of nginx with `proxy_ssl_conf_command`, which it needs to use the hashed folder of certificates.
 const HASHED_FOLDER_VERSION: [u32; 3] = [1, 19, 4];
 const TEMPLATES: Templates = templates! {
     "nginx-http.conf" "nginx-peer.conf" "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf"
     "nginx-restore-captures.conf" "nginx-save-captures.conf" "nginx.conf"
 };
-/// A visitor comes by HTTPS to port 443 without a client certificate, and is neither a check nor a server. A tunnel on a
-/// server sends X-Forwarded-For.
+/// The variables that [`VISITOR_PATTERN`] is matched against.
 const VISITOR_FACTS: &str =
     "$https $server_port $ssl_client_verify $realip_remote_addr $http_x_forwarded_for|$http_user_agent";
+/// The pattern for a visitor's request: it comes by HTTPS to the site's port without a client certificate, and is neither a
+/// check nor a server's. A request from a server counts if it has X-Forwarded-For, as a tunnel's does.
 const VISITOR_PATTERN: &str = r"on\sPORT\sNONE\s(?!(?:SERVERS)\s\|)[^|]*\|(?!picored)";
-/// Kept connections in all. nginx counts them against `worker_connections`, often 768.
+/// The most idle connections in all pools together. nginx counts them against `worker_connections`, which is often 768.
 const ALL_KEPT_MAX: usize = 256;
 /// The longest silence in a GET's first attempt. With the connections that then fail, a visitor waits less than 15 s.
 const FIRST_ATTEMPT_SECS: usize = 10;
 
-pub fn relay_alone(relay: &Relay, copied: &Copied) -> Rendered {
-    let settings: Settings = copied.get(settings::KEY).unwrap_or_default();
+pub fn relay_alone(relay: &RelayInput, copied: &Copied) -> Rendered {
+    let settings: NginxSettings = copied.get(settings::KEY).unwrap_or_default();
     let values = relay.values(json!({ "captures": captures(settings.captures) }));
     vec![("nginx.conf", TEMPLATES.file("nginx-relay-alone.conf", &values))]
 }
 
-pub fn hand_over(input: &HandOver<'_>) -> Rendered {
+pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let mut values = values(input);
     let mut files = Rendered::new();
 
     let version: Vec<u32> = input.own.plan.copied.get(VERSION_KEY).unwrap_or_default();
-    if let Some(pem) = input.own.trust.unhashed().filter(|_| *version >= HASHED_FOLDER_VERSION[..]) {
+    if let Some(pem) = input.own.trust.unhashed()
+        && *version >= HASHED_FOLDER_VERSION[..]
+    {
         values["ca_file"] = format!("{}/unhashed.pem", input.folder).into();
         values["hashed_folders"] = rows("hashed_folder", [HASHED_FOLDER]);
         files.push(("unhashed.pem", pem.into()));
@@ -53,15 +56,15 @@ pub fn hand_over(input: &HandOver<'_>) -> Rendered {
     files
 }
 
-fn values(input: &HandOver<'_>) -> Value {
+fn values(input: &HandOverInput<'_>) -> Value {
     let own = input.own;
     let copied =
-        own.plan.copied.get(settings::KEY).unwrap_or_else(|| Settings::of(&Directive::default(), false));
+        own.plan.copied.get(settings::KEY).unwrap_or_else(|| NginxSettings::of(&Directive::default(), false));
     let port = input.port().to_string();
 
     let kept_pools = pools(input, &keeps_connections);
     let own_pools = Vec::from_iter(own.plan.sites.iter().flat_map(Site::all_names));
-    // A connection to itself counts at both ends.
+    // A connection from nginx to itself counts at both ends.
     let kept = ALL_KEPT_MAX / (kept_pools.len() + 2 * own_pools.len()).max(1);
 
     let numbered = input.hosts().into_iter().zip(1..).map(|(host, number)| format!("{number}={host} "));
@@ -98,11 +101,11 @@ fn values(input: &HandOver<'_>) -> Value {
     }))
 }
 
-/// One for each name and peer.
-fn pools(input: &HandOver<'_>, counts: &dyn Fn(&Site) -> bool) -> Vec<Value> {
+/// The template's rows for the pools of connections: one for each name and peer of the chosen sites.
+fn pools(input: &HandOverInput<'_>, is_chosen: &dyn Fn(&Site) -> bool) -> Vec<Value> {
     let peers = input.peers();
     let mut pools = Vec::new();
-    for site in input.own.plan.sites.iter().filter(|site| counts(site)) {
+    for site in input.own.plan.sites.iter().filter(|site| is_chosen(site)) {
         for name in site.all_names() {
             let of_site = site.peers.iter().filter_map(|&position| peers.get(position));
             pools.extend(of_site.map(|peer| merged(peer, json!({ "name": name }))));
@@ -111,7 +114,7 @@ fn pools(input: &HandOver<'_>, counts: &dyn Fn(&Site) -> bool) -> Vec<Value> {
     pools
 }
 
-fn page_rows(pages: &Pages) -> Value {
+fn page_rows(pages: &ErrorPages) -> Value {
     pages.iter().map(|(page, names)| json!({ "page": page, "names_pattern": one_of(names) })).collect()
 }
 

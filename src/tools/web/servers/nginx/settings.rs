@@ -10,12 +10,13 @@ use crate::tools::web::facts::FOLDER;
 use crate::tools::web::servers::directives::Directive;
 use crate::tools::web::servers::traces::NAMED_LOCATION;
 
-/// In the plan.
+/// The plan's key for [`NginxSettings`].
 pub const KEY: &str = "nginx";
-/// Each has a `_pass` and a `_connect_timeout`.
+/// The protocols in which nginx talks to applications. Each has the directives `_pass` and `_connect_timeout`.
 pub const PROTOCOLS: [&str; 5] = ["proxy", "fastcgi", "uwsgi", "scgi", "grpc"];
 const BODY_DEFAULT: u64 = 1 << 20;
-/// What turns each off in a location. nginx may lack the module unless the operator uses it.
+/// The directives that must not apply twice, each with the directive that turns it off in a location. A reset is written
+/// only if the operator uses the directive, because nginx may otherwise lack the module.
 const RESETS: [(&str, &str); 8] = [
     ("add_header_inherit", "add_header_inherit on"),
     ("mirror", "mirror off"),
@@ -28,37 +29,39 @@ const RESETS: [(&str, &str); 8] = [
 ];
 
 /// Each target of an `error_page`, with the first names of its server blocks.
-pub type Pages = BTreeMap<String, BTreeSet<String>>;
+pub type ErrorPages = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Settings {
+pub struct NginxSettings {
     /// `set_real_ip_from` in the `http` block.
     pub trusted: BTreeSet<String>,
+    /// The headers from which nginx may take a visitor's address: each `real_ip_header`, and the default.
     pub address_headers: BTreeSet<String>,
     /// Directives that keep a filter or a limit from applying twice.
     pub resets: Vec<String>,
     /// The largest `client_max_body_size`, in bytes. 0 is no limit.
     pub body_max: u64,
-    /// For 502.
-    pub pages: Pages,
-    /// At most this many of `$1` to `$9` come from a `server_name`.
+    /// The sites' own error pages for status 502.
+    pub pages: ErrorPages,
+    /// An upper limit for how many of `$1` to `$9` come from a `server_name`.
     pub captures: usize,
-    /// A `listen` names an IPv4 address or a host.
+    /// Set if a `listen` names an IPv4 address or a host.
     pub has_bound_listener: bool,
-    /// Only in a container. A stopped application refuses no connection there: its address vanishes.
+    /// The settings about timeouts, which only a container needs. There, a stopped application does not refuse connections,
+    /// because its address vanishes.
     pub timeouts: Option<Timeouts>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Timeouts {
-    /// The protocols in use that have no connect timeout. nginx would refuse a second one.
+    /// The protocols in use that have no connect timeout. picored sets only these, because nginx would refuse a second one.
     pub unset: Vec<String>,
-    /// For 504.
-    pub pages: Pages,
+    /// The sites' own error pages for status 504.
+    pub pages: ErrorPages,
 }
 
-impl Settings {
+impl NginxSettings {
     pub fn of(http: &Directive, is_in_container: bool) -> Self {
         let values =
             |found: Vec<&Directive>| BTreeSet::from_iter(found.iter().map(|one| one.word(1).to_lowercase()));
@@ -85,8 +88,8 @@ impl Settings {
     }
 }
 
-fn pages(http: &Directive, status: &str) -> Pages {
-    let mut pages = Pages::new();
+fn pages(http: &Directive, status: &str) -> ErrorPages {
+    let mut pages = ErrorPages::new();
     for server in http.children("server") {
         let name = server.children("server_name").first().map_or("", |names| names.word(1));
         if let Some(page) =
@@ -98,6 +101,7 @@ fn pages(http: &Directive, status: &str) -> Pages {
     pages
 }
 
+/// The protocols in use for which neither `http` nor any `server` block sets a connect timeout.
 pub fn unset_timeouts(http: &Directive) -> Vec<String> {
     let is_unset = |protocol: &&str| {
         let name = format!("{protocol}_connect_timeout");
@@ -126,17 +130,18 @@ pub fn pools_file(http: &Directive, folder: &Path) -> Option<PathBuf> {
     Some(folder.join(included).join("picored.conf"))
 }
 
+/// Whether the directive is in effect for the `server` block, with a value other than `off`.
 pub fn is_on(http: &Directive, server: &Directive, name: &str) -> bool {
     in_effect(http, server, name).iter().any(|one| one.word(1) != "off")
 }
 
-/// A server block inherits a directive only if it has none of that name.
+/// The directives of this name that apply to the `server` block: its own, or else those of `http`.
 pub fn in_effect<'a>(http: &'a Directive, server: &'a Directive, name: &str) -> Vec<&'a Directive> {
     let own = server.children(name);
     if own.is_empty() { http.children(name) } else { own }
 }
 
-/// The words after the statuses of an `error_page`.
+/// The words after the statuses, if the directive is an `error_page` for this status that does not lead to picored.
 pub fn page_for(page: &Directive, status: &str) -> Option<String> {
     let is_meant = page.word(0) == "error_page"
         && statuses(page).contains(&status.into())
@@ -144,6 +149,7 @@ pub fn page_for(page: &Directive, status: &str) -> Option<String> {
     is_meant.then(|| page.words[1 + statuses(page).len()..].join(" "))
 }
 
+/// The statuses that an `error_page` lists.
 pub fn statuses(page: &Directive) -> &[String] {
     let count = page.words[1..].iter().take_while(|word| word.parse::<u16>().is_ok()).count();
     &page.words[1..=count]
@@ -154,7 +160,7 @@ fn captures(names: &Directive) -> usize {
     names.words.iter().map(|name| name.matches('(').count().min(9)).max().unwrap_or_default()
 }
 
-/// Such as `90` or `1m30s`.
+/// Parses one of nginx's durations, such as `90` or `1m30s`.
 pub fn time(text: &str) -> Option<Duration> {
     let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400), ("", 1)];
     let seconds = |part: &str| {
@@ -175,7 +181,7 @@ mod tests {
     use super::*;
     use crate::tools::web::place::Place;
     use crate::tools::web::servers::directives::Syntax;
-    use crate::tools::web::servers::reading::Reading;
+    use crate::tools::web::servers::reading::ConfigReading;
 
     #[test]
     fn the_pools_go_into_a_folder_of_the_http_block_once_nginx_has_the_line() {
@@ -190,7 +196,7 @@ mod tests {
             ("include conf.d/*.conf; include /etc/picored-web/nginx-http.conf; server { LINE }", None),
         ] {
             std::fs::write(&file, http.replace("LINE", "include /etc/picored-web/nginx.conf;")).unwrap();
-            let http = Directive::read(&mut Reading::new(&Place::Host), &file, Syntax::Nginx);
+            let http = Directive::read(&mut ConfigReading::new(&Place::Host), &file, Syntax::Nginx);
             assert_eq!(pools_file(&http, "/etc/nginx".as_ref()), expected.map(PathBuf::from));
         }
         std::fs::remove_file(file).unwrap();

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::flaws::inherits_error_pages;
-use crate::tools::web::servers::adapter::{Instance, SiteEdit};
-use crate::tools::web::servers::directives::{Directive, Position};
+use crate::tools::web::servers::adapter::{SiteEdit, WebInstance};
+use crate::tools::web::servers::directives::{BlockStart, Directive};
 
 const LINE: &str = "include /etc/picored-web/nginx.conf;";
 /// How many lines a diff shows after the new one.
@@ -14,14 +14,23 @@ const CONTEXT: usize = 2;
 
 const HIDES_PAGES: &str = "picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.";
 
-/// Leaves out a file that is not UTF-8, because its positions are unsure.
-pub fn all(http: &Directive, names: &[&str], instance: &Instance) -> Vec<SiteEdit> {
+/// Where and how picored's line goes into a block.
+struct Insertion {
+    /// The number of bytes between the opening brace and the new text.
+    offset: usize,
+    text: String,
+}
+
+/// The edits that add picored's line to the blocks for these names. A file that is not UTF-8 is left out, because the
+/// positions in it are unreliable.
+pub fn all(http: &Directive, names: &[&str], instance: &WebInstance) -> Vec<SiteEdit> {
     let mut blocks = lacking_line(http, names);
     blocks.retain(|block| gets_visitors(block, instance));
-    let obstacle = blocks.iter().any(|block| inherits_error_pages(http, block)).then_some(HIDES_PAGES);
+    let hides_pages = blocks.iter().any(|block| inherits_error_pages(http, block));
+    let obstacle = if hides_pages { Some(HIDES_PAGES) } else { None };
 
     let mut starts: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
-    for Position { file, bytes_left } in blocks.iter().filter_map(|block| block.start.as_ref()) {
+    for BlockStart { file, bytes_left } in blocks.iter().filter_map(|block| block.start.as_ref()) {
         starts.entry(file.canonicalize().unwrap_or_default()).or_default().push(*bytes_left);
     }
     let edits = starts.into_iter().filter_map(|(path, bytes_left)| edit(path, bytes_left));
@@ -29,33 +38,36 @@ pub fn all(http: &Directive, names: &[&str], instance: &Instance) -> Vec<SiteEdi
 }
 
 fn lacking_line<'a>(http: &'a Directive, names: &[&str]) -> Vec<&'a Directive> {
-    let has_name = |server: &Directive| {
-        let words = server.children("server_name").into_iter().flat_map(|list| &list.words[1..]);
-        words
-            .map(|word| word.trim_matches(['"', '\'', '.']).to_ascii_lowercase())
-            .any(|word| names.contains(&&*word))
-    };
     let mut servers = http.children("server");
-    servers.retain(|server| has_name(server) && !server.has("/etc/picored-"));
+    servers.retain(|server| has_any_name(server, names) && !server.has("/etc/picored-"));
     servers
 }
 
-/// A panel's block for port 443 may pass each request to a second block, which would take a peer's request for a forged one.
-fn gets_visitors(server: &Directive, instance: &Instance) -> bool {
-    let is_entrance = |listen: &&Directive| {
-        let socket = listen.word(1).trim_matches(['"', '\'']);
-        let port = socket.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(80);
-        let is_local = ["127.", "localhost", "[::1]", "unix:"].iter().any(|start| socket.starts_with(start));
-
-        // A tunnel on this machine brings visitors to a local address, and a container may have any port for HTTP.
-        port == 443
-            || Some(port) == instance.port
-            || (!is_local && (port == 80 || instance.place.is_container()))
-    };
-    let listens = server.children("listen");
-    listens.is_empty() || listens.iter().any(is_entrance)
+fn has_any_name(server: &Directive, names: &[&str]) -> bool {
+    let words = server.children("server_name").into_iter().flat_map(|list| &list.words[1..]);
+    words
+        .map(|word| word.trim_matches(['"', '\'', '.']).to_ascii_lowercase())
+        .any(|word| names.contains(&&*word))
 }
 
+/// Whether visitors arrive at this block directly. A control panel's block for port 443 may pass each request to an inner
+/// block, which must not get the line: it would take a peer's request for a forged one.
+fn gets_visitors(server: &Directive, instance: &WebInstance) -> bool {
+    let listens = server.children("listen");
+    listens.is_empty() || listens.iter().any(|listen| is_for_visitors(listen, instance))
+}
+
+/// Whether visitors arrive at the socket of this `listen` directive.
+fn is_for_visitors(listen: &Directive, instance: &WebInstance) -> bool {
+    let socket = listen.word(1).trim_matches(['"', '\'']);
+    let port = socket.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(80);
+    let is_local = ["127.", "localhost", "[::1]", "unix:"].iter().any(|start| socket.starts_with(start));
+
+    // A tunnel on this machine brings visitors to a local address, and a container may have any port for HTTP.
+    port == 443 || Some(port) == instance.port || (!is_local && (port == 80 || instance.place.is_container()))
+}
+
+/// Adds the line to one file. `bytes_left` has the start of each block, counted from the file's end.
 fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
     let before = fs::read_to_string(&path).ok()?;
     // A file may be included twice.
@@ -65,33 +77,36 @@ fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
     let (mut after, mut diff, mut copied) = (String::new(), String::new(), 0);
     for left in bytes_left {
         let (head, rest) = before.split_at_checked(before.len().checked_sub(left)?)?;
-        head.strip_suffix('{')?;
-        let (skipped, addition) = addition(rest);
+        if !head.ends_with('{') {
+            return None;
+        }
+        let Insertion { offset, text } = insertion(rest);
 
-        after += &before[copied..head.len() + skipped];
-        after += &addition;
-        copied = head.len() + skipped;
+        after += &before[copied..head.len() + offset];
+        after += &text;
+        copied = head.len() + offset;
 
         diff += &format!("{}, line {}:\n", path.display(), head.lines().count());
-        diff += &format!("  {}\n+ {}\n", head.lines().next_back()?, addition.trim_end());
-        diff.extend(rest[skipped..].lines().take(CONTEXT).map(|line| format!("  {line}\n")));
+        diff += &format!("  {}\n+ {}\n", head.lines().next_back()?, text.trim_end());
+        diff.extend(rest[offset..].lines().take(CONTEXT).map(|line| format!("  {line}\n")));
     }
     after += &before[copied..];
     Some(SiteEdit { web_server: String::new(), path, before, after, diff, obstacle: None })
 }
 
-/// How many bytes of a block to pass over, and the text to insert there. It takes the indentation and the line ending.
-fn addition(block: &str) -> (usize, String) {
+/// Places the line first in a block, with the block's indentation and line ending. `block` is the text after the opening
+/// brace.
+fn insertion(block: &str) -> Insertion {
     let mut lines = block.split_inclusive('\n');
     let first = lines.next().unwrap_or_default();
     if !first.trim().is_empty() && !first.trim().starts_with('#') {
-        return (0, format!(" {LINE}"));
+        return Insertion { offset: 0, text: format!(" {LINE}") };
     }
 
     let next = lines.find(|line| !line.trim().is_empty()).unwrap_or_default();
     let indentation = &next[..next.len() - next.trim_start().len()];
     let ending = if first.ends_with("\r\n") { "\r\n" } else { "\n" };
-    (first.len(), format!("{indentation}{LINE}{ending}"))
+    Insertion { offset: first.len(), text: format!("{indentation}{LINE}{ending}") }
 }
 
 #[cfg(test)]
@@ -99,7 +114,7 @@ mod tests {
     use super::*;
     use crate::tools::web::place::Place;
     use crate::tools::web::servers::directives::Syntax;
-    use crate::tools::web::servers::reading::Reading;
+    use crate::tools::web::servers::reading::ConfigReading;
 
     #[test]
     fn the_line_goes_first_into_each_block_of_the_site_and_the_rest_stays() {
@@ -115,8 +130,8 @@ mod tests {
         let before = file.replace("INLINE", "").replace("LINE", "");
         fs::write(&path, &before).unwrap();
 
-        let tree = Directive::read(&mut Reading::new(&Place::Host), &path, Syntax::Nginx);
-        let edits = all(&tree.block[0], &["a.test"], &Instance::default());
+        let tree = Directive::read(&mut ConfigReading::new(&Place::Host), &path, Syntax::Nginx);
+        let edits = all(&tree.block[0], &["a.test"], &WebInstance::default());
         fs::remove_file(path).unwrap();
 
         let [edit] = &edits[..] else { panic!("there is one file") };

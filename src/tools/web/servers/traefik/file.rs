@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags, flock, openat, renameat, renameat_with};
 
-use super::render::{self, KEY, Settings, VALUES_FILE};
+use super::render::{self, KEY, TraefikSettings, VALUES_FILE};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::tools::web::facts::plan::Plan;
@@ -16,43 +16,46 @@ use crate::tools::web::marks::{self, NameMarks};
 use crate::tools::web::place::{Place, link_to, open_shared_folder};
 use crate::tools::web::request::{fetch_at_any_port, request};
 
-/// By default, Traefik takes at most one change in this time.
+/// The time in which Traefik takes at most one change, by default.
 pub const THROTTLE: Duration = Duration::from_secs(2);
 const LOAD_TIME_MAX: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(200);
 pub const NAME: &str = "picored.yml";
-/// Traefik does not read a file with this ending.
+/// The file in which the next text is prepared. Traefik does not read a file with this ending.
 const SPARE_NAME: &str = ".picored.spare";
+/// The marks that give the longest file.
 const ALL_MARKS: NameMarks =
     NameMarks { is_read_only: true, is_out: true, passes_writes: true, passes_all: true, peer: Some(100) };
 
-/// The file as it should be now.
-struct Wanted<'a> {
+/// picored's file for Traefik, as it should be with the current marks.
+struct WantedFile<'a> {
     plan: &'a Plan,
-    settings: Settings,
+    settings: TraefikSettings,
     folder: File,
     text: String,
+    /// A hash of the content. Traefik sends it in a header, which shows that it has loaded the file.
     revision: String,
 }
 
 #[derive(PartialEq)]
-enum Access {
-    /// It takes no lock. While Traefik rejects the file, the daemon's writers hold the lock nearly all the time.
+enum FolderAccess {
+    /// Reading takes no lock. While Traefik rejects the file, the daemon's children hold the lock nearly all the time.
     Read,
-    /// One process at a time has it, so that older marks never replace newer ones.
+    /// Writing takes a lock, so that older marks never replace newer ones.
     Write,
 }
 
-/// `own_folder` has the `plan`.
+/// Writes the file for the current marks, and waits until Traefik has loaded it. `own_folder` is the one that has
+/// `plan.json`.
 pub fn follow_marks(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder, Access::Write)? else { return Ok(()) };
+    let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Write)? else { return Ok(()) };
     wanted.write(&wanted.text)?;
     wanted.wait_until_loaded()
 }
 
-/// The same, but it puts the old file back if Traefik does not load the new one.
+/// Like [`follow_marks`], but puts the old file back if Traefik does not load the new one.
 pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder, Access::Write)? else { return Ok(()) };
+    let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Write)? else { return Ok(()) };
     let old = wanted.present();
     wanted.write(&wanted.text)?;
 
@@ -65,9 +68,9 @@ pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
     result
 }
 
-/// Why Traefik does not run with the file as it should be now. It changes nothing.
+/// Checks that the file is up to date, and that Traefik has loaded it. This changes nothing.
 pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
-    let Some(wanted) = Wanted::new(plan, own_folder, Access::Read)? else { return Ok(()) };
+    let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Read)? else { return Ok(()) };
     if wanted.present().as_ref() != Some(&wanted.text) {
         let folder = wanted.settings.folder.display();
         return Err(format!(
@@ -77,17 +80,17 @@ pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
     wanted.wait_until_loaded()
 }
 
-impl<'a> Wanted<'a> {
-    /// `None` without Traefik.
-    fn new(plan: &'a Plan, own_folder: &str, access: Access) -> Result<Option<Self>, String> {
-        let Some(settings) = plan.copied.get::<Settings>(KEY) else { return Ok(None) };
+impl<'a> WantedFile<'a> {
+    /// Renders the file. Returns `None` if the plan has no settings for Traefik.
+    fn new(plan: &'a Plan, own_folder: &str, access: FolderAccess) -> Result<Option<Self>, String> {
+        let Some(settings) = plan.copied.get::<TraefikSettings>(KEY) else { return Ok(None) };
 
         let path = format!("{own_folder}/{VALUES_FILE}");
         let values = fs::read(&path).map_err(|error| format!("{path}: {error}"))?;
         let values = json::read(&values).map_err(|error| format!("{path}: {error}"))?;
 
         let folder = open_shared_folder(&settings.folder).map_err(|error| about(&settings, &error))?;
-        if access == Access::Write {
+        if access == FolderAccess::Write {
             lock(&folder).map_err(|error| about(&settings, &error))?;
         }
 
@@ -103,24 +106,28 @@ impl<'a> Wanted<'a> {
         Ok(Some(Self { plan, text, settings, folder, revision }))
     }
 
+    /// The text that the file has now.
     fn present(&self) -> Option<String> {
         Place::Container(self.folder.try_clone().ok()?.into()).text(NAME.as_ref()).ok()
     }
 
-    /// It fills the spare file, and exchanges the two. So Traefik never reads half a file, and a full disk does no harm.
+    /// Replaces the file, unless it has this text already.
     fn write(&self, text: &str) -> Result<(), String> {
         if self.present().as_deref() == Some(text) {
             return Ok(());
         }
-        let replace = || -> io::Result<()> {
-            self.fill_spare(text)?;
-            if renameat_with(&self.folder, SPARE_NAME, &self.folder, NAME, RenameFlags::EXCHANGE).is_err() {
-                renameat(&self.folder, SPARE_NAME, &self.folder, NAME)?;
-            }
-            let _ = self.fill_spare(text);
-            Ok(())
-        };
-        replace().map_err(|error| about(&self.settings, &error))
+        self.exchange_with_spare(text).map_err(|error| about(&self.settings, &error))
+    }
+
+    /// Fills the spare file, and exchanges the two. So Traefik never reads half a file, and a full disk does no harm.
+    fn exchange_with_spare(&self, text: &str) -> io::Result<()> {
+        self.fill_spare(text)?;
+        if renameat_with(&self.folder, SPARE_NAME, &self.folder, NAME, RenameFlags::EXCHANGE).is_err() {
+            renameat(&self.folder, SPARE_NAME, &self.folder, NAME)?;
+        }
+        // This reserves the disk space for the next change.
+        let _ = self.fill_spare(text);
+        Ok(())
     }
 
     fn fill_spare(&self, text: &str) -> io::Result<()> {
@@ -136,7 +143,8 @@ impl<'a> Wanted<'a> {
         file.sync_all()
     }
 
-    /// The container may have put a link or a device there.
+    /// Opens the spare file, but only if it is a regular file with one name. The container may have put a link or a device
+    /// there.
     fn open_spare(&self) -> io::Result<File> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let found = File::from(openat(&self.folder, SPARE_NAME, flags, Mode::empty())?);
@@ -146,7 +154,8 @@ impl<'a> Wanted<'a> {
         OpenOptions::new().write(true).open(link_to(&found))
     }
 
-    /// A Traefik that does not answer reads the file when it starts.
+    /// Waits until Traefik answers with this revision. If it does not answer at all, that is no error: it reads the file
+    /// when it starts.
     fn wait_until_loaded(&self) -> Result<(), String> {
         let Some((site, name)) = self.plan.sites.iter().find_map(|site| Some((site, site.names.first()?)))
         else {
@@ -170,7 +179,7 @@ impl<'a> Wanted<'a> {
     }
 }
 
-/// It does not wait for ever, because the container could hold the lock.
+/// Locks the folder. The wait is limited, because the container could hold the lock.
 fn lock(folder: &File) -> io::Result<()> {
     let deadline = Instant::now() + LOAD_TIME_MAX + THROTTLE;
     loop {
@@ -181,6 +190,6 @@ fn lock(folder: &File) -> io::Result<()> {
     }
 }
 
-fn about(settings: &Settings, error: &io::Error) -> String {
+fn about(settings: &TraefikSettings, error: &io::Error) -> String {
     format!("cannot write to Traefik's folder {}: {error}", settings.folder.display())
 }

@@ -1,4 +1,4 @@
-//! Traefik. It includes no file, and looks at none for a request. So picored keeps one file in the folder that it
+//! Traefik. It cannot include a file, or test for one during a request. So picored keeps one file in the folder that it
 //! watches, and writes that again whenever a mark changes.
 
 mod file;
@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::adapter::{Adapter, Instance, Line, Reloaded, Served, WebServer, outside_of};
-use super::reading::Reading;
+use super::adapter::{Adapter, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, outside_of};
+use super::reading::ConfigReading;
 use super::traces::Traces;
 use crate::encoding::json;
 use crate::tools::web::facts::FOLDER;
@@ -20,11 +20,11 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, Plan, Site};
 use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
 use crate::tools::web::place::mounts;
-use crate::tools::web::render::hand_over::{HandOver, Rendered};
-use crate::tools::web::render::relay::Relay;
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
+use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::request::{fetch_at_any_port, request};
-use options::Options;
-use render::Settings;
+use options::StaticConfig;
+use render::TraefikSettings;
 
 const CAVEAT: &str = "Traefik can hand the visitors of a failed application over to another server. That server then sees this \
     one as the client:\nits ipAllowList and rateLimit judge this server's address, and X-Forwarded-For ends with it.\n\
@@ -35,23 +35,26 @@ const GUARD_ADVICE: [&str; 3] = [
     "  labels:",
     "    - traefik.http.routers.app.middlewares=picored-guard@file",
 ];
-/// A field of our file that came with Traefik 3.4. A field that it does not know would stop its whole folder from loading.
+/// The newest field that picored's file uses, which came with Traefik 3.4. An unknown field would stop the whole folder
+/// from loading.
 const NEWEST_FIELD: &str = "statusRewrites,";
-/// Since Traefik 3.6.10, the rule of an entry point's redirect has this after a `!`, and so leaves the challenges out.
+/// The rule for ACME challenges. Since Traefik 3.6.10, an entry point's redirect has it after a `!`, and so leaves
+/// challenges alone.
 const CHALLENGE_RULE: &str = "PathPrefix(`/.well-known/acme-challenge/`)";
-/// For an older redirect. It is above any usual router's, and below those in picored's file.
+/// The priority to advise for the redirect of an older Traefik. It is above any usual router's, and below those in
+/// picored's file.
 const REDIRECT_PRIORITY: u64 = 1_000_000;
 const OWN_PRIORITY_MIN: u64 = 2_000_000_000;
 const USUAL_FOLDER: &str = "/etc/traefik/dynamic";
-/// For a container whose `/etc/traefik` is a mount. Docker cannot mount into that if it is read-only.
+/// The folder to advise for a container whose `/etc/traefik` is a mount. Docker cannot mount into that if it is read-only.
 const OTHER_FOLDER: &str = "/traefik-dynamic";
 
 pub struct Traefik;
 
-struct Server {
-    instance: Instance,
-    options: Options,
-    /// The host's path of the folder that it watches.
+struct TraefikServer {
+    instance: WebInstance,
+    options: StaticConfig,
+    /// The host's path of the folder that Traefik watches.
     folder: Option<PathBuf>,
     gap: Option<Flaw>,
 }
@@ -59,17 +62,17 @@ struct Server {
 /// A resolver's part of `acme.json`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Stored {
-    certificates: Option<Vec<Certificate>>,
+struct StoredResolver {
+    certificates: Option<Vec<StoredCertificate>>,
 }
 
 #[derive(Deserialize)]
-struct Certificate {
-    domain: Domain,
+struct StoredCertificate {
+    domain: StoredDomain,
 }
 
 #[derive(Deserialize)]
-struct Domain {
+struct StoredDomain {
     main: String,
     #[serde(default)]
     sans: Vec<String>,
@@ -80,28 +83,25 @@ impl Adapter for Traefik {
         &["traefik"]
     }
 
-    /// Only its process shows how it is set up.
+    /// Traefik has none, because only its running process shows how it is set up.
     fn folders(&self) -> &'static [&'static str] {
         &[]
     }
 
-    fn read(&self, instance: Instance) -> Box<dyn WebServer> {
-        let mut reading = Reading::new(&instance.place);
-        let options = instance.front().map(|process| Options::of(process, &mut reading)).unwrap_or_default();
+    fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
+        let mut reading = ConfigReading::new(&instance.place);
+        let options =
+            instance.front().map(|process| StaticConfig::of(process, &mut reading)).unwrap_or_default();
 
-        let watched =
-            options.get("providers.file.directory").filter(|_| !options.is("providers.file.watch", "false"));
-        let folder = instance.front().zip(watched);
-        let folder = folder
-            .and_then(|(process, path)| mounts::on_host(process, &instance.place, &process.absolute(path)));
-        Box::new(Server { instance, options, folder, gap: reading.gap })
+        let folder = watched_folder(&instance, &options);
+        Box::new(TraefikServer { instance, options, folder, gap: reading.gap })
     }
 
-    fn render(&self, input: &HandOver<'_>) -> Rendered {
+    fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, _: &Relay, _: &Copied) -> Rendered {
+    fn render_relay(&self, _: &RelayInput, _: &Copied) -> Rendered {
         Rendered::new()
     }
 
@@ -110,12 +110,12 @@ impl Adapter for Traefik {
     }
 }
 
-impl Server {
+impl TraefikServer {
     fn is_new_enough(&self) -> bool {
         self.instance.front().is_some_and(|process| process.find_in_program(b'"', NEWEST_FIELD).is_some())
     }
 
-    /// Those for TCP, without its dashboard's.
+    /// The names of the entry points for TCP, without the dashboard's.
     fn entry_points(&self) -> Vec<String> {
         let mut names = self.options.names_below("entrypoints");
         names.retain(|name| name != "traefik" && !self.address(name).ends_with("/udp"));
@@ -133,7 +133,8 @@ impl Server {
             .find(|name| self.address(name).trim_end_matches("/tcp").ends_with(&end))
     }
 
-    /// How each resolver proves a name. Its library prefers TLS-ALPN to HTTP-01.
+    /// The [`Renewal::source`] of a resolver's certificates, or `None` if it uses DNS-01 or no challenge. Traefik prefers
+    /// TLS-ALPN to HTTP-01.
     fn source_of(&self, resolver: &str) -> Option<&'static str> {
         let has =
             |challenge| self.options.is_on(&format!("certificatesresolvers.{resolver}.acme.{challenge}"));
@@ -141,8 +142,10 @@ impl Server {
             None
         } else if has("tlschallenge") {
             Some(Renewal::OTHER)
+        } else if has("httpchallenge") {
+            Some(Renewal::AT_PORT_80)
         } else {
-            has("httpchallenge").then_some(Renewal::AT_PORT_80)
+            None
         }
     }
 
@@ -162,7 +165,8 @@ impl Server {
         names
     }
 
-    /// Without `allowACMEByPass`, Traefik answers each challenge itself, before any router.
+    /// The options that the relay still needs, as keys and values. Without `allowACMEByPass`, Traefik answers each
+    /// challenge itself, before any router.
     fn missing_for_relay(&self) -> Vec<(String, String)> {
         let mut missing = Vec::new();
         for name in self.challenge_entry_points() {
@@ -189,7 +193,8 @@ impl Server {
                 .is_some_and(|process| process.find_in_program(b'!', CHALLENGE_RULE).is_none())
     }
 
-    /// Without this option, the application would not learn the address of a visitor who was handed over.
+    /// The key and the new value of `trustedIPs`, if it lacks a server. The application would then not learn the address of
+    /// a visitor who was handed over.
     fn missing_for_hand_over(&self, survey: &Survey) -> Option<(String, String)> {
         let headers = format!("entryPoints.{}.forwardedHeaders", self.secure_entry_point()?);
         let key = format!("{headers}.trustedIPs");
@@ -204,6 +209,7 @@ impl Server {
         Some((key, [trusted, missing].concat().join(",")))
     }
 
+    /// The options that Traefik still needs to watch a folder, as keys and values.
     fn missing_for_folder(&self) -> Vec<(String, String)> {
         let mut missing = Vec::new();
         if self.options.get("providers.file.directory").is_none() {
@@ -215,7 +221,7 @@ impl Server {
         missing
     }
 
-    /// The folder that it has, or else the one that it should get.
+    /// Traefik's folder for dynamic configuration, or else the one that the operator should give it.
     fn dynamic_folder(&self) -> &str {
         let place = &self.instance.place;
         let is_taken =
@@ -233,7 +239,7 @@ impl Server {
         mounts::on_host(process, &self.instance.place, &process.absolute(folder))
     }
 
-    /// How Traefik gets a folder that picored can write to, without losing the files that it reads now.
+    /// The advice on giving Traefik a folder that picored can write to, without losing the files that Traefik reads now.
     fn folder_advice(&self) -> Vec<String> {
         let (watched, folder) = (self.options.get("providers.file.directory"), self.dynamic_folder());
         let Some(process) = self.instance.front() else { return Vec::new() };
@@ -284,6 +290,7 @@ impl Server {
         lines
     }
 
+    /// The names in the certificates that a resolver has stored.
     fn names_of(&self, resolver: &str) -> Vec<String> {
         let storage = self
             .options
@@ -293,7 +300,7 @@ impl Server {
             .instance
             .front()
             .and_then(|process| self.instance.place.text(&process.absolute(storage)).ok());
-        let all: std::collections::BTreeMap<String, Stored> =
+        let all: std::collections::BTreeMap<String, StoredResolver> =
             json::read(&text.unwrap_or_default()).unwrap_or_default();
 
         let own = all.into_iter().filter(|(name, _)| name.eq_ignore_ascii_case(resolver));
@@ -303,12 +310,12 @@ impl Server {
     }
 }
 
-impl WebServer for Server {
-    fn instance(&self) -> &Instance {
+impl WebServer for TraefikServer {
+    fn instance(&self) -> &WebInstance {
         &self.instance
     }
 
-    fn line(&self) -> Option<Line> {
+    fn line(&self) -> Option<LineAdvice> {
         None
     }
 
@@ -326,8 +333,10 @@ impl WebServer for Server {
     }
 
     fn copy_settings(&self, copied: &mut Copied) {
-        if let Some(folder) = self.folder.clone().filter(|_| self.is_new_enough()) {
-            let settings = Settings {
+        if let Some(folder) = self.folder.clone()
+            && self.is_new_enough()
+        {
+            let settings = TraefikSettings {
                 folder,
                 entry_points: self.entry_points(),
                 secure: self.secure_entry_point(),
@@ -337,12 +346,14 @@ impl WebServer for Server {
         }
     }
 
-    /// Its routers come from labels, which picored cannot read. That is why the operator must choose the hand-over.
-    fn flaws(&self, site: &Served<'_>) -> Vec<(Flaw, bool)> {
-        let written = site.plan.copied.get::<Settings>(render::KEY).map(|settings| settings.folder);
-        Vec::from_iter(
-            (site.has_line && self.folder.is_some()).then_some((Flaw::Unknown, written != self.folder)),
-        )
+    /// Checks only that the plan has the folder that Traefik watches. Traefik's routers come from labels, which picored
+    /// cannot read. That is why the operator must choose the hand-over.
+    fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
+        let written = site.plan.copied.get::<TraefikSettings>(render::KEY).map(|settings| settings.folder);
+        if !site.has_line || self.folder.is_none() {
+            return None;
+        }
+        Some(if written == self.folder { Vec::new() } else { vec![Flaw::Unknown] })
     }
 
     fn reload(&self) -> Result<Reloaded, String> {
@@ -372,14 +383,18 @@ impl WebServer for Server {
 
     fn preparations(&self, survey: &Survey) -> Vec<String> {
         let mut lines = Vec::new();
-        // An older one does not start with an option that it does not know.
+        // An older Traefik does not start with an option that it does not know.
         if !survey.plan.copied.has(render::KEY) && !self.is_new_enough() {
             lines.push("First upgrade Traefik to version 3.4 or newer.".into());
         }
 
         let mut missing = self.missing_for_relay();
         let for_hand_over = self.missing_for_hand_over(survey);
-        missing.extend(for_hand_over.clone().filter(|_| survey.wants_hand_over == Some(true)));
+        if let Some(option) = &for_hand_over
+            && survey.wants_hand_over == Some(true)
+        {
+            missing.push(option.clone());
+        }
         missing.extend(self.missing_for_folder());
         let is_in_container = self.instance.place.is_container();
         lines.extend(self.options.advice(&missing, is_in_container));
@@ -402,10 +417,9 @@ impl WebServer for Server {
                 "Traefik hands no visitor over until you have chosen that. Run `picored install` at a terminal, or write yes or \
                  no to {FOLDER}/{CHOICE_FILE}."
             ));
-            lines.extend(
-                for_hand_over
-                    .map(|(key, value)| format!("For yes, also set Traefik's option {key} to {value}.")),
-            );
+            if let Some((key, value)) = for_hand_over {
+                lines.push(format!("For yes, also set Traefik's option {key} to {value}."));
+            }
         }
         lines
     }
@@ -433,18 +447,29 @@ impl WebServer for Server {
         Some(CAVEAT)
     }
 
-    fn mark_delay(&self, _: &Served<'_>) -> Duration {
+    fn mark_delay(&self, _: &ServedName<'_>) -> Duration {
         file::THROTTLE
     }
 }
 
-/// For a command that the operator pastes into a shell.
+/// The host's path of the folder that Traefik watches for its dynamic configuration, if there is one.
+fn watched_folder(instance: &WebInstance, options: &StaticConfig) -> Option<PathBuf> {
+    if options.is("providers.file.watch", "false") {
+        return None;
+    }
+    let process = instance.front()?;
+    let folder = options.get("providers.file.directory")?;
+    mounts::on_host(process, &instance.place, &process.absolute(folder))
+}
+
+/// Quotes a path, if necessary, for a command that the operator pastes into a shell.
 fn as_argument(path: &Path) -> String {
     let text = path.to_string_lossy();
     let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter));
     if is_plain { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
+/// Whether a site with read-only standbys serves its home page without the middleware `picored-guard`.
 fn lacks_guard(site: &Site) -> bool {
     let is_unguarded = |name: &String| {
         let page = fetch_at_any_port(&request(site, name, "/", ""));

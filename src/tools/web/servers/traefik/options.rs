@@ -4,58 +4,44 @@
 
 use std::path::PathBuf;
 
+use crate::tools::web::place::Place;
 use crate::tools::web::place::process::{Process, option};
-use crate::tools::web::servers::reading::Reading;
+use crate::tools::web::servers::reading::ConfigReading;
 
-/// With dotted keys, and commas in lists.
-type Pairs = Vec<(String, String)>;
+/// Options as keys and values. A key's parts are joined with dots, and the items of a list with commas.
+type OptionList = Vec<(String, String)>;
 
+/// A function that writes one option as a flag or as an environment variable.
 type AsLine = fn(&(String, String)) -> String;
 
 const OPTIONS_MAX: usize = 2_000;
 const KEY_BYTES_MAX: usize = 300;
 
 #[derive(Default)]
-pub struct Options {
-    pairs: Pairs,
-    source: Source,
+pub struct StaticConfig {
+    pairs: OptionList,
+    source: OptionSource,
 }
 
 #[derive(Default)]
-enum Source {
+enum OptionSource {
     File(PathBuf),
     #[default]
     Flags,
     Variables,
 }
 
-impl Options {
-    pub fn of(process: &Process, reading: &mut Reading) -> Self {
+impl StaticConfig {
+    pub fn of(process: &Process, reading: &mut ConfigReading) -> Self {
         let words = process.arguments();
-        let home = process.variable("HOME").unwrap_or_default();
-        let folders = [
-            "/etc/traefik",
-            &process.variable("XDG_CONFIG_HOME").unwrap_or_default(),
-            &(home + "/.config"),
-            ".",
-        ];
-        let usual = folders
-            .iter()
-            .flat_map(|folder| ["toml", "yaml", "yml"].map(|end| format!("{folder}/traefik.{end}")));
-        let mut files = option(&words, "--configfile")
-            .map(String::from)
-            .into_iter()
-            .chain(usual)
-            .map(|file| process.absolute(&file));
-
-        let (mut pairs, source) = if let Some(file) = files.find(|file| reading.place.has(file)) {
+        let (mut pairs, source) = if let Some(file) = config_file(process, &words, &reading.place) {
             let text = reading.files(&file).pop().unwrap_or_default().1;
             let is_toml = file.extension().is_some_and(|end| end == "toml");
-            (if is_toml { from_toml(&text) } else { from_yaml(&text) }, Source::File(file))
+            (if is_toml { from_toml(&text) } else { from_yaml(&text) }, OptionSource::File(file))
         } else if words.iter().any(|word| word.starts_with("--")) {
-            (from_flags(&words), Source::Flags)
+            (from_flags(&words), OptionSource::Flags)
         } else {
-            (from_variables(&process.variables()), Source::Variables)
+            (from_variables(&process.variables()), OptionSource::Variables)
         };
         pairs.truncate(OPTIONS_MAX);
         Self { pairs, source }
@@ -70,19 +56,20 @@ impl Options {
         self.get(key).is_some_and(|own| own.eq_ignore_ascii_case(value))
     }
 
-    /// A section is on once it is named.
+    /// Whether an option or a section is switched on. It is, once it is named with any value but `false`.
     pub fn is_on(&self, key: &str) -> bool {
         (self.get(key).is_some() || !self.names_below(key).is_empty()) && !self.is(key, "false")
     }
 
-    /// As they are written. A name with other characters than these is left out, so that none needs quotes.
+    /// The names directly below a section, as they are written. A name that would need quotes is left out.
     pub fn names_below(&self, section: &str) -> Vec<String> {
         let mut names = Vec::new();
         for (key, _) in &self.pairs {
             let Some((start, rest)) = key.split_at_checked(section.len()) else { continue };
-            let Some(rest) = rest.strip_prefix('.').filter(|_| start.eq_ignore_ascii_case(section)) else {
+            if !start.eq_ignore_ascii_case(section) {
                 continue;
-            };
+            }
+            let Some(rest) = rest.strip_prefix('.') else { continue };
 
             let name = rest.split('.').next().unwrap_or_default().to_owned();
             if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
@@ -94,20 +81,20 @@ impl Options {
         names
     }
 
-    /// Tells the operator to set these, in the only form that his Traefik reads.
+    /// The lines that tell the operator to set the `missing` options, in the only form that his Traefik reads.
     pub fn advice(&self, missing: &[(String, String)], is_in_container: bool) -> Vec<String> {
         if missing.is_empty() {
             return Vec::new();
         }
         let (key, line): (_, AsLine) = match &self.source {
-            Source::File(file) => {
+            OptionSource::File(file) => {
                 let is_toml = file.extension().is_some_and(|end| end == "toml");
                 let options = if is_toml { as_toml(missing) } else { as_yaml(missing) };
                 return [vec![format!("Merge these options into Traefik's {}:", file.display())], options]
                     .concat();
             }
-            Source::Flags => ("command", |(key, value)| format!("--{}={value}", as_flag(key))),
-            Source::Variables => ("environment", |(key, value)| {
+            OptionSource::Flags => ("command", |(key, value)| format!("--{}={value}", as_flag(key))),
+            OptionSource::Variables => ("environment", |(key, value)| {
                 format!("TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
             }),
         };
@@ -121,6 +108,19 @@ impl Options {
             [heading].into_iter().chain(options.map(|option| format!("  {option}"))).collect()
         }
     }
+}
+
+/// The file with Traefik's static configuration: the one in its `arguments`, or else the first in the usual places.
+fn config_file(process: &Process, arguments: &[String], place: &Place) -> Option<PathBuf> {
+    let home = process.variable("HOME").unwrap_or_default();
+    let config_home = process.variable("XDG_CONFIG_HOME").unwrap_or_default();
+    let folders = ["/etc/traefik", &config_home, &(home + "/.config"), "."];
+
+    let named = option(arguments, "--configfile").map(String::from);
+    let usual = folders
+        .iter()
+        .flat_map(|folder| ["toml", "yaml", "yml"].map(|end| format!("{folder}/traefik.{end}")));
+    named.into_iter().chain(usual).map(|file| process.absolute(&file)).find(|file| place.has(file))
 }
 
 fn as_yaml(options: &[(String, String)]) -> Vec<String> {
@@ -146,7 +146,7 @@ fn as_toml(options: &[(String, String)]) -> Vec<String> {
     lines.collect()
 }
 
-/// In both YAML and TOML.
+/// An option's value, written so that it is valid in both YAML and TOML.
 fn literal(key: &str, value: &str) -> String {
     match value {
         "true" => value.into(),
@@ -156,7 +156,7 @@ fn literal(key: &str, value: &str) -> String {
     }
 }
 
-/// The name of an entry point keeps its letter case.
+/// A key in lower case, as flags have it. The name of an entry point keeps its case.
 fn as_flag(key: &str) -> String {
     let parts = key
         .split('.')
@@ -165,8 +165,8 @@ fn as_flag(key: &str) -> String {
     Vec::from_iter(parts).join(".")
 }
 
-fn from_flags(words: &[String]) -> Pairs {
-    let mut pairs = Pairs::new();
+fn from_flags(words: &[String]) -> OptionList {
+    let mut pairs = OptionList::new();
     for (position, word) in words.iter().enumerate() {
         let Some(flag) = word.strip_prefix("--") else { continue };
         let next = words.get(position + 1).filter(|next| !next.starts_with('-'));
@@ -176,13 +176,13 @@ fn from_flags(words: &[String]) -> Pairs {
     pairs
 }
 
-fn from_variables(variables: &[String]) -> Pairs {
+fn from_variables(variables: &[String]) -> OptionList {
     let own = variables.iter().filter_map(|variable| variable.strip_prefix("TRAEFIK_")?.split_once('='));
     own.map(|(key, value)| (key.to_lowercase().replace('_', "."), value.into())).collect()
 }
 
-fn from_yaml(text: &str) -> Pairs {
-    let (mut pairs, mut sections) = (Pairs::new(), Vec::<(usize, String)>::new());
+fn from_yaml(text: &str) -> OptionList {
+    let (mut pairs, mut sections) = (OptionList::new(), Vec::<(usize, String)>::new());
 
     for line in lines(text) {
         let content = line.trim_start();
@@ -203,8 +203,8 @@ fn from_yaml(text: &str) -> Pairs {
     pairs
 }
 
-fn from_toml(text: &str) -> Pairs {
-    let (mut pairs, mut section) = (Pairs::new(), String::new());
+fn from_toml(text: &str) -> OptionList {
+    let (mut pairs, mut section) = (OptionList::new(), String::new());
     for line in lines(text) {
         if let Some((name, value)) = line.split_once('=') {
             add(&mut pairs, &joined(&section, name), value);
@@ -216,7 +216,7 @@ fn from_toml(text: &str) -> Pairs {
     pairs
 }
 
-/// Without comments. A list or a table in brackets becomes one line.
+/// The lines of a file, without comments. A list or a table in brackets becomes one line.
 fn lines(text: &str) -> Vec<String> {
     let (mut lines, mut open) = (Vec::<String>::new(), 0);
     for line in text.trim_start_matches('\u{feff}').lines().take(OPTIONS_MAX * 10) {
@@ -233,8 +233,8 @@ fn lines(text: &str) -> Vec<String> {
     lines
 }
 
-/// A value may be a list, or a table such as `{ address: ":80" }`.
-fn add(pairs: &mut Pairs, key: &str, value: &str) {
+/// Adds one option. Its value may be a list, or a table such as `{ address: ":80" }`, whose members are added too.
+fn add(pairs: &mut OptionList, key: &str, value: &str) {
     let value = value.trim();
     if key.len() >= KEY_BYTES_MAX || pairs.len() >= OPTIONS_MAX {
         return;
@@ -304,7 +304,7 @@ mod tests {
         for pairs in
             [from_yaml(yaml), from_toml(toml), from_flags(&words(flags)), from_variables(&words(variables))]
         {
-            let options = Options { pairs, source: Source::Flags };
+            let options = StaticConfig { pairs, source: OptionSource::Flags };
             assert_eq!(options.names_below("entrypoints"), ["web", "tls"]);
             assert_eq!(options.get("entrypoints.web.address"), Some(":80"));
             assert_eq!(options.get("entrypoints.tls.forwardedheaders.trustedips"), Some("192.0.2.0/24,::1"));

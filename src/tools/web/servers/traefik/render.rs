@@ -8,32 +8,32 @@ use serde_json::{Value, json};
 
 use crate::tools::web::facts::plan::{Plan, Site};
 use crate::tools::web::marks::NameMarks;
-use crate::tools::web::render::hand_over::{HandOver, Rendered, one_of};
+use crate::tools::web::render::hand_over::{HandOverInput, Rendered, one_of};
 use crate::tools::web::render::relay::{in_url, is_plain_name};
 use crate::tools::web::render::template::{Templates, merged, only_if, templates};
 
-/// In the plan.
+/// The plan's key for [`TraefikSettings`].
 pub const KEY: &str = "traefik";
-/// In picored's folder.
+/// The file in picored's folder with the template's values that do not depend on the marks.
 pub const VALUES_FILE: &str = "traefik.json";
 const TEMPLATES: Templates = templates! { "traefik.yml" };
-/// The path of a request is never empty.
+/// A rule that matches no request, because a request's path is never empty.
 const NEVER: &str = "PathRegexp(`^$`)";
 
 #[derive(Serialize, Deserialize)]
-pub struct Settings {
-    /// The host's path of the folder that it watches.
+pub struct TraefikSettings {
+    /// The host's path of the folder that Traefik watches.
     pub folder: PathBuf,
     pub entry_points: Vec<String>,
-    /// The one that gets the site's connections.
+    /// The entry point that gets the site's connections.
     pub secure: Option<String>,
-    /// Those that get HTTP-01 challenges.
+    /// The entry points that get HTTP-01 challenges.
     pub challenges: Vec<String>,
 }
 
-pub fn hand_over(input: &HandOver<'_>) -> Rendered {
+pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let plan = &input.own.plan;
-    let Some(settings) = plan.copied.get::<Settings>(KEY) else { return Rendered::new() };
+    let Some(settings) = plan.copied.get::<TraefikSettings>(KEY) else { return Rendered::new() };
     let hands_over = input.own.wants_hand_over == Some(true) && settings.secure.is_some();
     let clients = Vec::from_iter(input.servers().iter().map(|addr| format!("ClientIP(`{addr}`)")));
 
@@ -51,8 +51,9 @@ pub fn hand_over(input: &HandOver<'_>) -> Rendered {
     vec![(VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n")]
 }
 
-/// A server asks only the next one that answers, which asks its next. All must agree on the order, so it is by address.
-fn relay_values(input: &HandOver<'_>, settings: &Settings) -> Value {
+/// The template's values for the relay, which is a ring: a server asks only the next one that answers, and that asks its
+/// own next. All servers must agree on the order, so it is by address.
+fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value {
     let own = input.own.plan.addr();
     let mut ring: Vec<IpAddr> =
         if settings.challenges.is_empty() { Vec::new() } else { input.relay.peers.clone() };
@@ -83,7 +84,7 @@ fn relay_values(input: &HandOver<'_>, settings: &Settings) -> Value {
     })
 }
 
-/// `values` are those of [`VALUES_FILE`].
+/// Renders Traefik's file from the `values` in [`VALUES_FILE`] and from each name's marks.
 pub fn with_marks(
     plan: &Plan,
     values: &Value,
@@ -97,7 +98,9 @@ pub fn with_marks(
         for name in site.all_names().filter(|name| is_plain_name(name)) {
             let marks = marks_of(site, name);
             let row = json!({ "name": name, "label": name.replace('.', "_"), "host": hosts([name]) });
-            read_only.extend(marks.is_read_only.then(|| row.clone()));
+            if marks.is_read_only {
+                read_only.push(row.clone());
+            }
             if !hands_over {
                 continue;
             }
@@ -105,11 +108,14 @@ pub fn with_marks(
             for (number, peer) in plan.peers_of(site) {
                 ways.push(merged(&row, json!({ "number": number, "peer": in_url(peer.addr) })));
             }
-            out.extend(marks.is_out.then(|| row.clone()));
-            passing.extend(marks.peer.map(|number| {
+            if marks.is_out {
+                out.push(row.clone());
+            }
+            if let Some(number) = marks.peer {
                 let passes_writes = marks.passes_writes || marks.is_read_only;
-                merged(&row, json!({ "number": number, "passes_all": marks.passes_all, "passes_writes": passes_writes }))
-            }));
+                let passes = json!({ "number": number, "passes_all": marks.passes_all, "passes_writes": passes_writes });
+                passing.push(merged(&row, passes));
+            }
         }
     }
 
@@ -126,7 +132,8 @@ pub fn with_marks(
     TEMPLATES.file("traefik.yml", &merged(values, rows))
 }
 
-/// `Host()` would conflict with the site's TLS options, and Traefik would stop demanding client certificates.
+/// A rule that matches these names. It is no `Host()`, because that would conflict with the site's TLS options, and Traefik
+/// would stop demanding client certificates.
 fn hosts<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     let names = Vec::from_iter(names.into_iter().filter(|name| is_plain_name(name)));
     if names.is_empty() { NEVER.into() } else { format!("HostRegexp(`(?i)^({})[.]?$`)", one_of(names)) }
