@@ -34,7 +34,8 @@ pub struct DaemonPaths {
     pub state: PathBuf,
 }
 
-/// Reads the paths without validating the file. Returns the defaults if the file is unreadable.
+/// Reads the daemon's paths from a configuration, without validating it. Returns the defaults if the file is
+/// unreadable.
 pub fn named(config: &Path) -> DaemonPaths {
     let bytes = head_of(config, CONFIG_FILE_MAX).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
@@ -77,7 +78,10 @@ pub fn require_config(config: &Path) -> Result<(), String> {
 
 /// Finds the string value of a top-level `key` in text that is not valid JSON. A tag may have the same name.
 fn find_string_value(text: &str, key: &str) -> Option<String> {
-    let (mut depth, mut found, mut in_string_until) = (0i32, None::<(i32, String)>, 0);
+    let mut depth = 0i32;
+    let mut in_string_until = 0;
+    // The least deeply nested match so far, as its depth and its value.
+    let mut found: Option<(i32, String)> = None;
     let quoted = format!("\"{key}\"");
     for (at, mark) in text.match_indices(['{', '}', '"']) {
         let rest = &text[at..];
@@ -96,7 +100,9 @@ fn find_string_value(text: &str, key: &str) -> Option<String> {
         }
     }
     // Each brace that is never closed may have put the key one level deeper.
-    found.filter(|(its, _)| *its <= 1 + depth.max(0)).map(|(_, value)| value)
+    let top_level_max = 1 + depth.max(0);
+    let (found_depth, value) = found?;
+    if found_depth <= top_level_max { Some(value) } else { None }
 }
 
 /// The JSON string that `text` begins with, and its length there.
@@ -109,7 +115,7 @@ fn leading_string(text: &str) -> Option<(String, usize)> {
 pub struct Failure {
     pub code: u8,
     pub text: String,
-    /// The daemon accepted the connection and then closed it.
+    /// Whether the daemon accepted the connection and then closed it.
     pub is_gone: bool,
 }
 
@@ -122,7 +128,8 @@ impl Failure {
         Self::new(exit::SYSTEM, text)
     }
 
-    /// `doing` is a phrase such as "read from". `waited` is the timeout, which is zero for connecting.
+    /// The failure for an I/O error on the socket. `doing` is a phrase such as "read from". `waited` is the timeout,
+    /// which is zero for connecting.
     fn of(error: &io::Error, doing: &str, socket: &Path, waited: Duration) -> Self {
         use io::ErrorKind::*;
         let (place, secs) = (typed(&socket.to_string_lossy()), waited.as_secs());
@@ -201,7 +208,7 @@ impl<'a> Connection<'a> {
         Ok(Self { stream: BufReader::new(stream), socket, timeout: TIMEOUT })
     }
 
-    /// `None` disables the timeout.
+    /// Sets how long to wait for each line. `None` waits for ever.
     pub fn set_timeout(&mut self, timeout: Option<Duration>) -> Result<(), Failure> {
         self.timeout = timeout.unwrap_or(Duration::MAX);
         let set = self.stream.get_ref().set_read_timeout(timeout);
@@ -250,7 +257,7 @@ impl<'a> Connection<'a> {
 /// One line from the daemon.
 #[derive(Debug)]
 pub struct Reply {
-    /// `--json` prints this unchanged.
+    /// The text as it was received, which `--json` prints.
     pub line: String,
     pub value: Value,
 }

@@ -12,7 +12,9 @@ use mio::unix::pipe::Receiver;
 use rustix::process::Pid;
 
 use super::client::{self, DaemonPaths};
-use super::stuck_daemon::{ANSWER_MAX, PROMPT_MAX, answers, end_hanging, hanging, silent, still_holds};
+use super::stuck_daemon::{
+    ANSWER_MAX, PROMPT_MAX, answers, describe_silence, end_hanging, hanging, still_holds,
+};
 use crate::daemon;
 use crate::driver::disk::files;
 use crate::driver::disk::lock::{self, Lock};
@@ -26,7 +28,7 @@ const START_POLL: Duration = Duration::from_millis(20);
 /// The most bytes of the daemon's stderr that are passed on to cron.
 const STDERR_MAX: u64 = 64 * 1024;
 
-/// Returns the exit code. `socket` is the value of `--socket`.
+/// Runs the command, and returns the exit code. `socket` is the value of `--socket`.
 pub fn run(config_path: &Path, socket: Option<&Path>) -> u8 {
     let (Ok(code) | Err(code)) = ensure_daemon(config_path, socket);
     code
@@ -54,7 +56,10 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     }
     let config = daemon::accept_config(files::load(config_path), config_path, socket).inspect_err(|_| {
         if let Some(pid) = hung {
-            complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
+            complain(&format!(
+                "{}; it was left running, because a new one could not start",
+                describe_silence(pid)
+            ));
         }
     })?;
     let loaded =
@@ -65,9 +70,9 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
             return Ok(exit::DONE);
         }
         if !end_hanging(&named, pid) {
-            return Err(fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid))));
+            return Err(fail(exit::SYSTEM, &format!("{}, and it cannot be killed", describe_silence(pid))));
         }
-        complain(&format!("{}; it was killed, and a new one is starting", silent(pid)));
+        complain(&format!("{}; it was killed, and a new one is starting", describe_silence(pid)));
     }
     let child = std::path::absolute(config_path)
         .and_then(|path| start_detached(path.as_os_str()))
@@ -86,7 +91,8 @@ fn start_detached(config_path: &OsStr) -> io::Result<Child> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
 }
 
-/// Prints start-up errors, so that cron mails them.
+/// Waits until the new daemon answers or exits, and prints its start-up errors, so that cron mails them. Returns the
+/// exit code.
 fn watch_start(mut child: Child, named: &DaemonPaths) -> u8 {
     let start = Instant::now();
     while start.elapsed() < START_MAX {

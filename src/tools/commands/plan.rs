@@ -86,15 +86,19 @@ fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
 /// Whether the program mentions the variable, or is a script that names a neighbouring `.sh` file that does.
 fn supports_dry_run(program: &Path) -> bool {
     let text = bytes(program);
-    let is_part = |path: &Path| {
-        let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-        name.ends_with(b".sh") && has(&text, name)
-    };
-    let beside =
-        || program.parent().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
-    has(&text, DRY_RUN)
-        || text.starts_with(b"#!")
-            && beside().map(|entry| entry.path()).any(|path| is_part(&path) && has(&bytes(&path), DRY_RUN))
+    if has(&text, DRY_RUN) {
+        return true;
+    }
+    if !text.starts_with(b"#!") {
+        return false;
+    }
+
+    let Some(Ok(neighbours)) = program.parent().map(fs::read_dir) else { return false };
+    neighbours.flatten().any(|entry| {
+        let name = entry.file_name();
+        let name = name.as_encoded_bytes();
+        name.ends_with(b".sh") && has(&text, name) && has(&bytes(&entry.path()), DRY_RUN)
+    })
 }
 
 /// Whether the handler is one of picored's own, by its name and its first comment. These heed `PICORED_DRY_RUN`.
@@ -108,7 +112,7 @@ pub fn is_shipped(handler: &delivery::Config) -> bool {
     second.starts_with(comment.as_bytes()) && supports_dry_run(&program)
 }
 
-/// Returns nothing unless `path` is a readable file.
+/// The first bytes of a file. They are empty unless `path` is a readable file.
 fn bytes(path: &Path) -> Vec<u8> {
     if path.is_file() { head_of(path, PROGRAM_MAX).unwrap_or_default() } else { Vec::new() }
 }

@@ -25,17 +25,18 @@ const PAGE_AGE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Serialize)]
 struct PrivatePage<'a> {
-    /// Of all that the page shows. It must be the first field, because `write-status` and [`is_current`] look there.
+    /// The hash of all that the page shows. It must be the first field, because `write-status` and [`is_current`] look
+    /// there.
     hash: u32,
     #[serde(flatten)]
-    daemon: Daemon,
+    daemon: DaemonState,
     #[serde(flatten)]
     shared: PageData<'a>,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "daemon", rename_all = "lowercase")]
-enum Daemon {
+enum DaemonState {
     Running { node: String, code: u8, problems: Vec<String>, why: Box<RawValue> },
     Stopped,
 }
@@ -46,7 +47,7 @@ pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure>
     let pending = uptime::pending(socket, config)?;
     import_old_rows(folder, Path::new(&pending.file)).map_err(Failure::system)?;
     let mut history = history_files::read(&pending).map_err(Failure::system)?;
-    let daemon = ask_daemon(socket).unwrap_or(Daemon::Stopped);
+    let daemon = ask_daemon(socket).unwrap_or(DaemonState::Stopped);
 
     // With `--socket`, the file may be another daemon's.
     if let Ok((config, _)) = files::load_parts(config)
@@ -78,11 +79,11 @@ fn import_old_rows(folder: &Path, history_file: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn ask_daemon(socket: &Path) -> Result<Daemon, Failure> {
+fn ask_daemon(socket: &Path) -> Result<DaemonState, Failure> {
     let Status { node, code, problems, .. } =
         reply_to(socket, &Request::Status { verbose: false })?.parse()?;
     let why = reply_to(socket, &Request::Why { app: None })?.parse()?;
-    Ok(Daemon::Running { node, code, problems, why })
+    Ok(DaemonState::Running { node, code, problems, why })
 }
 
 fn is_current(path: &Path, hash: u32) -> bool {

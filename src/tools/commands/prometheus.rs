@@ -13,10 +13,10 @@ use crate::history::archive::report::{Figures, Report};
 use crate::safety::ranking::Verdict;
 use crate::safety::ranking::site::SiteState;
 
-/// The values of a metric's labels, and the number. `None` leaves the line out.
-type Sample<'a> = (Vec<&'a str>, Option<Value>);
+/// One line of a metric: the values of its labels, and its number. A number of `None` leaves the line out.
+type Series<'a> = (Vec<&'a str>, Option<Value>);
 
-/// Without a status, the daemon has not answered.
+/// Formats all metrics. `status` is `None` if the daemon has not answered.
 pub fn text(status: Option<(&Status, &Report<'_>)>) -> String {
     let mut out = Metrics::default();
     out.one("up", "Whether the daemon answers.", Some(status.is_some().into()));
@@ -88,7 +88,8 @@ impl Metrics {
         self.add("app_copy_age_seconds", "The age of this standby's copy of the data.", &["app"], ages);
     }
 
-    /// Each state has a series, so that none appears or vanishes. An older daemon reports none of these.
+    /// Adds the sites' states and this server's verdicts. Every possible state has a series, so that none appears or
+    /// vanishes. An older daemon reports none of these.
     fn sites(&mut self, status: &Status) {
         let mut states = Vec::new();
         let mut verdicts = Vec::new();
@@ -153,11 +154,13 @@ impl Metrics {
         add("unseen_seconds", "The time that no server has seen.", &|it| Some(it.unseen_secs as f64));
     }
 
+    /// Adds a metric without labels.
     fn one(&mut self, name: &str, help: &str, value: Option<u64>) {
         self.add(name, help, &[], vec![(Vec::new(), value.map(Into::into))]);
     }
 
-    fn add(&mut self, name: &str, help: &str, labels: &[&str], samples: Vec<Sample<'_>>) {
+    /// Adds a metric with its `HELP` and `TYPE` lines. It is left out entirely if no series has a number.
+    fn add(&mut self, name: &str, help: &str, labels: &[&str], samples: Vec<Series<'_>>) {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         let mut head = format!("# HELP picored_{name} {help}\n# TYPE picored_{name} {kind}\n");
         for (values, number) in samples {

@@ -56,10 +56,15 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
 }
 
 fn why_job(out: &mut String, job: &WhyJob) {
-    let (of, runner) = job.runner.as_deref().map_or(("", ""), |runner| (", runs on ", runner));
-    let (colon, waits) = job.waits.as_deref().map_or(("", ""), |waits| (": ", waits));
-    let text = [&job.handler, of, runner, ", ", phase_text(&job.phase), colon, waits];
-    labelled(out, "  handler", &text.concat());
+    let mut text = job.handler.clone();
+    if let Some(runner) = &job.runner {
+        text += &format!(", runs on {runner}");
+    }
+    text += &format!(", {}", phase_text(&job.phase));
+    if let Some(waits) = &job.waits {
+        text += &format!(": {waits}");
+    }
+    labelled(out, "  handler", &text);
     optional(out, "  output", job.said.as_ref());
 }
 
@@ -130,7 +135,7 @@ pub fn done(done: &Done) -> String {
     visible(&done.message).into_owned() + "\n"
 }
 
-/// What changed, and what a restart would change.
+/// Says what a reload has changed, and what needs a restart.
 pub fn reloaded(reloaded: &Reloaded) -> String {
     reloaded.sentences().iter().map(|line| visible(line) + "\n").collect()
 }

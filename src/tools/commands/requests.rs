@@ -82,7 +82,7 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
     Ok(print_then(&if json { reply.line + "\n" } else { text }, code))
 }
 
-/// Prints nothing, and fails unless the number is in the state file.
+/// Gives the daemon the number of a release. Prints nothing, and fails unless the number has reached the state file.
 fn store_release(socket: &Path, request: &Request) -> Result<u8, Failure> {
     reply_to(socket, request)?;
 
@@ -93,7 +93,8 @@ fn store_release(socket: &Path, request: &Request) -> Result<u8, Failure> {
     }
 }
 
-/// Prints nothing unless there is no answer. Then cron mails the error, because the job might never run.
+/// `picored holds`: succeeds if the app is active on this server. It prints only if the daemon gives no answer, so that
+/// cron mails the error: the job behind this command might otherwise never run.
 pub fn holds(socket: &Path, app: String) -> u8 {
     let why = reply_to(socket, &Request::Why { app: Some(app) }).and_then(|reply| reply.parse::<Why>());
     match why.map(|why| why.apps.first().and_then(|app| app.holds)) {
@@ -104,9 +105,10 @@ pub fn holds(socket: &Path, app: String) -> u8 {
     exit::REFUSED
 }
 
-/// Only a known standby gets [`exit::REFUSED`], because a script may overwrite that server's data.
+/// Succeeds if this server is the app's primary. Only a known standby gets [`exit::REFUSED`], because a script may then
+/// overwrite this server's data.
 ///
-/// The site's user may not ask the daemon, so he gets the answer `by_marks`.
+/// The site's user may not open the control socket. For such a user, `by_marks` gives the answer instead.
 pub fn is_primary(socket: &Path, app: &str, by_marks: &dyn Fn() -> Result<bool, String>) -> u8 {
     match reply_to(socket, &Request::Why { app: Some(app.into()) }).and_then(|reply| reply.parse::<Why>()) {
         Ok(why) => match why.apps.first().and_then(|app| app.primary.as_ref()) {
@@ -122,7 +124,8 @@ pub fn is_primary(socket: &Path, app: &str, by_marks: &dyn Fn() -> Result<bool, 
     exit::NO_DAEMON
 }
 
-/// Succeeds whatever the status is, so that a cron line can move the output into place with `&&`.
+/// Prints the metrics. It succeeds whatever the status is, so that a cron line can move the output into place with
+/// `&&`.
 pub fn prometheus(socket: &Path, config: &Path) -> u8 {
     let reply = reply_to(socket, &Request::Status { verbose: true });
     match reply.and_then(|reply| reply.require("code")?.parse::<Status>()) {
@@ -239,7 +242,7 @@ fn wait_for_exit(socket: &Path, request: &Request) -> Result<u8, Failure> {
     }
 }
 
-/// Succeeds only once the new process responds, because it may fail to start.
+/// Restarts the daemon. It succeeds only once the new process responds, because that may fail to start.
 fn restart(socket: &Path, request: &Request, timeout: Duration) -> Result<u8, Failure> {
     wait_for_exit(socket, request)?;
     let start = std::time::Instant::now();

@@ -11,9 +11,9 @@ use crate::membership::State;
 use crate::safety::hand_over::Protection;
 use crate::text::{alike, columns, duration, shortened, visible};
 
-/// With more servers, apps and handlers than this together, plain `status` counts them.
+/// The most servers, apps and handlers together that plain `status` lists. If there are more, it only counts them.
 const ROWS_MAX: usize = 16;
-/// The room for the names of a site's servers, beside the longest name of an app.
+/// The columns that are left for the names of a site's servers, beside the longest name of an app.
 const NAMES_WIDTH_MAX: usize = 30;
 
 /// Lists the members. A star marks this node.
@@ -33,8 +33,10 @@ pub fn members(members: &Members, colour: bool) -> String {
             runs.push([&maint.apps, "=maint by ", &maint.held_by].concat());
         }
         // A Serf agent has tags instead.
-        for (name, value) in member.tags.iter().filter(|_| member.version.is_none()) {
-            runs.push([name, "=", value].concat());
+        if member.version.is_none() {
+            for (name, value) in member.tags.iter() {
+                runs.push([name, "=", value].concat());
+            }
         }
         table.row(&[&[name.as_str(), if member.is_self { " *" } else { "" }].concat(), address]);
         if member.udp_blocked {
@@ -109,7 +111,7 @@ pub fn joined(tried: &Joined) -> String {
     }
 }
 
-/// One line for programs such as grep; on a terminal, wrapped between words.
+/// Formats an event. It is wrapped between words on a terminal, and is otherwise one line, for programs such as grep.
 pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
     let tone = Tone::from(&event.level);
     let (time, name) = (visible(or_dash(&event.time)), visible(&event.event));
@@ -124,7 +126,7 @@ pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
     [&time, " ", &level, " ", &lines.join(&["\n", &" ".repeat(indent)].concat()), "\n"].concat()
 }
 
-/// Shows the most urgent information first. The first line is the summary for Nagios.
+/// Formats `status`, with the most urgent information first. The first line is the summary for Nagios.
 pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     let mut out = String::new();
     let tone = match status.code {
@@ -157,7 +159,7 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     out
 }
 
-/// Without a problem, each site gets one line, and the cluster a few.
+/// Appends the short form for a cluster without problems: one line for each site, and a few for the cluster.
 fn healthy(mut out: String, status: &Status, colour: bool) -> String {
     let mut table = Table::new(&["APP", "HERE", "SITE", "PUBLISHED"]);
     for app in &status.apps {
@@ -213,31 +215,53 @@ fn takeover_text(status: &Status) -> String {
 
 /// Lists what is wrong in a large cluster, and counts the rest. Overrides and safety rules are among the problems.
 fn overview(mut out: String, status: &Status) -> String {
-    let (mut nodes, mut names, mut problems, mut servers) = (vec![], vec![], vec![], vec![]);
-    names.extend(status.apps.iter().map(|app| &*app.name));
-    names.extend(status.handlers.iter().map(|handler| &*handler.name));
-    for it in &status.servers {
-        let (lead, why) = it.obstacle.as_deref().map_or(("", ""), |why| ("; cannot take over: ", why));
-        let text = format!("{}; {}; {} published{lead}", &*it.state, counted(&it.apps), it.published.len());
-        alike::add(&mut servers, &text, &it.node, &[&it.node, ": ", &text, why].concat());
-        nodes.push(&*it.node);
+    if status.problems.len() > 1 {
+        list(&mut out, "  !", &problem_groups(status), 9);
     }
-    // A line speaks of many apps on one server, or of many servers with one app.
-    let (many, apart) = if status.apps.len() > alike::LISTED_MAX { (names, nodes) } else { (nodes, names) };
-    for problem in status.problems.iter().filter(|_| status.problems.len() > 1) {
-        let first = |names: &[&str]| alike::words(problem).into_iter().find(|word| names.contains(word));
-        let key = alike::pattern(problem, &many) + first(&apart).unwrap_or_default();
-        let (key, name) = first(&many).map_or((problem, "-"), |name| (&key, name));
-        alike::add(&mut problems, key, name, problem);
-    }
-    list(&mut out, "  !", &problems, 9);
     cluster(&mut out, status);
     let sites: Vec<String> =
         status.apps.iter().map(|app| [&app.name, " ", or_dash(&app.site)].concat()).collect();
     labelled(&mut out, "sites", &counted(&sites));
-    list(&mut out, "server", &servers, 19);
+    list(&mut out, "server", &server_groups(status), 19);
     footer(&mut out, status);
     out
+}
+
+/// Groups the servers that are in the same state.
+fn server_groups(status: &Status) -> Vec<alike::Group> {
+    let mut groups = Vec::new();
+    for server in &status.servers {
+        let mut state =
+            format!("{}; {}; {} published", &*server.state, counted(&server.apps), server.published.len());
+        if server.obstacle.is_some() {
+            state += "; cannot take over: ";
+        }
+        let obstacle = server.obstacle.as_deref().unwrap_or_default();
+        alike::add(&mut groups, &state, &server.node, &[&server.node, ": ", &state, obstacle].concat());
+    }
+    groups
+}
+
+/// Groups the problems that differ only in a name. A group is about many apps on one server, or many servers with one app.
+fn problem_groups(status: &Status) -> Vec<alike::Group> {
+    let nodes = Vec::from_iter(status.servers.iter().map(|server| &*server.node));
+    let mut names = Vec::from_iter(status.apps.iter().map(|app| &*app.name));
+    names.extend(status.handlers.iter().map(|handler| &*handler.name));
+    let (merged, kept_apart) =
+        if status.apps.len() > alike::LISTED_MAX { (names, nodes) } else { (nodes, names) };
+
+    let mut groups = Vec::new();
+    for problem in &status.problems {
+        let first_of = |names: &[&str]| alike::words(problem).into_iter().find(|word| names.contains(word));
+        match first_of(&merged) {
+            Some(name) => {
+                let key = alike::pattern(problem, &merged) + first_of(&kept_apart).unwrap_or_default();
+                alike::add(&mut groups, &key, name, problem);
+            }
+            None => alike::add(&mut groups, problem, "-", problem),
+        }
+    }
+    groups
 }
 
 /// Counts the handlers, and points to `-v`.
@@ -249,7 +273,7 @@ fn footer(out: &mut String, status: &Status) {
     labelled(out, "picored", &[&status.version, "; `picored status -v` lists everything"].concat());
 }
 
-/// Appends groups until `out` has so many `lines`.
+/// Appends a line for each group. Once `out` has `lines` lines, it ends with "and more".
 fn list(out: &mut String, label: &str, groups: &[alike::Group], lines: usize) {
     for group in groups {
         if out.lines().count() >= lines {
@@ -259,7 +283,7 @@ fn list(out: &mut String, label: &str, groups: &[alike::Group], lines: usize) {
     }
 }
 
-/// Counts entries of a name and a state, such as `63 up, shop down`.
+/// Sums up entries that consist of a name and a state, as in `63 up, shop down`.
 fn counted(entries: &[String]) -> String {
     let (mut states, mut parts) = (Vec::new(), Vec::new());
     for entry in entries {
@@ -267,12 +291,14 @@ fn counted(entries: &[String]) -> String {
         alike::add(&mut states, &alike::pattern(state, &[name]), name, state);
     }
     for alike::Group { names, text, .. } in states {
-        parts.push(if names.len() == 1 { names.concat() } else { names.len().to_string() } + " " + &text);
+        let name_or_count = if names.len() == 1 { names.concat() } else { names.len().to_string() };
+        parts.push(format!("{name_or_count} {text}"));
     }
     shortened(or_dash(&parts.join(", ")), 2 * WIDTH).into()
 }
 
-/// Replaces `|`, which Nagios would read as the start of performance data.
+/// Makes the text safe as a plugin's first line. It replaces `|`, which Nagios would read as the start of performance
+/// data.
 pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
 }
@@ -321,7 +347,7 @@ fn cluster(out: &mut String, status: &Status) {
     safety(out, status.waiting.as_deref());
 }
 
-/// It is left out while no site has the line.
+/// Appends the line about the hand-over. It is left out while no site's web server includes picored's file.
 fn hand_over(out: &mut String, status: &Status) {
     let any = |protection: Protection| status.apps.iter().any(|app| app.hand_over == protection);
     let has_fault = any(Protection::Partly) || any(Protection::Broken);
@@ -333,7 +359,7 @@ fn hand_over(out: &mut String, status: &Status) {
     }
 }
 
-/// The oldest come first.
+/// Appends the ages of the standbys' copies, the oldest first.
 fn copies(out: &mut String, status: &Status) {
     let mut ages = Vec::new();
     for app in &status.apps {
@@ -383,7 +409,7 @@ fn process(out: &mut String, status: &Status, verbose: bool) {
     }
 }
 
-/// Whether the safety rules let this node make changes.
+/// Appends a line that says whether the safety rules let this node make changes.
 pub fn safety(out: &mut String, waiting: Option<&str>) {
     match waiting {
         Some(why) => labelled(out, "safety", &["this node makes no changes: ", why].concat()),
@@ -431,11 +457,11 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
         let set_by = [by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat();
         table.row(&[entry.app.as_deref().unwrap_or("all apps"), &entry.node]);
         table.word(&entry.state);
-        table.row(&[
-            &entry.for_secs.filter(|_| !entry.failed).map_or("never".into(), secs),
-            &set_by,
-            &entry.reason,
-        ]);
+        let ends_in = match entry.for_secs {
+            Some(left) if !entry.failed => secs(left),
+            _ => "never".into(),
+        };
+        table.row(&[&ends_in, &set_by, &entry.reason]);
     }
     if !status.overrides.is_empty() {
         add(out, &table, colour);
@@ -504,15 +530,21 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     }
     add(out, &table, colour);
     for handler in &status.handlers {
-        let (of, app) = handler.app.as_deref().map_or(("", ""), |app| (" for ", app));
+        let job = match &handler.app {
+            Some(app) => format!("{} for {app}", handler.name),
+            None => handler.name.clone(),
+        };
         if verbose && let Some(said) = &handler.said {
-            labelled(out, "  output", &[&handler.name, of, app, ": ", said].concat());
+            labelled(out, "  output", &format!("{job}: {said}"));
         }
         if let Some(waits) = &handler.waits {
-            labelled(out, "  note", &[&handler.name, of, app, ": ", waits].concat());
+            labelled(out, "  note", &format!("{job}: {waits}"));
         }
     }
-    for handler in status.handlers.iter().filter(|_| verbose) {
+    if !verbose {
+        return;
+    }
+    for handler in &status.handlers {
         let output = handler.last_run.as_ref().and_then(|run| run.output.as_deref()).unwrap_or_default();
         if !output.is_empty() {
             push_line(out, "");
@@ -531,17 +563,19 @@ fn last_run(table: &mut Table, handler: &Handler) {
     let Some(ended) = run.ended_secs_ago else {
         return table.cell(&["for ", &secs(run.started_secs_ago)].concat());
     };
-    let (ended, took) = (secs(ended), run.took_ms.map(|ms| duration(Duration::from_millis(ms))));
-    let (and, took) = took.as_ref().map_or(("", ""), |took| (", took ", took));
+    let mut when = format!("{} ago", secs(ended));
+    if let Some(ms) = run.took_ms {
+        when += &format!(", took {}", duration(Duration::from_millis(ms)));
+    }
     if run.ok {
-        return table.toned(&["ok ", &ended, " ago", and, took].concat(), Tone::Good);
+        return table.toned(&format!("ok {when}"), Tone::Good);
     }
     let row = match handler.failures_in_a_row {
         0 | 1 => String::new(),
         times => format!(", {times} in a row"),
     };
     let exit = run.exit.as_deref().unwrap_or("failed");
-    table.toned(&[exit, " ", &ended, " ago", and, took, &row].concat(), Tone::Bad);
+    table.toned(&format!("{exit} {when}{row}"), Tone::Bad);
 }
 
 fn traffic(out: &mut String, counters: &Counters) {
@@ -568,7 +602,9 @@ pub fn labelled(out: &mut String, mut label: &str, text: &str) {
 
 /// Like [`labelled`], if there is a text.
 pub fn optional(out: &mut String, label: &str, text: Option<&String>) {
-    text.into_iter().for_each(|text| labelled(out, label, text));
+    if let Some(text) = text {
+        labelled(out, label, text);
+    }
 }
 
 /// Pads `text` with spaces to `width` columns.

@@ -16,7 +16,7 @@ use crate::driver::os::console::{fail, print};
 use crate::driver::os::exit;
 use crate::driver::tasks::control::connect;
 
-/// A daemon is stuck if it misses this timeout `ANSWER_TRIES` times in a row.
+/// The timeout for a ping. A daemon is stuck if it misses it `ANSWER_TRIES` times in a row.
 pub const ANSWER_MAX: Duration = Duration::from_secs(10);
 const ANSWER_TRIES: u32 = 2;
 /// A healthy daemon responds within this time.
@@ -30,17 +30,20 @@ const END_POLL: Duration = Duration::from_millis(20);
 /// Stops the daemon with signals after `stop` got no reply. Returns the exit code.
 pub fn stop(named: &DaemonPaths) -> u8 {
     // The state path may be only a guess, so do not create a lock file.
-    let held = lock::lock_path(&named.state).exists().then(|| lock::lock_state(&named.state));
-    let Some(Ok(Lock::Held { pid: Some(holder) })) = held else { return exit::NO_DAEMON };
+    if !lock::lock_path(&named.state).exists() {
+        return exit::NO_DAEMON;
+    }
+    let Ok(Lock::Held { pid: Some(holder) }) = lock::lock_state(&named.state) else { return exit::NO_DAEMON };
     if let Some(pid) = hanging(named, Some(holder)) {
         return match end_hanging(named, pid) {
-            true => print(&format!("{}; it was killed\n", silent(pid))),
-            false => fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid))),
+            true => print(&format!("{}; it was killed\n", describe_silence(pid))),
+            false => fail(exit::SYSTEM, &format!("{}, and it cannot be killed", describe_silence(pid))),
         };
     }
-    let Some(pid) = process(Some(holder)).filter(|_| has_lost_socket(holder, &named.control)) else {
+    let Some(pid) = process(Some(holder)) else { return exit::NO_DAEMON };
+    if !has_lost_socket(holder, &named.control) {
         return exit::NO_DAEMON;
-    };
+    }
     let secs = END_MAX.as_secs();
     if end(named, pid, Signal::TERM, END_MAX) {
         return print(&format!("process {holder} had lost its control socket; stopped it with SIGTERM\n"));
@@ -104,8 +107,8 @@ fn process(pid: Option<u32>) -> Option<Pid> {
     pid.and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw)
 }
 
-/// A timed read fails with EINTR after this process was suspended (see signal(7)), so that is not a reply
-/// either.
+/// Whether the error means that no reply came. That includes EINTR, with which a timed read fails after this process
+/// was suspended (see signal(7)).
 fn is_silence(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
     matches!(error.kind(), Kind::WouldBlock | Kind::TimedOut | Kind::Interrupted)
@@ -122,6 +125,7 @@ pub fn end_hanging(named: &DaemonPaths, pid: Pid) -> bool {
     end(named, pid, Signal::KILL, KILL_MAX)
 }
 
+/// Sends `signal` to the daemon, and returns whether it has released the lock within `timeout`.
 fn end(named: &DaemonPaths, pid: Pid, signal: Signal, timeout: Duration) -> bool {
     if still_holds(named, pid) {
         let _ = rustix::process::kill_process(pid, signal);
@@ -137,7 +141,7 @@ fn end(named: &DaemonPaths, pid: Pid, signal: Signal, timeout: Duration) -> bool
     false
 }
 
-pub fn silent(pid: Pid) -> String {
+pub fn describe_silence(pid: Pid) -> String {
     let (secs, pid) = (ANSWER_MAX.as_secs(), pid.as_raw_pid());
     format!("the daemon (process {pid}) did not answer for {secs} s, {ANSWER_TRIES} times")
 }
@@ -147,7 +151,7 @@ pub fn answers(named: &DaemonPaths, timeout: Duration) -> bool {
     ping(named, timeout).is_ok_and(|answered| answered)
 }
 
-/// Returns false if the daemon closes the connection without replying.
+/// Sends a ping, and returns whether a reply came. It is false if the daemon closes the connection instead.
 fn ping(named: &DaemonPaths, timeout: Duration) -> io::Result<bool> {
     let mut socket = connect(&named.control)?;
     socket.set_read_timeout(Some(timeout))?;

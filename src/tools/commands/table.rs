@@ -10,7 +10,7 @@ use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.
 pub const WIDTH: usize = 80;
-/// Between two columns.
+/// The number of spaces between two columns.
 const GAP: usize = 2;
 /// No column is made narrower than this to make room.
 const COLUMN_MIN: usize = 8;
@@ -25,7 +25,7 @@ pub enum Tone {
 }
 
 impl Tone {
-    /// `text` in this tone's colour, if `colour` is wanted at all.
+    /// Returns `text` in this tone's colour, or unchanged if `colour` is false.
     pub fn paint(self, text: &str, colour: bool) -> String {
         let code = match self {
             Self::Good => "32",
@@ -96,7 +96,7 @@ impl From<Level> for Tone {
     }
 }
 
-/// The text has its control characters escaped.
+/// One cell of a table. Its text has the control characters escaped.
 struct Cell {
     text: String,
     tone: Tone,
@@ -105,7 +105,7 @@ struct Cell {
 /// Rows of cells under a header.
 pub struct Table {
     columns: usize,
-    /// Row by row.
+    /// All cells, row by row, beginning with the header.
     cells: Vec<Cell>,
 }
 
@@ -116,17 +116,17 @@ impl Table {
         table
     }
 
-    /// The next cell, without a colour. A row has as many as the header.
+    /// Adds the next cell, without a colour. A new row begins once a row has as many cells as the header.
     pub fn cell(&mut self, text: &str) {
         self.toned(text, Tone::Plain);
     }
 
-    /// Several plain cells at once.
+    /// Adds several cells without a colour. They need not fill a row.
     pub fn row(&mut self, texts: &[&str]) {
         texts.iter().for_each(|text| self.cell(text));
     }
 
-    /// The next cell, in the colour of its state.
+    /// Adds the next cell, in the colour that belongs to the word's value.
     pub fn word<T: Named + Into<Tone>>(&mut self, word: &Word<T>) {
         self.toned(word, word.into());
     }
@@ -184,7 +184,7 @@ impl Table {
     }
 }
 
-/// `text` in lines of at most `room` columns, broken after spaces and commas where there are any.
+/// Splits `text` into lines of at most `room` columns, at spaces and after commas where there are any.
 pub fn wrap(text: &str, room: usize) -> Vec<String> {
     let letters: Vec<char> = text.chars().collect();
     let (mut lines, mut rest) = (Vec::new(), letters.as_slice());

@@ -29,7 +29,8 @@ pub fn uptime(socket: &Path, config: &Path, json: bool) -> Result<u8, Failure> {
     Ok(print(&if json { reply_line(&report) + "\n" } else { render(&report) }))
 }
 
-/// Without an answer, as from a daemon that is stopped or old, the file alone counts.
+/// Asks the daemon for the history that it has not written yet. If the daemon is stopped or too old, the result only
+/// names the history's file.
 pub fn pending(socket: &Path, config: &Path) -> Result<Pending, Failure> {
     match reply_to(socket, &Request::History) {
         Ok(reply) => reply.parse(),
@@ -105,7 +106,7 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
     table.render(false)
 }
 
-/// Rounds down, so that only a time without any loss has 100 %.
+/// Formats an uptime with three decimals. It rounds down, so that only a time without any loss has 100 %.
 fn percent(uptime: Option<f64>) -> String {
     let thousandths = uptime.map(|it| (it * 100_000.0) as u32);
     thousandths.map_or("-".into(), |it| format!("{}.{:03} %", it / 1000, it % 1000))

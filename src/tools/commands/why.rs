@@ -15,9 +15,10 @@ use crate::tools::lookup::compare::Comparison;
 use crate::tools::lookup::unmanaged::NoAnswer;
 use crate::tools::lookup::{self, Client, Managed};
 
-/// No further name is looked up after this time.
+/// The time after which the look-up of no further name begins.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
-/// For finishing the last one. The resolver gets two questions for each of its name servers.
+/// The extra time for finishing the look-up of the last name. The resolver gets two questions for each of the zone's
+/// name servers.
 const LAST_NAME_TIME_MAX: Duration = Duration::from_secs(7);
 
 pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
@@ -34,6 +35,7 @@ pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failu
     Ok(print(&render::why(&why, &answers, has_colour())))
 }
 
+/// The line that says what DNS answers for one name.
 fn answer(client: &mut Client, began: Instant, name: &Managed<'_>, app: &WhyApp) -> String {
     if began.elapsed() > DNS_TIME_MAX {
         return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
@@ -58,6 +60,7 @@ fn compare(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> Option<Comp
     client.compare(name, &addresses(app, |row| row.shown == Some(true)), &addresses(app, |_| true))
 }
 
+/// The app's addresses for which `counts` is true.
 fn addresses(app: &WhyApp, counts: fn(&WhyAddress) -> bool) -> Vec<IpAddr> {
     app.addresses.iter().filter(|row| counts(row)).filter_map(|row| row.address.parse().ok()).collect()
 }

@@ -18,12 +18,13 @@ use crate::membership::State;
 use crate::tags::Name;
 use crate::text::{duration, visible};
 
-/// Allows for gossip, the handler's debounce and one run. A write at Hetzner can take 17 s.
+/// How long to wait for the removal. It allows for gossip, the handler's debounce and one run. A write at Hetzner can
+/// take 17 s.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The time for a simultaneous command on another node to become known here.
 const GOSSIP_DELAY: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
-/// For waits that may take an hour.
+/// The pause between two requests during a wait that may take an hour.
 const SLOW_POLL: Duration = Duration::from_millis(300);
 const CANCELLED: &str = ". The maintenance was cancelled; try again later";
 
@@ -35,16 +36,17 @@ pub struct Withdrawn<'a> {
 }
 
 /// An address that is still published.
-struct Kept {
+struct StillPublished {
     text: String,
-    /// Waiting longer would not help, and the maintenance would do harm.
+    /// Whether to cancel the maintenance, because waiting longer would not help and it would do harm.
     should_cancel: bool,
 }
 
-/// Succeeds once the addresses are removed, so that `picored maint on && poweroff` is safe.
+/// Starts the maintenance. It succeeds only once the addresses are removed, so that `picored maint on && poweroff` is
+/// safe.
 pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result<u8, Failure> {
     print(&render::done(&reply_to(socket, request)?.parse()?));
-    let Some(Kept { mut text, should_cancel }) = await_removal(socket, what, &[], WAIT_MAX)? else {
+    let Some(StillPublished { mut text, should_cancel }) = await_removal(socket, what, &[], WAIT_MAX)? else {
         return Ok(exit::DONE);
     };
     if should_cancel {
@@ -54,7 +56,8 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
     Err(Failure::new(exit::REFUSED, text))
 }
 
-/// `maint on --wait`. If it fails, no reboot follows, so it leaves no maintenance behind.
+/// `maint on --wait`: waits for this server's turn, and then for the removal of its addresses. If that fails, no reboot
+/// follows, so it cancels the maintenance.
 pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, Failure> {
     let (start, mut printed) = (Instant::now(), String::new());
     loop {
@@ -89,13 +92,18 @@ pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, F
     Err(Failure::new(failure.code, failure.text + CANCELLED))
 }
 
+/// Waits until the addresses are removed, except those of the apps in `except`. Returns an address that is still
+/// published after `patience`, or that a safety rule keeps.
 fn await_removal(
     socket: &Path,
     what: Withdrawn<'_>,
     except: &[String],
     patience: Duration,
-) -> Result<Option<Kept>, Failure> {
-    let (start, mut waited, mut needed_since) = (Instant::now(), false, None);
+) -> Result<Option<StillPublished>, Failure> {
+    let start = Instant::now();
+    let mut waited = false;
+    // Since when a safety rule has kept the address, with no other server about to cancel its maintenance instead.
+    let mut needed_since: Option<Instant> = None;
     loop {
         let mut why: Why = reply_to(socket, &Request::Why { app: None })?.require("apps")?.parse()?;
         why.apps.retain(|app| !except.contains(&app.name));
@@ -108,20 +116,33 @@ fn await_removal(
         };
         let instances = instances(socket, app)?;
         let another_cancels = instances.iter().any(|other| is_kept_in_maint(other) && *other.node > *node);
-        let is_needed = is_desired(remaining) && !another_cancels;
-        needed_since = is_needed.then(|| needed_since.unwrap_or_else(Instant::now));
-        if start.elapsed() >= patience || needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY) {
-            let text = still_published_text(&why, remaining);
-            // The maintenance stays in force if the removal only waits for a handler, if the node has
-            // failed anyway, or if it is the app's only server.
-            let runs = instances.iter().any(|instance| instance.node == node && is_running(instance));
-            let is_blocked = is_desired(remaining) || (why.waiting.is_some() && runs);
-            let should_cancel = is_blocked && instances.iter().any(|other| other.node != node);
-            return Ok(Some(Kept { text: visible(&text).into_owned(), should_cancel }));
+        if !is_desired(remaining) || another_cancels {
+            needed_since = None;
+        } else if needed_since.is_none() {
+            needed_since = Some(Instant::now());
+        }
+
+        let stays_needed = needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY);
+        if start.elapsed() >= patience || stays_needed {
+            let text = visible(&still_published_text(&why, remaining)).into_owned();
+            let should_cancel = should_cancel(&why, remaining, &instances, node);
+            return Ok(Some(StillPublished { text, should_cancel }));
         }
         waited = true;
         std::thread::sleep(if start.elapsed() < WAIT_MAX { POLL } else { SLOW_POLL });
     }
+}
+
+/// Whether to cancel the maintenance of `node`, whose address `remaining` is still published.
+fn should_cancel(why: &Why, remaining: &WhyAddress, instances: &[Instance], node: &str) -> bool {
+    if instances.iter().all(|instance| instance.node == node) {
+        return false; // No other server could take its visitors.
+    }
+    if is_desired(remaining) {
+        return true; // A safety rule keeps the address, so waiting will not help.
+    }
+    // The removal is decided, but it cannot happen while this node may not act. A failed server stays in maintenance anyway.
+    why.waiting.is_some() && instances.iter().any(|instance| instance.node == node && is_running(instance))
 }
 
 pub fn still_published_text(why: &Why, remaining: &WhyAddress) -> String {

@@ -6,30 +6,32 @@ use core::net::{IpAddr, SocketAddr};
 use super::message::{A, AAAA};
 use super::{Answer, Client, Managed, variable};
 
+/// What the name servers answer for one name, beside what picored has published.
 pub struct Comparison {
     name: String,
     pub(super) answer: Answer,
-    /// Those of the types that the handler manages.
+    /// The published addresses, but only of the types that the handler manages.
     published: Vec<String>,
-    /// How many types that are.
+    /// How many types of address the handler manages: 1 or 2.
     kinds: usize,
     pub agreement: Agreement,
-    /// The answer has addresses, and none is a server's.
+    /// Whether the answer looks like a proxy's: it has addresses, and none of them is a server's.
     pub is_proxied: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Agreement {
     Same,
-    /// Some name servers give each visitor only a few of the addresses.
+    /// The answer has only some of the published addresses. Some name servers give each visitor only a few.
     Subset,
     Differs,
-    /// The answer is a proxy's, or that of another view. It says nothing about the handler's work.
+    /// The answer comes from a proxy or from another DNS view, so it says nothing about the handler's work.
     Hidden,
 }
 
 impl Client {
-    /// `known` has the addresses of all the app's servers. Returns `None` unless each type of address gets an answer.
+    /// Looks the name up as a visitor would, and compares the answer with `published`. `known` has the addresses of all
+    /// the app's servers. Returns `None` unless each type of address gets an answer.
     pub fn compare(
         &mut self,
         name: &Managed<'_>,
@@ -62,8 +64,8 @@ impl Client {
         Some(comparison)
     }
 
-    /// A successful run has confirmed the records at `DNS_SERVER`, with its key. Without the key, that server may answer
-    /// from another view.
+    /// Whether `DNS_SERVER` itself answers something else than was published. A successful run has confirmed the
+    /// records there with the handler's key, so without the key that server must be answering from another view.
     fn is_other_view(&mut self, name: &Managed<'_>, published: &[String]) -> bool {
         !variable(name.handler, "DNS_SERVER").is_empty()
             && self.look_up(name).is_some_and(|primary| !is_same(&primary, published))
@@ -75,7 +77,7 @@ impl Comparison {
         !self.published.iter().any(|addr| self.answer.addresses.contains(addr))
     }
 
-    /// Such as `DNS still has 192.0.2.1 for example.com (at ns.example.net)`.
+    /// Describes the difference, as in `DNS still has 192.0.2.1 for example.com (at ns.example.net)`.
     pub fn difference(&self) -> String {
         let extra = without(&self.answer.addresses, &self.published);
         let fault =
@@ -95,10 +97,12 @@ impl Comparison {
         })
     }
 
+    /// For how many types of address this name server has answered.
     fn answers_of(&self, server: SocketAddr) -> usize {
         self.answer.answered.iter().filter(|addr| **addr == server).count()
     }
 
+    /// Lists the host names of the name servers that have answered, and for which `counts` is true.
     fn hosts(&self, counts: impl Fn(SocketAddr) -> bool) -> String {
         let answering =
             self.answer.asked.iter().filter(|server| self.answers_of(server.addr) > 0 && counts(server.addr));

@@ -5,16 +5,17 @@ use core::time::Duration;
 use std::time::Instant;
 
 use super::message::{A, AAAA, Reply};
-use super::spread::{Finding, Spread};
+use super::spread::{RemovalAnswer, Spread};
 use super::{Answer, Client, Managed, providers};
 use crate::config::Config;
 use crate::control::{Why, WhyApp};
 
 /// How long a zone's secondary servers may take to follow, unless the provider is known to be slower.
 const SPREAD_MAX: Duration = Duration::from_secs(600);
-/// After this time, a call leaves the remaining names to the next call.
+/// The time after which [`Drain::still_answered`] leaves the remaining names to its next call.
 const CALL_TIME: Duration = Duration::from_secs(2);
 
+/// Watches the name servers while this server's addresses are removed from DNS.
 pub struct Drain<'a> {
     apps: Vec<String>,
     names: Vec<Watched<'a>>,
@@ -24,18 +25,20 @@ pub struct Drain<'a> {
     began: Instant,
 }
 
+/// One DNS name that is being watched.
 struct Watched<'a> {
-    /// After any CNAME.
+    /// The name that has the addresses, after following any CNAME.
     name: Managed<'a>,
-    /// From before the removal, in which the handler may also lower the TTL.
+    /// The answer from before the removal. Its TTL is the one that counts, because the handler may lower the TTL while
+    /// it removes the address.
     before: Answer,
     spread: Spread,
-    /// This server's addresses that must go.
+    /// This server's addresses that must disappear from the answers.
     removed: Vec<IpAddr>,
 }
 
 impl<'a> Drain<'a> {
-    /// Call this before the server leaves DNS. The error says why the TTL is unknown.
+    /// Looks up the apps' names. Call it before the server leaves DNS. The error says why the TTL is unknown.
     pub fn new(config: &'a Config, apps: &[String]) -> Result<Self, String> {
         let mut managed = super::managed(config);
         managed.retain(|name| apps.iter().any(|app| name.handler.has_app(app)));
@@ -85,7 +88,8 @@ impl<'a> Drain<'a> {
         self.names.iter().find_map(Watched::obstacle)
     }
 
-    /// How long visitors keep an address after that. Call it once [`Self::still_answered`] has returned `None`.
+    /// How long visitors keep an address after the name servers have dropped it. Call it once [`Self::still_answered`]
+    /// has returned `None`.
     pub fn ttl(&self) -> Duration {
         Duration::from_secs(self.names.iter().map(|watched| watched.before.kept_secs()).max().unwrap_or(0))
     }
@@ -145,29 +149,33 @@ impl<'a> Watched<'a> {
         }
 
         for server in servers {
-            let finding = self.judge(server.addr, &by_kind);
-            self.spread.handle_finding(now, server.addr, finding);
+            let answer = self.judge(server.addr, &by_kind);
+            self.spread.handle_answer(now, server.addr, answer);
         }
     }
 
-    fn judge(&mut self, server: SocketAddr, by_kind: &[Vec<(SocketAddr, Reply)>]) -> Finding {
+    /// What one name server's replies say about the removal. `by_kind` has all servers' replies for each type of
+    /// address.
+    fn judge(&mut self, server: SocketAddr, by_kind: &[Vec<(SocketAddr, Reply)>]) -> RemovalAnswer {
         let mut confirmed_kinds = 0;
         for (_, reply) in by_kind.iter().flatten().filter(|(from, _)| *from == server) {
             if let Some((addr, ttl)) = reply.addresses().find(|(addr, _)| self.removed.contains(addr)) {
                 // This server may have been silent at first.
                 self.before.ttl = self.before.ttl.max(ttl.into());
-                return Finding::Has(addr);
+                return RemovalAnswer::Has(addr);
             }
             confirmed_kinds += usize::from(reply.is_authoritative);
         }
 
-        if confirmed_kinds == by_kind.len() { Finding::Removed } else { Finding::NoAnswer }
+        if confirmed_kinds == by_kind.len() { RemovalAnswer::Removed } else { RemovalAnswer::NoAnswer }
     }
 
+    /// Says which name server is still waited for, if any.
     fn obstacle(&self) -> Option<String> {
         if self.shows_removal() { self.spread.obstacle(&self.name.name) } else { None }
     }
 
+    /// Whether the removal can be seen in DNS. It cannot behind a proxy, or if there is nothing to remove.
     fn shows_removal(&self) -> bool {
         !self.before.is_proxied && !self.removed.is_empty()
     }

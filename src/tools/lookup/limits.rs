@@ -12,22 +12,23 @@ use crate::text::duration;
 const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
 const DAY: u32 = 24 * HOUR;
-/// The README's promise.
+/// The time within which the README promises a failover.
 const PROMISED: Duration = Duration::from_secs(90);
-/// Until the first run starts, and from the end of a wait until the last run has ended.
+/// The part of a failover's time that is not due to a limit: before the first run starts, and from the end of the wait
+/// until the last run has ended.
 const OVERHEAD: Duration = Duration::from_secs(25);
-/// The survivor of two servers begins that much later.
+/// How much later a failover begins in a cluster of only two servers.
 const PAIR_DELAY: Duration = Duration::from_secs(10);
 
-/// So many requests in any window of this length.
+/// A rate limit: at most `requests` requests in any window of `secs` seconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
     pub requests: u32,
     pub secs: u32,
     pub counts_writes: bool,
-    /// Each server has the whole limit to itself.
+    /// Whether each server has the whole limit to itself.
     pub is_per_server: bool,
-    /// One request too many blocks the account for a whole window.
+    /// Whether one request too many blocks the account for a whole window.
     pub locks_out: bool,
 }
 
@@ -42,7 +43,7 @@ const GANDI: [Limit; 1] = [Limit { is_per_server: true, ..Limit::of(1_000, MINUT
 /// docs.hetzner.cloud/reference/cloud
 const HETZNER: [Limit; 1] = [Limit::of(3_600, HOUR)];
 
-/// Empty for a provider without limits, and for one that is not known.
+/// The provider's limits. There are none for a provider that is not known.
 pub fn of_provider(name: &str) -> &'static [Limit] {
     match name {
         "cloudflare" => &CLOUDFLARE,
@@ -67,11 +68,12 @@ impl Limit {
         Duration::from_secs(self.secs.into())
     }
 
+    /// How many of these requests count towards the limit.
     pub fn counted(&self, cost: Cost) -> u32 {
         cost.reads + if self.counts_writes { cost.writes } else { 0 }
     }
 
-    /// How long the last of these requests has to wait.
+    /// How long the last request of `cost` has to wait because of this limit.
     fn wait_for(&self, cost: Cost) -> Duration {
         self.window() * (self.counted(cost).saturating_sub(1) / self.requests)
     }
@@ -98,7 +100,7 @@ impl AddAssign for Cost {
     }
 }
 
-/// A guess at the number of zones, made without asking anyone.
+/// Guesses the number of zones that the names are in, without asking DNS.
 pub fn count_domains<'a>(names: impl Iterator<Item = &'a str>) -> u32 {
     let mut domains: Vec<&str> =
         names.map(|name| name.trim_start_matches("*.").trim_start_matches("www.")).collect();
@@ -107,7 +109,7 @@ pub fn count_domains<'a>(names: impl Iterator<Item = &'a str>) -> u32 {
     domains.len() as u32
 }
 
-/// A sentence for each account whose limits keep a dead server in some name for longer than the README promises.
+/// Returns a warning for each provider account whose limits would make a failover take longer than the README promises.
 pub fn slow_failovers(config: &Config) -> Vec<String> {
     let mut accounts: Vec<(&delivery::Config, Cost)> = Vec::new();
     for handler in shared_handlers(config) {
@@ -157,9 +159,9 @@ fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
 
     match providers::name(handler) {
         "desec" => Cost { reads: domains, writes: domains },
-        // It looks up each name's zone.
+        // The handler also looks up each name's zone.
         "gandi" => Cost { reads: reads + names().count() as u32, writes: sets },
-        // It asks about each write until that has ended.
+        // The handler polls each write until it has ended.
         "hetzner" => Cost { reads: reads + sets + 2 * domains, writes: sets },
         _ => Cost { reads, writes: sets },
     }

@@ -12,23 +12,24 @@ pub const AAAA: u16 = 28;
 pub const HTTPS: u16 = 65;
 const IPV4_HINT: u16 = 4;
 const IPV6_HINT: u16 = 6;
-/// A name has at most 127 labels, and each may follow a pointer. The limit ends a loop of pointers.
+/// The most labels and pointers that are followed in one name, which ends a loop of pointers. A name has at most 127
+/// labels, and each may follow a pointer.
 const STEPS_MAX: usize = 256;
 
 #[derive(Clone, Default)]
 pub struct Reply {
-    /// It comes from the zone, and not from a cache or from a server that lacks the zone.
+    /// Whether the reply comes from the zone itself, and not from a cache or from a server that lacks the zone.
     pub is_authoritative: bool,
     /// The records of the name in the question.
     pub records: Vec<Record>,
-    /// Its records in the authority section, where a parent zone lists a child's servers.
+    /// The name's records in the authority section, where a parent zone lists a child's servers.
     pub referral: Vec<Record>,
     /// The owner of an SOA record, in lower case and without the final dot.
     pub zone: Option<String>,
 }
 
 impl Reply {
-    /// Each with its TTL.
+    /// The addresses among the records, each with its TTL.
     pub fn addresses(&self) -> impl Iterator<Item = (IpAddr, u32)> {
         self.records.iter().filter_map(|record| match record.data {
             Data::Address(addr) => Some((addr, record.ttl)),
@@ -53,15 +54,16 @@ pub enum Data {
     Hints(Vec<IpAddr>),
 }
 
-/// Asks for recursion, which a zone's own servers ignore.
+/// Encodes a question. It asks for recursion, which a zone's own servers ignore.
 pub fn question(id: [u8; 2], name: &str, kind: u16) -> Vec<u8> {
+    // The header has the ID, the flag for recursion, and the count of one question.
     let mut bytes = vec![id[0], id[1], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.').chain([""]) {
         bytes.push(label.len() as u8);
         bytes.extend_from_slice(label.as_bytes());
     }
     bytes.extend_from_slice(&kind.to_be_bytes());
-    bytes.extend_from_slice(&[0, 1]);
+    bytes.extend_from_slice(&[0, 1]); // the class IN
     bytes
 }
 
@@ -69,10 +71,10 @@ pub fn is_truncated(reply: &[u8]) -> bool {
     reply.get(2).is_some_and(|flags| flags & 2 != 0)
 }
 
-/// `None` if `reply` is malformed, a refusal, or for another question.
+/// Decodes the reply to `question`. Returns `None` if it is malformed, a refusal, or for another question.
 pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
     let number = |at: usize| Some(u16::from_be_bytes([*reply.get(at)?, *reply.get(at + 1)?]));
-    // Code 3 says that the name does not exist.
+    // The flags must mark a reply with code 0 for success, or with code 3, which says that the name does not exist.
     if reply.get(..2) != question.get(..2) || !matches!(number(2)? & 0x800f, 0x8000 | 0x8003) {
         return None;
     }
@@ -82,6 +84,7 @@ pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
     let mut parsed = Reply { is_authoritative: number(2)? & 0x0400 != 0, ..Reply::default() };
     let mut at = question.len();
     for index in 0..answers + authorities {
+        // After the name come the type (2 bytes), the class (2), the TTL (4), the length of the data (2) and the data.
         let (owner, head) = name_at(reply, at)?;
         let ttl = u32::from(number(head + 4)?) << 16 | u32::from(number(head + 6)?);
         at = head + 10 + usize::from(number(head + 8)?);

@@ -34,9 +34,9 @@ use zones::NameServer;
 const PORT: u16 = 53;
 /// The default of `DNS_TTL` in the shipped handlers.
 const TTL_DEFAULT: u32 = 60;
-/// The child that asks for them has a minute in all.
+/// The time for all look-ups of [`ttls`]. The child that calls it has a minute in all.
 const TTLS_TIME_MAX: Duration = Duration::from_secs(30);
-/// For each try at a zone's own server.
+/// The timeout for each try at a zone's own server.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// How many CNAMEs are followed.
 const ALIASES_MAX: usize = 4;
@@ -61,19 +61,20 @@ pub struct Kinds {
 pub struct Answer {
     pub addresses: Vec<String>,
     pub ttl: u64,
-    /// Where the name's CNAMEs end. The other fields are then about that name.
+    /// The name at the end of the chain of CNAMEs, if there is one. The other fields are then about that name.
     pub alias: Option<String>,
-    /// The addresses and the TTL are a proxy's. A failover neither shows in them nor waits for that TTL.
+    /// Whether the addresses and the TTL are a proxy's. A failover then neither shows in them nor waits for that TTL.
     #[serde(rename = "proxied")]
     pub is_proxied: bool,
-    /// One of the types has got no answer.
+    /// Whether one of the types of address has got no answer.
     #[serde(skip)]
     is_partial: bool,
     #[serde(skip)]
     asked: Vec<NameServer>,
+    /// The servers that have answered with authority, each once for every type of address that it answered for.
     #[serde(skip)]
     answered: Vec<SocketAddr>,
-    /// Which server has given which address.
+    /// Each address in the replies, with the name server that gave it.
     #[serde(skip)]
     sources: Vec<(SocketAddr, IpAddr)>,
 }
@@ -94,8 +95,8 @@ impl Managed<'_> {
         Kinds { a: types != "AAAA", aaaa: types != "A" }
     }
 
-    /// Only Cloudflare's API could say for sure. A plain record with the same TTL looks alike while it has no address
-    /// that the file names.
+    /// Whether the answer looks like that of Cloudflare's proxy. Only the API could say for sure: a plain record looks
+    /// the same if it has the proxy's TTL and no address from the file.
     fn is_proxied(&self, answer: &Answer) -> bool {
         let has_server = server_addresses(self.config).into_iter().any(|addr| answer.has(addr));
         providers::name(self.handler) == "cloudflare" && answer.ttl == PROXY_TTL && !has_server
@@ -103,12 +104,13 @@ impl Managed<'_> {
 }
 
 impl Kinds {
+    /// The numbers of these record types in a DNS message.
     fn numbers(self) -> impl Iterator<Item = u16> {
-        self.a.then_some(A).into_iter().chain(self.aaaa.then_some(AAAA))
+        [A, AAAA].into_iter().filter(move |&kind| self.has(kind))
     }
 
     fn has(self, kind: u16) -> bool {
-        self.numbers().any(|own| own == kind)
+        (kind == A && self.a) || (kind == AAAA && self.aaaa)
     }
 }
 
@@ -126,6 +128,7 @@ pub fn server_addresses(config: &Config) -> Vec<IpAddr> {
     addrs
 }
 
+/// The names in `DNS_NAME` of all handlers that one node runs for the cluster.
 pub fn managed(config: &Config) -> Vec<Managed<'_>> {
     let mut all = Vec::new();
     for handler in shared_handlers(config) {
@@ -162,7 +165,8 @@ pub fn ttls(path: &Path) -> impl FnMut(&str) -> u32 {
     }
 }
 
-/// Remembers where the name servers are, and which do not answer. It never remembers a managed name's records.
+/// The DNS client. It remembers where the name servers are and which of them do not answer, but never a managed name's
+/// records.
 pub struct Client {
     transport: Transport,
     resolvers: Vec<SocketAddr>,
@@ -170,9 +174,9 @@ pub struct Client {
     replies: SortedMap<String, Reply>,
     /// The C library's addresses, by host name and port.
     resolved: SortedMap<String, Vec<SocketAddr>>,
-    /// Nothing is asked after it.
+    /// The time after which no further question is sent.
     deadline: Option<Instant>,
-    /// Shortens each try, so that one dead server does not use up all the time.
+    /// The longest timeout for one try, so that one dead server does not use up all the time.
     timeout_max: Duration,
 }
 
@@ -193,24 +197,25 @@ impl Default for Client {
 }
 
 impl Client {
-    /// It begins no question after `time`.
+    /// A client that sends no further question once `time` has passed.
     pub fn for_time(time: Duration) -> Self {
         Self { deadline: Some(Instant::now() + time), timeout_max: time / 8, ..Self::default() }
     }
 
-    /// Moves the deadline, and leaves each try as short as it is.
+    /// Extends the deadline by `time`. The timeout for each try stays the same.
     pub fn with_more_time(self, time: Duration) -> Self {
         Self { deadline: self.deadline.map(|deadline| deadline + time), ..self }
     }
 
-    /// What the zone's public name servers have for this very name. `None` unless each type has got an answer.
+    /// What the zone's public name servers have for this name, without following a CNAME. `None` unless each type has
+    /// got an answer.
     pub fn public_records(&mut self, name: &str, kinds: Kinds) -> Option<Answer> {
         let mut answer = Answer { asked: self.public_servers_of(name), ..Answer::default() };
         let is_whole = kinds.numbers().all(|kind| self.add_records(&mut answer, name, kind));
         is_whole.then_some(answer)
     }
 
-    /// Follows CNAMEs. Returns `None` if no server answers with authority.
+    /// Looks up the name's addresses, and follows CNAMEs. Returns `None` if no server answers with authority.
     pub fn look_up(&mut self, name: &Managed<'_>) -> Option<Answer> {
         self.look_up_at(name, Self::servers_of)
     }
@@ -232,6 +237,7 @@ impl Client {
         Some(Answer { alias, is_proxied: name.is_proxied(&answer), ..answer })
     }
 
+    /// Looks up the name's records, without following a CNAME.
     fn own_records(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<Answer> {
         let mut answer = Answer { asked: servers(self, name), ..Answer::default() };
         for kind in name.kinds().numbers() {
@@ -241,7 +247,8 @@ impl Client {
         if answer.answered.is_empty() { None } else { Some(answer) }
     }
 
-    /// Returns whether a server has answered with authority.
+    /// Asks for one type of record, and adds the replies to `answer`. Returns whether a server has answered with
+    /// authority.
     fn add_records(&mut self, answer: &mut Answer, name: &str, kind: u16) -> bool {
         let before = answer.answered.len();
         for (server, reply) in self.ask(&answer.asked, name, kind) {
@@ -311,7 +318,8 @@ impl Answer {
     }
 }
 
-/// `www.example.com` and `example.com` for `www.example.com`.
+/// The name and the domains above it, without the top-level domain. For `www.example.com`, those are `www.example.com`
+/// and `example.com`.
 pub fn parents(mut name: &str) -> Vec<&str> {
     let mut all = Vec::new();
     while let Some((_, above)) = name.split_once('.') {
@@ -321,6 +329,7 @@ pub fn parents(mut name: &str) -> Vec<&str> {
     all
 }
 
+/// The value of a variable in the handler's environment. It is empty if the variable is not set.
 pub fn variable<'a>(handler: &'a delivery::Config, name: &str) -> &'a str {
     handler.env.iter().find(|(its, _)| **its == *name).map_or("", |(_, value)| value)
 }

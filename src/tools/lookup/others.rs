@@ -1,4 +1,4 @@
-//! Records that carry addresses, and that no handler updates.
+//! Looks up a name's other records that can contain the servers' addresses, and that no handler updates.
 
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ const MAIL_SERVERS_MAX: usize = 4;
 pub struct Others {
     /// The addresses of the type that `DNS_TYPES` leaves out.
     pub other_family: Vec<String>,
-    /// `ipv4hint` and `ipv6hint` of the HTTPS records.
+    /// The addresses in `ipv4hint` and `ipv6hint` of the HTTPS records.
     pub hints: Vec<String>,
     pub mail_servers: Vec<MailServer>,
     pub spf: String,
@@ -20,7 +20,7 @@ pub struct Others {
 
 #[derive(Serialize)]
 pub struct MailServer {
-    /// After any CNAME.
+    /// The mail server's host name, after following any CNAME.
     pub name: String,
     pub addresses: Vec<String>,
 }

@@ -7,11 +7,13 @@ use crate::delivery;
 
 /// Cloudflare gives every proxied name this TTL.
 pub const PROXY_TTL: u64 = 300;
-/// How long its proxy may still use a removed address, which DNS does not show. Cloudflare says "less than a minute"
-/// (blog.cloudflare.com/wow-thats-fast-instant-dns-updates-and-more), and its FAQ "within 5 minutes, usually much less".
+/// How long Cloudflare's proxy may still use a removed address, which DNS does not show. Cloudflare says "less than a
+/// minute" (blog.cloudflare.com/wow-thats-fast-instant-dns-updates-and-more), and its FAQ "within 5 minutes, usually
+/// much less".
 pub const PROXY_SECS: u64 = 60;
 
-/// The minutes that the ACME client lego allows, from its `providers/dns/`. Linode and NameSilo are in remarks there.
+/// The slow providers, each with the minutes that the ACME client lego waits for its name servers. The figures are from
+/// lego's `providers/dns/`, those for Linode and NameSilo from comments there.
 const SLOW: [(&str, u64); 13] = [
     ("dreamhost", 60),
     ("euserv", 6),

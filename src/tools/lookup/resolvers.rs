@@ -7,7 +7,8 @@ use std::path::Path;
 use super::PORT;
 use crate::driver::disk::files;
 
-/// A local stub may hide the NS records of a domain that is in /etc/hosts. The later files name the resolvers behind it.
+/// The files that list resolvers. The later ones name the resolvers behind a local stub, which may hide the NS records
+/// of a domain that is in /etc/hosts.
 const FILES: [&str; 4] = [
     "/etc/resolv.conf",
     "/run/systemd/resolve/resolv.conf",
@@ -17,10 +18,10 @@ const FILES: [&str; 4] = [
 /// The C library's default, and the stubs of systemd-resolved, which programs also reach without resolv.conf.
 const LOCAL: [[u8; 4]; 3] = [[127, 0, 0, 1], [127, 0, 0, 54], [127, 0, 0, 53]];
 const FILE_MAX: usize = 1 << 16;
-/// The C library uses three.
+/// How many resolvers are taken from the files. The C library uses three.
 const LISTED_MAX: usize = 8;
 
-/// In the order in which to ask them.
+/// All resolvers, in the order in which to ask them.
 pub fn all() -> Vec<SocketAddr> {
     let texts = FILES.iter().filter_map(|path| files::head_of(Path::new(path), FILE_MAX).ok());
     let listed = texts.flat_map(|text| parse(&String::from_utf8_lossy(&text))).take(LISTED_MAX);
@@ -39,7 +40,7 @@ fn parse(text: &str) -> Vec<SocketAddr> {
     values.filter_map(|value| address(value.trim().split([' ', '\t', '#', ';']).next()?)).collect()
 }
 
-/// A link-local address has its interface's name or number after a `%`.
+/// Parses a resolver's address. A link-local one has its interface's name or number after a `%`.
 fn address(text: &str) -> Option<SocketAddr> {
     let Some((addr, interface)) = text.split_once('%') else {
         return Some((text.parse::<IpAddr>().ok()?, PORT).into());

@@ -7,57 +7,67 @@ use super::zones::NameServer;
 
 /// How many answers in a row must lack the address. Several machines may share a name server's address.
 const CONFIRMATIONS: u32 = 2;
-/// A server that has not answered since before the drain is taken for dead after this time.
+/// How long to wait for a name server that has never answered, not even before the drain.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
-/// One that has answered may only be restarting, and come back with the old records.
+/// How long to wait for a name server that has answered before. It may only be restarting, and come back with the old
+/// records.
 const LOST_AFTER: Duration = Duration::from_secs(120);
 
-/// The servers of one name.
+/// How far a removal has spread among the name servers of one name.
 pub struct Spread {
-    servers: Vec<Progress>,
+    servers: Vec<ServerProgress>,
 }
 
+/// What a name server has just answered about the removed addresses.
 #[derive(Clone, Copy)]
-pub enum Finding {
+pub enum RemovalAnswer {
     Has(IpAddr),
     Removed,
     /// Silence, an error, or an answer without authority.
     NoAnswer,
 }
 
-struct Progress {
+struct ServerProgress {
     server: NameServer,
     has_answered: bool,
-    state: State,
+    state: RemovalState,
 }
 
+/// What a name server's latest answers in a row add up to.
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum RemovalState {
     Has(IpAddr),
     Removed { times: u32 },
     Silent { since: Duration, latest: Duration },
 }
 
 impl Spread {
-    /// `answered` has the servers that answered before the removal.
+    /// Starts to follow these name servers. `answered` has the ones that answered before the removal.
     pub fn new(servers: Vec<NameServer>, answered: &[SocketAddr]) -> Self {
-        let state = State::Removed { times: 0 };
-        let begin =
-            |server: NameServer| Progress { has_answered: answered.contains(&server.addr), server, state };
+        let state = RemovalState::Removed { times: 0 };
+        let begin = |server: NameServer| ServerProgress {
+            has_answered: answered.contains(&server.addr),
+            server,
+            state,
+        };
         Self { servers: servers.into_iter().map(begin).collect() }
     }
 
-    /// `now` counts from any fixed moment.
-    pub fn handle_finding(&mut self, now: Duration, addr: SocketAddr, finding: Finding) {
+    /// Takes the answer of the name server at `addr`. `now` counts from any fixed moment.
+    pub fn handle_answer(&mut self, now: Duration, addr: SocketAddr, answer: RemovalAnswer) {
         let Some(progress) = self.servers.iter_mut().find(|it| it.server.addr == addr) else { return };
 
-        progress.has_answered |= !matches!(finding, Finding::NoAnswer);
-        progress.state = match (finding, progress.state) {
-            (Finding::Has(removed), _) => State::Has(removed),
-            (Finding::Removed, State::Removed { times }) => State::Removed { times: times + 1 },
-            (Finding::Removed, _) => State::Removed { times: 1 },
-            (Finding::NoAnswer, State::Silent { since, .. }) => State::Silent { since, latest: now },
-            (Finding::NoAnswer, _) => State::Silent { since: now, latest: now },
+        progress.has_answered |= !matches!(answer, RemovalAnswer::NoAnswer);
+        progress.state = match (answer, progress.state) {
+            (RemovalAnswer::Has(removed), _) => RemovalState::Has(removed),
+            (RemovalAnswer::Removed, RemovalState::Removed { times }) => {
+                RemovalState::Removed { times: times + 1 }
+            }
+            (RemovalAnswer::Removed, _) => RemovalState::Removed { times: 1 },
+            (RemovalAnswer::NoAnswer, RemovalState::Silent { since, .. }) => {
+                RemovalState::Silent { since, latest: now }
+            }
+            (RemovalAnswer::NoAnswer, _) => RemovalState::Silent { since: now, latest: now },
         };
     }
 
@@ -67,8 +77,8 @@ impl Spread {
 
     /// Says which server is still waited for.
     pub fn obstacle(&self, name: &str) -> Option<String> {
-        for Progress { server, state, .. } in &self.servers {
-            if let State::Has(addr) = state {
+        for ServerProgress { server, state, .. } in &self.servers {
+            if let RemovalState::Has(addr) = state {
                 return Some(format!("the name server {} still has {addr} for {name}", server.host));
             }
         }
@@ -76,7 +86,7 @@ impl Spread {
         let awaited = self.servers.iter().find(|it| !it.has_confirmed() && !self.is_given_up(it))?;
         let host = &awaited.server.host;
         Some(match awaited.state {
-            State::Silent { .. } => format!("the name server {host} does not answer for {name}"),
+            RemovalState::Silent { .. } => format!("the name server {host} does not answer for {name}"),
             _ => format!("the name server {host} has yet to confirm the change"),
         })
     }
@@ -86,9 +96,10 @@ impl Spread {
         self.servers.iter().map(|it| it.server.host.as_str()).filter(|host| !self.has_host_confirmed(host))
     }
 
-    fn is_given_up(&self, progress: &Progress) -> bool {
-        let State::Silent { since, latest } = progress.state else { return false };
-        if !self.servers.iter().any(Progress::has_confirmed) {
+    /// Whether the wait for a silent name server is over. It never is before another server has confirmed the removal.
+    fn is_given_up(&self, progress: &ServerProgress) -> bool {
+        let RemovalState::Silent { since, latest } = progress.state else { return false };
+        if !self.servers.iter().any(ServerProgress::has_confirmed) {
             return false;
         }
         if progress.has_answered {
@@ -97,7 +108,8 @@ impl Spread {
         latest - since >= DEAD_AFTER || self.is_family_unreachable(&progress.server)
     }
 
-    /// A machine with only IPv4 or only IPv6 must not wait for the other family in every drain.
+    /// Whether no server of this address family has answered, while the same host has confirmed in the other family. A
+    /// machine with only IPv4 or only IPv6 must not wait for the other family in every drain.
     fn is_family_unreachable(&self, server: &NameServer) -> bool {
         let mut same_family =
             self.servers.iter().filter(|it| it.server.addr.is_ipv4() == server.addr.is_ipv4());
@@ -109,9 +121,9 @@ impl Spread {
     }
 }
 
-impl Progress {
+impl ServerProgress {
     fn has_confirmed(&self) -> bool {
-        matches!(self.state, State::Removed { times } if times >= CONFIRMATIONS)
+        matches!(self.state, RemovalState::Removed { times } if times >= CONFIRMATIONS)
     }
 }
 
@@ -119,22 +131,22 @@ impl Progress {
 mod tests {
     use core::net::Ipv4Addr;
 
-    use super::Finding::{NoAnswer, Removed};
+    use super::RemovalAnswer::{NoAnswer, Removed};
     use super::*;
 
-    const HAS: Finding = Finding::Has(IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)));
+    const HAS: RemovalAnswer = RemovalAnswer::Has(IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)));
     const V4: &str = "192.0.2.2:53";
     const V6: &str = "[2001:db8::2]:53";
 
     /// Asks ns1 and a second server once a second, for up to an hour. Returns the second at which the wait ends.
-    fn end(host: &str, addr: &str, findings: impl Fn(u64) -> [Finding; 2]) -> Option<u64> {
+    fn end(host: &str, addr: &str, findings: impl Fn(u64) -> [RemovalAnswer; 2]) -> Option<u64> {
         let servers = [("ns1", "192.0.2.1:53"), (host, addr)]
             .map(|(host, addr)| NameServer { host: host.into(), addr: addr.parse().unwrap() });
         let mut spread = Spread::new(servers.to_vec(), &[servers[0].addr]);
 
         (0..3_600).find(|&second| {
-            for (server, finding) in servers.iter().zip(findings(second)) {
-                spread.handle_finding(Duration::from_secs(second), server.addr, finding);
+            for (server, answer) in servers.iter().zip(findings(second)) {
+                spread.handle_answer(Duration::from_secs(second), server.addr, answer);
             }
             spread.obstacle("a.test").is_none()
         })

@@ -8,20 +8,21 @@ use std::time::Instant;
 
 use super::message::{self, Reply};
 
-/// A datagram may be lost.
+/// How often a question is sent over UDP, since a datagram may be lost.
 const TRIES: usize = 2;
-/// RFC 1035, 4.2.1.
+/// The largest reply over UDP (RFC 1035, 4.2.1).
 const DATAGRAM_MAX: usize = 512;
 
-/// Remembers what has timed out, so that it costs its time once.
+/// Sends questions. It remembers which servers have timed out over UDP or altogether, so that each timeout is waited
+/// for only once.
 #[derive(Default)]
 pub struct Transport {
     silent: Vec<SocketAddr>,
     tcp_only: Vec<SocketAddr>,
 }
 
-/// The replies by their senders.
-type Received = Vec<(SocketAddr, Vec<u8>)>;
+/// Replies that are not yet decoded, each with its sender.
+type RawReplies = Vec<(SocketAddr, Vec<u8>)>;
 
 impl Transport {
     /// Asks by UDP, and by TCP where that brings no whole reply. It takes at most four times `timeout`.
@@ -44,6 +45,7 @@ impl Transport {
         received.retain(|(_, reply)| !message::is_truncated(reply));
         received.extend(by_tcp(&without(&servers, &senders(&received)), &question, timeout));
 
+        // A server that sent no datagram is silent, unless it has answered over TCP.
         self.silent.extend(without(&no_datagram, &senders(&received)));
         self.tcp_only.extend(without(&no_datagram, &self.tcp_only));
         self.tcp_only = without(&self.tcp_only, &self.silent);
@@ -64,10 +66,10 @@ impl Transport {
     }
 }
 
-fn by_udp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> Received {
+fn by_udp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> RawReplies {
     let mut waiting: Vec<_> =
         servers.iter().filter_map(|&server| Some((server, udp_socket(server)?))).collect();
-    let mut received = Received::new();
+    let mut received = RawReplies::new();
 
     for _ in 0..TRIES {
         waiting.retain(|(_, socket)| socket.send(question).is_ok());
@@ -82,7 +84,8 @@ fn by_udp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> Receive
     received
 }
 
-/// A connected socket takes nothing from strangers, and fails at once if the port is closed.
+/// Opens a socket that is connected to `server`. It takes no datagrams from anyone else, and fails at once if the port
+/// is closed.
 fn udp_socket(server: SocketAddr) -> Option<UdpSocket> {
     let any = if server.is_ipv4() { IpAddr::from([0; 4]) } else { IpAddr::from([0; 16]) };
     let socket = UdpSocket::bind((any, 0)).ok()?;
@@ -97,7 +100,7 @@ fn read_datagram(socket: &UdpSocket, deadline: Instant) -> Option<Vec<u8>> {
     Some(buffer[..length].to_vec())
 }
 
-fn by_tcp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> Received {
+fn by_tcp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> RawReplies {
     let mut streams: Vec<_> =
         servers.iter().filter_map(|&server| Some((server, begin_connection(server)?))).collect();
     let framed = [&(question.len() as u16).to_be_bytes(), question].concat();
@@ -111,7 +114,7 @@ fn by_tcp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> Receive
     streams.iter().filter_map(|(server, stream)| Some((*server, read_frame(stream, deadline)?))).collect()
 }
 
-/// Returns at once. The first write waits for the connection.
+/// Starts a TCP connection, and returns at once. The first write waits until the connection is made.
 fn begin_connection(server: SocketAddr) -> Option<TcpStream> {
     let stream = TcpStream::from(mio::net::TcpStream::connect(server).ok()?);
     stream.set_nonblocking(false).ok()?;
@@ -132,12 +135,12 @@ fn read_bytes(mut stream: &TcpStream, length: usize, deadline: Instant) -> Optio
     Some(bytes)
 }
 
-/// Never zero, so that a reply that has arrived is still read after the deadline.
+/// The time until `deadline`. It is never zero, so that a reply that has arrived is still read after the deadline.
 fn time_left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))
 }
 
-fn senders(received: &Received) -> Vec<SocketAddr> {
+fn senders(received: &RawReplies) -> Vec<SocketAddr> {
     received.iter().map(|(server, _)| *server).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Finds what a name's failover leaves out: records that no handler updates, and addresses that none publishes.
 //!
-//! The set-up notes more (`others.rs`). This file has what is a fault on any day, for the Audit rule and `why`.
+//! This file has only the definite faults, for the Audit rule and `why`. The set-up also warns about doubtful records (`others.rs`).
 
 use core::fmt;
 use core::net::IpAddr;
@@ -20,11 +20,12 @@ pub enum Unmanaged {
     Addresses(Vec<IpAddr>),
 }
 
-/// No name server has answered with authority, or the time is up.
+/// The error when no name server has answered with authority, or the time is up.
 pub struct NoAnswer;
 
 impl Client {
-    /// Asks the servers that have answered for `comparison`. `known` has the addresses of all the app's servers.
+    /// Finds the first thing that the name's failover leaves out. It asks the same name servers as `comparison` did.
+    /// `known` has the addresses of all the app's servers.
     pub fn unmanaged(
         &mut self,
         name: &Managed<'_>,
@@ -92,7 +93,7 @@ fn is_written(name: &Managed<'_>, addr: IpAddr) -> bool {
     })
 }
 
-/// It fits into a tag. The fault comes first, because alerts cut the text.
+/// The text fits into a tag. It names the fault before the remedy, because alerts cut it short.
 impl fmt::Display for Unmanaged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Records { addrs, .. } | Self::Hints { addrs, .. } | Self::Addresses(addrs)) = self;

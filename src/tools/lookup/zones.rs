@@ -7,11 +7,11 @@ use std::net::ToSocketAddrs;
 use super::message::{A, AAAA, Data, NS, Record, Reply};
 use super::{Client, Managed, PORT, parents, variable};
 
-/// A resolver may have to ask several servers itself.
+/// The timeout for each try at a resolver, which may have to ask several servers itself.
 const RESOLVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The root zone has 13.
+/// How many name servers of one zone are used. The root zone has 13.
 const HOSTS_MAX: usize = 16;
-/// For one host. Cloudflare's have six.
+/// How many addresses of one name server are used. Cloudflare's have six.
 const ADDRESSES_MAX: usize = 16;
 /// How many servers of the parent zone are tried.
 const PARENTS_MAX: usize = 2;
@@ -71,6 +71,7 @@ impl Client {
         distinct(servers)
     }
 
+    /// The addresses of the handler's `DNS_SERVER`, if it has one.
     fn primary(&mut self, name: &Managed<'_>) -> Vec<NameServer> {
         let host = variable(name.handler, "DNS_SERVER");
         if host.is_empty() {
@@ -80,12 +81,12 @@ impl Client {
         named(host, self.system_addresses(host, port))
     }
 
-    /// Empty if `zone` is only a name within a zone.
+    /// The host names of the zone's public name servers. There are none if `zone` is only a name within a zone.
     fn public_hosts(&mut self, zone: &str) -> Vec<String> {
         self.hosts_from_resolvers(zone).unwrap_or_else(|| self.delegation(zone))
     }
 
-    /// `None` if no resolver knows whether this is a zone.
+    /// Asks the resolvers for the zone's NS records. Returns `None` if no resolver knows whether this is a zone.
     fn hosts_from_resolvers(&mut self, zone: &str) -> Option<Vec<String>> {
         for resolver in self.resolvers.clone() {
             let Some(reply) = self.ask_once(resolver, zone, NS) else { continue };
@@ -126,12 +127,13 @@ impl Client {
         distinct(servers)
     }
 
-    /// DNS comes before /etc/hosts, which visitors do not see.
+    /// The addresses of a name server, from the resolvers and from `primary`. The C library is asked last, because it
+    /// reads /etc/hosts, which visitors do not see.
     fn addresses_of(&mut self, host: &str, primary: &[NameServer]) -> Vec<SocketAddr> {
         let mut addrs = Vec::new();
         for resolver in self.resolvers.clone() {
             addrs = self.addresses_from(resolver, host);
-            // A stub takes these from /etc/hosts.
+            // A stub takes loopback addresses from /etc/hosts.
             addrs.retain(|addr| !addr.ip().is_loopback());
             if !addrs.is_empty() {
                 break;
@@ -154,9 +156,9 @@ impl Client {
             .collect()
     }
 
-    /// Asks the C library.
+    /// Asks the C library for the host's addresses, and keeps the answer.
     fn system_addresses(&mut self, host: &str, port: u16) -> Vec<SocketAddr> {
-        // It has no deadline, and would wait for the same dead resolver.
+        // The C library has no deadline, and would wait for the same dead resolver.
         let would_hang = self.resolvers.first().is_some_and(|&first| self.transport.is_silent(first));
         if would_hang && self.timeout_max < RESOLVER_TIMEOUT && host.parse::<IpAddr>().is_err() {
             return Vec::new();
@@ -170,7 +172,7 @@ impl Client {
         self.resolved.get(&key).cloned().unwrap_or_default()
     }
 
-    /// Keeps the reply, because many names share their zone or its servers.
+    /// Asks one server, and keeps the reply, because many names share their zone or its servers.
     fn ask_once(&mut self, server: SocketAddr, name: &str, kind: u16) -> Option<Reply> {
         let key = format!("{server} {name} {kind}");
         if self.replies.get(&key).is_none() && self.has_time() {
@@ -182,7 +184,8 @@ impl Client {
     }
 }
 
-/// A real denial has the SOA of a domain above the name (RFC 2308, 3). One that a stub makes up has none.
+/// Whether the reply proves that `name` is not a zone, by a CNAME or by the SOA of a domain above it (RFC 2308, 3). A
+/// denial that a local stub makes up has no SOA.
 fn denies_zone(reply: &Reply, name: &str) -> bool {
     let is_below = parents(name).iter().skip(1).any(|&zone| reply.zone.as_deref() == Some(zone));
     is_below || reply.records.iter().any(|record| matches!(record.data, Data::Alias(_)))

@@ -12,9 +12,9 @@ use crate::membership;
 use crate::safety::{MinUp, Verify};
 use crate::tools::commands::plan;
 
-/// Shorter names resemble too many others to suggest a typo.
+/// The shortest variable name that is checked for a typo. Shorter names resemble too many others.
 const VARIABLE_MIN: usize = 5;
-/// Limits the work, because each variable is compared with every word of the script.
+/// How many of a handler's variables are checked. Each one is compared with every word of the script.
 const VARIABLES_MAX: usize = 100;
 
 pub fn notes(config: &Config) -> Vec<Problem> {
@@ -23,7 +23,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     cluster(config, &mut note);
     apps(config, &mut note);
     for handler in &config.agent.handlers {
-        if never_hears(handler) {
+        if gets_no_events(handler) {
             let text = "handles only app events but has no app, so it never runs";
             note(format!("handlers.{}", handler.name), text.into());
         }
@@ -32,34 +32,67 @@ pub fn notes(config: &Config) -> Vec<Problem> {
                 "is not set, so a wrong key on a standby shows only when it has to take over; set \"1d\"";
             note(format!("handlers.{}.retest", handler.name), text.into());
         }
-        if let Some(why) = never_closes(config, handler) {
+        if let Some(why) = why_never_refuses(config, handler) {
             note(format!("handlers.{}", handler.name), format!("never refuses visitors: {why}"));
         }
         variables(handler, &mut note);
     }
-    if let Some(why) = config.log.file.as_deref().and_then(|file| no_log(Path::new(file))) {
+    if let Some(why) = config.log.file.as_deref().and_then(|file| why_log_cannot_open(Path::new(file))) {
         note("log.file".into(), why);
     }
     fold(&mut notes);
     notes
 }
 
-type Note<'a> = &'a mut dyn FnMut(String, String);
+/// A function that takes one warning: first the path of the setting, and then the text.
+type AddNote<'a> = &'a mut dyn FnMut(String, String);
 
-fn never_closes(config: &Config, fence: &delivery::Config) -> Option<&'static str> {
+/// Says why a fence handler can never refuse visitors. `None` if it can, or if the handler is no fence.
+fn why_never_refuses(config: &Config, fence: &delivery::Config) -> Option<&'static str> {
+    if fence.mode != delivery::Mode::Fence {
+        return None;
+    }
     let mut apps = config.agent.apps.iter().map(|app| &app.check);
-    let app =
-        apps.find(|app| fence.mode == delivery::Mode::Fence && fence.has_app(&app.name) && app.is_served())?;
-    let is_shared = |it: &delivery::Config| it.mode.publishes() && it.place.is_one() && it.has_app(&app.name);
+    let app = apps.find(|app| fence.has_app(&app.name) && app.is_served())?;
+
     if !app.checks.iter().any(|check| matches!(check.target, Target::Http(_))) {
         return Some("only an \"http\" or \"https\" check can tell a wrong answer; add one to its app");
     }
-    (!config.agent.handlers.iter().any(is_shared)).then_some(
-        "no handler with \"where\": \"one\" publishes its app, so no other server is known to be in DNS",
-    )
+    let mut handlers = config.agent.handlers.iter();
+    if !handlers
+        .any(|handler| handler.mode.publishes() && handler.place.is_one() && handler.has_app(&app.name))
+    {
+        return Some(
+            "no handler with \"where\": \"one\" publishes its app, so no other server is known to be in DNS",
+        );
+    }
+    None
 }
 
-fn cluster(config: &Config, note: Note<'_>) {
+/// Whether `ip` belongs to a server of this cluster. `own` is this server's gossip address.
+fn is_in_cluster(config: &Config, own: Option<SocketAddr>, ip: IpAddr) -> bool {
+    ip.is_loopback()
+        || own.is_some_and(|own| own.ip() == ip)
+        || config.agent.publish.contains(&ip)
+        || advertise::is_joined(&config.agent.membership.join, ip)
+        || config.servers.iter().any(|server| server.addrs.contains(&ip))
+}
+
+/// The number of servers that the file names, including this one. `own` is this server's gossip address.
+fn count_servers(config: &Config, own: Option<SocketAddr>) -> usize {
+    let member = &config.agent.membership;
+    let joins_itself = member.join.iter().any(|target| match target {
+        membership::Target::Addr(addr) => own == Some(*addr),
+        membership::Target::Name { host, .. } => {
+            **host == *member.node || membership::Target::are_alike(host, &member.node)
+        }
+    });
+    let joined = if joins_itself { member.join.len() } else { member.join.len() + 1 };
+    joined.max(member.members.len())
+}
+
+/// Warns about an empty `join`, a witness inside the cluster, and a `min_up` that allows no failure.
+fn cluster(config: &Config, note: AddNote<'_>) {
     let (agent, member) = (&config.agent, &config.agent.membership);
     let own = own_address(config);
     let is_alone = member.join.is_empty() && member.members.iter().all(|name| **name == *member.node);
@@ -68,15 +101,9 @@ fn cluster(config: &Config, note: Note<'_>) {
              from DNS; list all servers";
         note("join".into(), text.into());
     }
-    let is_server = |ip: IpAddr| {
-        ip.is_loopback()
-            || own.is_some_and(|own| own.ip() == ip)
-            || agent.publish.contains(&ip)
-            || advertise::is_joined(&member.join, ip)
-            || config.servers.iter().any(|server| server.addrs.contains(&ip))
-    };
+
     for (index, witness) in agent.safety.witness.iter().enumerate() {
-        if let Some(addr) = witness.addr().filter(|addr| is_server(addr.ip())) {
+        if let Some(addr) = witness.addr().filter(|addr| is_in_cluster(config, own, addr.ip())) {
             let text = format!(
                 "{} is a server of this cluster. It reaches itself even when it is cut off, and would then \
                  remove the others from DNS; use an endpoint outside the cluster",
@@ -85,15 +112,12 @@ fn cluster(config: &Config, note: Note<'_>) {
             note(format!("safety.witness[{index}]"), text);
         }
     }
-    let is_own = |target: &membership::Target| match target {
-        membership::Target::Addr(addr) => own == Some(*addr),
-        membership::Target::Name { host, .. } => {
-            **host == *member.node || membership::Target::are_alike(host, &member.node)
-        }
-    };
-    let joined = member.join.len() + usize::from(!member.join.iter().any(is_own));
-    let servers = joined.max(member.members.len());
-    for app in agent.apps.iter().filter(|_| servers > 1) {
+
+    let servers = count_servers(config, own);
+    if servers <= 1 {
+        return;
+    }
+    for app in &agent.apps {
         let is_all = match app.policy.min_up {
             MinUp::Count(count) => count as usize >= servers,
             MinUp::Percent(percent) => (servers - 1) * 100 < servers * usize::from(percent),
@@ -114,24 +138,22 @@ pub fn own_address(config: &Config) -> Option<SocketAddr> {
     config.advertise.or_else(|| advertise::find_advertise(*config.bind.first()?, join))
 }
 
-fn apps(config: &Config, note: Note<'_>) {
+/// Warns about apps without a handler, and about checks that probably ask the wrong server, site or protocol.
+fn apps(config: &Config, note: AddNote<'_>) {
     let own = own_address(config);
-    // Behind NAT, `join` may list this server under a different address.
-    let joins = |addr: SocketAddr| advertise::is_joined(&config.agent.membership.join, addr.ip());
-    let is_another =
-        |addr: SocketAddr| own.is_some_and(|own| joins(own) && own.ip() != addr.ip()) && joins(addr);
     let handlers = &config.agent.handlers;
     for app in config.agent.apps.iter().filter(|app| !app.check.checks.is_empty()) {
         let name = &app.check.name;
-        let is_told =
-            |handler: &delivery::Config| handler.mode == delivery::Mode::Serf || handler.apps.contains(name);
+        let has_handler = handlers
+            .iter()
+            .any(|handler| handler.mode == delivery::Mode::Serf || handler.apps.contains(name));
         // An app with `publish_max` may exist only for `picored holds`.
-        if !handlers.iter().any(is_told) && app.policy.backup.is_none() {
+        if !has_handler && app.policy.backup.is_none() {
             let text = "has no handler, so nothing happens when it fails; add it to a handler's \"apps\"";
             note(format!("apps.{name}"), text.into());
         }
         for (index, check) in app.check.checks.iter().enumerate() {
-            if let Some(addr) = check.target.addr().filter(|addr| is_another(*addr)) {
+            if let Some(addr) = check.target.addr().filter(|addr| is_other_server(config, own, addr.ip())) {
                 let text = format!(
                     "checks {}, another server: if that one fails, the app is down everywhere; check \
                      127.0.0.1 instead",
@@ -158,10 +180,10 @@ fn apps(config: &Config, note: Note<'_>) {
             }
         }
         // The default `verify` copies the check, which has had its own warning.
-        let asks_as_check =
-            |port| app.check.checks.iter().filter_map(|it| it.target.addr()).any(|it| it.port() == port);
+        let mut checked = app.check.checks.iter().filter_map(|check| check.target.addr());
+        let checks_port_443 = checked.any(|addr| addr.port() == 443);
         if matches!(app.policy.verify.as_deref(), Some(Verify::Http { port: 443, tls: None, .. }))
-            && !asks_as_check(443)
+            && !checks_port_443
         {
             let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
             note(format!("apps.{name}.verify"), text.into());
@@ -169,7 +191,16 @@ fn apps(config: &Config, note: Note<'_>) {
     }
 }
 
-fn never_hears(handler: &delivery::Config) -> bool {
+/// Whether `ip` is certainly another server's. `own` is this server's gossip address.
+fn is_other_server(config: &Config, own: Option<SocketAddr>, ip: IpAddr) -> bool {
+    let join = &config.agent.membership.join;
+    // Behind NAT, `join` may list this server under a different address.
+    own.is_some_and(|own| advertise::is_joined(join, own.ip()) && own.ip() != ip)
+        && advertise::is_joined(join, ip)
+}
+
+/// Whether an event handler wants only events about apps, but has no app.
+fn gets_no_events(handler: &delivery::Config) -> bool {
     handler.mode == delivery::Mode::Event
         && handler.apps.is_empty()
         && !handler.events.is_empty()
@@ -177,14 +208,15 @@ fn never_hears(handler: &delivery::Config) -> bool {
 }
 
 /// Warns about a variable that the handler's script does not mention if it mentions a similar one.
-fn variables(handler: &delivery::Config, note: Note<'_>) {
+fn variables(handler: &delivery::Config, note: AddNote<'_>) {
     let Some(program) = handler.run.first() else { return };
     let words = files::words_of(Path::new(&**program));
     for (name, _) in handler.env.iter().take(VARIABLES_MAX) {
-        let is_searched = name.len() >= VARIABLE_MIN && !words.contains(&**name);
-        let is_variable = |word: &&String| word.len() >= VARIABLE_MIN && word.contains('_');
-        let near = words.iter().filter(is_variable).map(String::as_str);
-        if let Some(near) = is_searched.then(|| units::nearest(name, near)).flatten() {
+        if name.len() < VARIABLE_MIN || words.contains(&**name) {
+            continue;
+        }
+        let mentioned = words.iter().filter(|word| word.len() >= VARIABLE_MIN && word.contains('_'));
+        if let Some(near) = units::nearest(name, mentioned.map(String::as_str)) {
             let part = if handler.secrets.contains(name) { "env_file" } else { "env" };
             let text = format!("{program} does not use {name}; did you mean {near}?");
             note(format!("handlers.{}.{part}", handler.name), text);
@@ -193,7 +225,7 @@ fn variables(handler: &delivery::Config, note: Note<'_>) {
 }
 
 /// Predicts why the log file cannot be opened, without creating it.
-fn no_log(file: &Path) -> Option<String> {
+fn why_log_cannot_open(file: &Path) -> Option<String> {
     if let Some(folder) = file.parent().filter(|folder| !folder.is_dir()).map(Path::display) {
         return Some(format!("the directory {folder} does not exist; create it, or nothing is logged"));
     }

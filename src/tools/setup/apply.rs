@@ -1,5 +1,5 @@
-//! The third phase. The shell functions `remember`, `run_installer` and `go_live` change the program and the files, and take
-//! that back after a failure. These steps come before and after them.
+//! The third phase: the steps before and after the change of a server. The change itself is made by the shell functions
+//! `remember`, `run_installer` and `go_live`, which also undo it after a failure.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -28,23 +28,24 @@ use crate::text::visible;
 use crate::tools::lookup::{self, Client};
 use crate::tools::standby;
 
-/// The old file, for a last run.
+/// Where the old configuration is written, so that a handler's last run can load it.
 const EARLIER: &str = "/etc/picored/.deploy/earlier.json";
-/// It belongs to the user that picored runs as.
+/// The daemon's state folder. Its owner is the user that picored runs as.
 const STATE_FOLDER: &str = "/var/lib/picored";
 const LAST_RUN_PATIENCE: Duration = Duration::from_secs(15);
 const LAST_RUN_PAUSE: Duration = Duration::from_secs(7);
-/// The daemon refuses a test while the handler is sending an alert.
+/// How long a test alert is retried. The daemon refuses a test while the handler is sending a real alert.
 const ALERT_PATIENCE: Duration = Duration::from_secs(150);
 
-/// What has been done, and what has failed, for the operator.
+/// The report of one step for the operator: what it has done, and what has failed.
 #[derive(Default, Serialize)]
 pub struct Done {
     pub lines: Vec<String>,
     pub faults: Vec<String>,
 }
 
-/// Before the change: notes what is left to do after it, so that the next run can finish an interrupted one.
+/// Stores what is left to do after the change, so that the next run can finish an interrupted one. Call it before the
+/// change.
 pub fn note(work: &Work) -> Result<(), String> {
     write_note(LAST_RUNS, &work.last_runs)?;
     write_note(UNTESTED_ALERTS, &work.untested_alerts)?;
@@ -58,21 +59,25 @@ pub fn note(work: &Work) -> Result<(), String> {
     write_private(path, &text, path.parent().and_then(owner_of))
 }
 
-/// After the start: the copy of a new server counts as current, and so gets the number of the last release.
+/// Gives a new server the number of the last release, so that its copy of the sites counts as current. Call it once the
+/// daemon runs.
 pub fn number_release(work: &Work) {
-    let number = work.release.map_or(0, |surveyed| surveyed.max(last_release(&daemon::members())));
+    let Some(surveyed) = work.release else { return };
+    let number = surveyed.max(last_release(&daemon::members()));
     if number > 0 {
         daemon::ask::<Value>(&Request::Release { number });
     }
 }
 
-/// Runs the old handlers of the names that have left the file. A run that fails stays in the note.
+/// Runs the old handlers once more for the DNS names that have left the file. A run that fails stays in [`LAST_RUNS`].
 pub fn finish_names(work: &Work) -> Result<Done, String> {
     let mut left = work.last_runs.clone();
     let mut done = Done::default();
 
     let _ = retry(LAST_RUN_PATIENCE, || {
-        if !core::mem::take(&mut done.faults).is_empty() {
+        // Only the faults of the last attempt are reported.
+        if !done.faults.is_empty() {
+            done.faults.clear();
             std::thread::sleep(LAST_RUN_PAUSE);
         }
         for run in core::mem::take(&mut left) {
@@ -100,13 +105,14 @@ pub fn finish_names(work: &Work) -> Result<Done, String> {
     write_note(LAST_RUNS, &left).map(|()| done)
 }
 
-/// After the start: lets the other servers copy this one's data.
+/// Lets the other servers copy this server's data. Call it once the daemon runs.
 pub fn authorize_copy(work: &Work) -> Result<Done, String> {
     let line = standby::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
     Ok(Done { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
 }
 
-/// Once the primary allows that: makes a standby's first copy, and a promotion that the file asks for.
+/// Makes a standby's first copy, and carries out a promotion that the file asks for. Call it after [`authorize_copy`]
+/// has run on the primary.
 pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
     Ok(standby::set_up::catch_up(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
 }
@@ -115,7 +121,8 @@ fn installed_config() -> Result<Config, String> {
     files::load_parts(CONFIG.as_ref()).map(|(config, _)| config).map_err(|error| error.text(""))
 }
 
-/// Only a real message shows that it is taken. Each server has a mailer of its own.
+/// Sends a real alert through each untested handler, because only that shows that alerts arrive. Every server must do
+/// this, since each has its own mailer.
 pub fn test_alerts(work: &Work) -> Result<Done, String> {
     let mut done = Done::default();
     let mut left = Vec::new();
@@ -149,6 +156,7 @@ fn send_test_alert(program: &str, handler: &str) -> Result<String, String> {
     }
 }
 
+/// Makes a handler's last run in a child process, as the daemon's user.
 fn perform(run: &LastRun, program: &str) -> Result<(), String> {
     let owner = owner_of(STATE_FOLDER.as_ref());
     write_private(EARLIER.as_ref(), &run.config, owner)?;
@@ -168,7 +176,8 @@ fn perform(run: &LastRun, program: &str) -> Result<(), String> {
     }
 }
 
-/// The name may be right, or deleted, while the new token has no right to it.
+/// Whether DNS already has exactly the addresses to keep, or none at all. A failed run then does not matter. It may
+/// have failed because the new token has no access to that name.
 fn is_right_already(run: &LastRun) -> bool {
     let Ok((config, _)) = files::load_parts(EARLIER.as_ref()) else { return false };
     let managed = lookup::managed(&config).into_iter().find(|managed| managed.name == run.name.dns);
@@ -192,10 +201,12 @@ fn output_of(command: &mut Command, input: &str) -> Result<String, String> {
     if output.status.success() { Ok(said) } else { Err(said) }
 }
 
+/// The user ID and the group ID of the folder.
 fn owner_of(folder: &Path) -> Option<(u32, u32)> {
     fs::metadata(folder).ok().map(|found| (found.uid(), found.gid()))
 }
 
+/// Writes `entries` to `path` as JSON, or removes the file if there are none.
 fn write_note(path: &str, entries: &[impl Serialize]) -> Result<(), String> {
     if entries.is_empty() {
         let _ = fs::remove_file(path);

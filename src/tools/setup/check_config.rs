@@ -30,18 +30,14 @@ const LISTED_MAX: usize = 12;
 ///
 /// With `show`, the output is the effective configuration as JSON, without secrets.
 pub fn check_config(path: &Path, show: bool) -> (String, u8) {
-    // A workstation need not be listed, nor have the programs and the secrets.
-    let is_server =
-        |config: &Config| path == Path::new(CONFIG_DEFAULT) || Path::new(&*config.control).exists();
-    let lenient = |secret: &str| match Path::new(secret).exists() {
-        true => files::read_secret(secret),
-        false => stand_in(path, secret),
-    };
-    let loaded = match files::load_parts_from(path, &mut Disk::Direct, &lenient) {
-        Ok(loaded) if loaded.0.unlisted.is_some() && !is_server(&loaded.0) => Ok(loaded),
-        Err(error) if path != Path::new(CONFIG_DEFAULT) => Err(error),
-        _ => files::load_parts(path),
-    };
+    // A workstation need not be listed in `nodes`, nor have the programs and the secrets. So the first attempt does without
+    // the secrets, and only a server loads the file again as the daemon would.
+    let loaded =
+        match files::load_parts_from(path, &mut Disk::Direct, &|secret| secret_or_stand_in(path, secret)) {
+            Ok(loaded) if loaded.0.unlisted.is_some() && !is_on_server(path, &loaded.0) => Ok(loaded),
+            Err(error) if path != Path::new(CONFIG_DEFAULT) => Err(error),
+            _ => files::load_parts(path),
+        };
     let (mut config, [mut problems, unusable]) = match loaded {
         Ok(loaded) => loaded,
         Err(error) => return (error_text(error), CONFIGURATION),
@@ -49,7 +45,11 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     problems.extend(unusable);
     if let Some(unlisted) = config.unlisted.take() {
         problems = Vec::new();
-        if is_server(&config) { &mut problems } else { &mut config.notes }.push(unlisted);
+        if is_on_server(path, &config) {
+            problems.push(unlisted);
+        } else {
+            config.notes.push(unlisted);
+        }
     }
     add_notes(&mut config, path);
     // The daemon does not start if the state path names something other than a file.
@@ -66,6 +66,16 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         };
     }
     (summary(path, &config), DONE)
+}
+
+/// Whether this machine is one of the servers, and not the operator's workstation.
+fn is_on_server(path: &Path, config: &Config) -> bool {
+    path == Path::new(CONFIG_DEFAULT) || Path::new(&*config.control).exists()
+}
+
+/// Reads a file of secrets, or makes up its content if this machine does not have the file.
+fn secret_or_stand_in(path: &Path, secret: &str) -> Result<String, String> {
+    if Path::new(secret).exists() { files::read_secret(secret) } else { stand_in(path, secret) }
 }
 
 /// Adds the warnings that the daemon does not log.
@@ -92,20 +102,23 @@ pub fn list(path: &Path) -> Result<String, String> {
     let config = Config::parse(&text, "host", Ok(()), &mut listed).map_err(|problems| {
         LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
     })?;
-    let line = |server: &config::Server| {
-        format!("server {} {}\n", server.name, server.addrs.first().map_or("-".into(), ToString::to_string))
-    };
-    Ok(config.servers.iter().map(line).collect::<String>() + &secrets)
+
+    let mut lines = String::new();
+    for server in &config.servers {
+        let addr = server.addrs.first().map_or("-".into(), ToString::to_string);
+        lines += &format!("server {} {addr}\n", server.name);
+    }
+    Ok(lines + &secrets)
 }
 
-/// Valid content for a file of secrets that the configuration at `path` names.
+/// Makes up valid content for the file `secret`, which the configuration at `path` names.
 pub fn stand_in(path: &Path, secret: &str) -> Result<String, String> {
     let file = json::read::<serde_json::Value>(&files::read_config(path)?.0).unwrap_or_default();
     let has_keys = file["keys_file"].as_str() == Some(secret);
     Ok(if has_keys { format!("[\"{}\"]", init::keygen(None)?) } else { String::new() })
 }
 
-/// Shortens a very long path.
+/// The message for a file that cannot be loaded. A very long path is shortened.
 fn error_text(error: LoadError) -> String {
     format!("{}\n", LoadError { path: typed(&error.path.to_string_lossy()).into(), ..error })
 }
@@ -115,7 +128,8 @@ pub fn check_for(socket: &Path, path: &Path) -> (String, u8) {
     check_as_owner(socket, path).unwrap_or_else(|| check_config(path, false))
 }
 
-/// Returns `None` unless this process is root and the daemon is not.
+/// Runs `check-config` in a child process as the owner of `socket`. Returns `None` unless this process is root and the
+/// daemon is not.
 fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
     let owner = socket.metadata().ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())?;
     let mut command = Command::new(trampoline());
@@ -125,7 +139,7 @@ fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
     Some((String::from_utf8_lossy(&checked.stdout).into_owned(), code))
 }
 
-/// Only `check-config` warns about this. Standard error is fine for a daemon in the foreground.
+/// The warning for a missing `log.file`. The daemon does not give it, because standard error is fine in the foreground.
 fn logs_nowhere(config: &Config) -> Option<Problem> {
     let text = "not set: the log goes to standard error, which is discarded under `run --cron`; for cron, set it \
          to \"/var/log/picored.log\"";
@@ -134,7 +148,10 @@ fn logs_nowhere(config: &Config) -> Option<Problem> {
 
 /// Detects the gossip address as the daemon would, and warns if a private one would be published.
 fn publishes_private(config: &Config) -> Option<Problem> {
-    let found = advice::own_address(config).filter(|_| config.advertise.is_none())?;
+    if config.advertise.is_some() {
+        return None;
+    }
+    let found = advice::own_address(config)?;
     let text = config::private_default(&config.agent, found.ip())?;
     Some(Problem::unplaced("publish", format!("{text} (found on this machine)")))
 }
@@ -190,19 +207,22 @@ fn summary(path: &Path, config: &Config) -> String {
         out += &format!("  handler   {}: {mode}, where {place}, {program}\n", handler.name);
     }
     let (apps, handlers) = (config.agent.apps.len(), config.agent.handlers.len());
-    let more = format!("  in all    apps: {apps}, handlers: {handlers}; --show lists them\n");
-    out + if apps.max(handlers) > LISTED_MAX { &more } else { "" } + &warnings(&config.notes)
+    if apps.max(handlers) > LISTED_MAX {
+        out += &format!("  in all    apps: {apps}, handlers: {handlers}; --show lists them\n");
+    }
+    out + &warnings(&config.notes)
 }
 
-/// Says what the default `fastinter` would bring to a check that has none.
+/// Says how much sooner a check without `fastinter` would fail if it had the default one.
 fn fastinter_hint(check: &CheckConfig) -> Option<String> {
     let fast = FASTINTER_DEFAULT;
     let gaps = u32::from(check.fall.saturating_sub(1));
     let [now, then] = [check.interval, fast].map(|gap| units::show_duration(gap * gaps));
-    (check.fastinter == check.interval && fast < check.interval && gaps > 0).then(|| {
-        let fast = units::show_duration(fast);
-        format!("down {now} after the first failed check; \"fastinter\": \"{fast}\" would make it {then}")
-    })
+    if check.fastinter != check.interval || fast >= check.interval || gaps == 0 {
+        return None;
+    }
+    let fast = units::show_duration(fast);
+    Some(format!("down {now} after the first failed check; \"fastinter\": \"{fast}\" would make it {then}"))
 }
 
 /// Reads the file again, this time collecting the effective values.

@@ -37,10 +37,11 @@ pub fn notes(config: &Config) -> Vec<Problem> {
         notes.push(Problem::unplaced(&format!("apps.{}.copy", overlap.app), overlap.text()));
     }
 
-    // If no app has `copy`, the operator has his own way to copy the data.
+    // If no app has `copy`, the operator copies the data in some other way.
     let uncopied = with_copying(config, Copying::Unknown).map(|app| app.check.name.to_string());
     let names = Vec::from_iter(uncopied);
-    if let Some(first) = names.first().filter(|_| with_copying(config, Copying::Made).next().is_some()) {
+    let has_any_copy = with_copying(config, Copying::Made).next().is_some();
+    if has_any_copy && let Some(first) = names.first() {
         let text = format!(
             "is not set, so the standbys get none of the data of {}. If a site has a database or uploads, list them in \
              the \"copy\" of its own app. For \"sites\", write a template with a list like [\"/srv/{{site}}/uploads\", \
@@ -52,7 +53,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     notes
 }
 
-/// This server's apps with read-only standbys whose data is copied in this way.
+/// This server's apps that have read-only standbys, and whose way of copying data is `copying`.
 fn with_copying(config: &Config, copying: Copying) -> impl Iterator<Item = &AppConfig> {
     let served = config.agent.apps.iter().filter(|app| app.check.is_served());
     served.filter(move |app| app.policy.has_read_only_standby() && app.policy.copying() == copying)
@@ -90,13 +91,13 @@ fn path_of(entry: &str) -> Option<&Path> {
 }
 
 impl Overlap<'_> {
-    /// Whether both are between the same entries of the same apps, in any order.
+    /// Whether both overlaps are between the same entries of the same apps, in any order.
     fn has_same_pair(&self, other: &Overlap<'_>) -> bool {
         let own = [(self.app, self.entry), (self.earlier_app, self.earlier_entry)];
         own.contains(&(other.app, other.entry)) && own.contains(&(other.earlier_app, other.earlier_entry))
     }
 
-    /// Follows the name of the setting.
+    /// The warning's text. It begins with a verb, because the name of the setting is put before it.
     fn text(&self) -> String {
         let Self { entry, earlier_app, earlier_entry, .. } = self;
         let what = if entry == earlier_entry { "too".into() } else { format!("in part, as {earlier_entry}") };

@@ -1,4 +1,4 @@
-//! Asks the daemon of the installed file.
+//! Sends requests to the daemon that runs with the installed configuration.
 
 use core::time::Duration;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::tools::commands::client;
 
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// `None` if no daemon answers.
+/// Sends a request and parses the reply. Returns `None` if no daemon answers.
 pub fn ask<T: DeserializeOwned>(request: &Request) -> Option<T> {
     client::reply_to(&client::named(Path::new(CONFIG)).control, request).ok()?.parse().ok()
 }
@@ -33,7 +33,7 @@ pub fn peers() -> Vec<Member> {
     members
 }
 
-/// Returns the last error when the time is over.
+/// Repeats `attempt` until it succeeds. Returns the last error once `time` has passed.
 pub fn retry<T, E>(time: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let deadline = Instant::now() + time;
     loop {

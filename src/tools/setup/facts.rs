@@ -14,35 +14,42 @@ use crate::membership::{State, Target};
 use crate::tags::Name;
 use crate::tools::web::includes::Files;
 
-/// Where the new program and handlers lie during the tests, as in deploy-here.
+/// The folder that holds the new program and handlers during the tests. deploy-here has the same path.
 pub const UNPACKED: &str = "/etc/picored/.deploy/release/";
-/// What an interrupted run has left to do: a list of [`LastRun`], and one of handlers for alerts.
+/// The file with the list of [`LastRun`] that an interrupted run has left to do.
 pub const LAST_RUNS: &str = "/etc/picored/.deployed/departures";
+/// The file with the names of the handlers that have yet to send a test alert.
 pub const UNTESTED_ALERTS: &str = "/etc/picored/.deployed/untested";
-/// For a `keys_file` that is not at hand. It is only parsed.
+/// Content for a `keys_file` that is not available here. It is only parsed, and never used as a key.
 const STAND_IN_KEYS: &str = r#"["AAECAwQFBgcICQoLDA0ODw=="]"#;
 
 objects! {
-    /// The function `facts` in deploy-here explains the strings.
+    /// The state of one server before the change. The strings come from the shell function `facts` in deploy-here.
     #[derive(Serialize)]
     pub struct Facts {
         pub host_name: String,
+        /// The path of the installed program, or empty.
         pub program: String,
+        /// The digest of the archive that deploy has installed. It is empty if something else was installed since.
         pub release: String,
         pub user: String,
+        /// The kind of supervisor that runs picored now, or empty.
         pub supervisor: String,
+        /// The kinds of supervisor that run on this server, separated by spaces.
         pub offered: String,
+        /// Whether an earlier deploy was interrupted.
         pub is_unfinished: bool,
-        /// dpkg has installed the program, and only it may replace that.
+        /// Whether dpkg has installed the program. Only dpkg may then replace it.
         pub is_package: bool,
-        /// The installed program is the one that this run has brought.
+        /// Whether the installed program is the same as the one that this run would install.
         pub has_new_program: bool,
-        /// The installed file, and all secrets that it or the new one names.
+        /// The installed configuration, and all files of secrets that it or the new configuration names.
         pub files: Files,
-        /// Both are empty if no daemon answers.
+        /// The daemon's member list. It is empty if no daemon answers.
         pub members: Vec<Member>,
+        /// The daemon's status, or `None` if no daemon answers.
         pub status: Option<Status>,
-        /// For the DNS names that leave the file.
+        /// What DNS answers for each name that the new configuration no longer has.
         pub answers: BTreeMap<String, DnsAnswer>,
         pub last_runs: Vec<LastRun>,
         pub untested_alerts: Vec<String>,
@@ -50,27 +57,28 @@ objects! {
 
     #[derive(Serialize)]
     pub struct DnsAnswer {
-        /// `None` behind a proxy.
+        /// The name's addresses, or `None` if a proxy hides them.
         pub addresses: Option<Vec<String>>,
-        /// Where the name's CNAMEs end.
+        /// The name at the end of this name's chain of CNAMEs.
         pub alias: Option<String>,
     }
 }
 
-/// What a shared `sync` handler writes for one app.
+/// A DNS name that a shared `sync` handler writes for one app.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ManagedName {
     pub app: String,
     pub handler: String,
-    /// Empty if the handler has no `DNS_NAME`.
+    /// The DNS name. It is empty if the handler has no `DNS_NAME`.
     pub dns: String,
 }
 
-/// A name that leaves the file, so that nothing updates its records afterwards. Version 0.8 has stored it in this form.
+/// The last run of a handler for a name that leaves the file, after which nothing updates the name's records. Version
+/// 0.8 stored it in this form too.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LastRun {
     pub name: ManagedName,
-    /// The addresses that it keeps, each with the name of its server.
+    /// The addresses that the name keeps, each with the name of its server.
     pub kept: BTreeMap<String, String>,
     pub removed: Vec<String>,
     /// The text of the old file.
@@ -78,17 +86,18 @@ pub struct LastRun {
 }
 
 impl Facts {
-    /// It is `null` if the file is missing or damaged.
+    /// The installed configuration as JSON. It is `null` if the file is missing or damaged.
     pub fn settings(&self) -> Value {
         settings_in(&self.files)
     }
 
-    /// The installed file, unless it is missing or invalid.
+    /// The installed configuration, or `None` if it is missing or invalid.
     pub fn config(&self) -> Option<Config> {
         self.parse(&self.files, &self.name())
     }
 
-    /// A secret that `files` lack stays as it is on the server. doctor reports one that is missing or invalid.
+    /// Parses the configuration in `files` for the server `node`. A secret that `files` lack is taken from this server.
+    /// One that is missing or invalid gets a stand-in, because `doctor` reports it later.
     pub fn parse(&self, files: &Files, node: &str) -> Option<Config> {
         let settings = settings_in(files);
         let stand_in = |path: &str| if settings["keys_file"] == path { STAND_IN_KEYS } else { "" }.to_owned();
@@ -100,7 +109,7 @@ impl Facts {
         parsed.or_else(|_| Config::parse(text, node, Ok(()), &mut |path| Ok(stand_in(path)))).ok()
     }
 
-    /// Whether picored has this name there, or would take it.
+    /// Whether picored has this node name on the server, or would take it from the host name.
     pub fn is_called(&self, name: &str) -> bool {
         let own = self.name();
         own == name || (self.status.is_none() && own == self.host_name && Target::are_alike(name, &own))
@@ -130,6 +139,7 @@ impl fmt::Display for LastRun {
     }
 }
 
+/// The configuration among `files` as JSON. It is `null` if the file is missing or damaged.
 pub fn settings_in(files: &Files) -> Value {
     files.get(CONFIG).and_then(|text| json::read(text).ok()).filter(Value::is_object).unwrap_or_default()
 }
@@ -138,7 +148,7 @@ pub fn is_running(member: &Member) -> bool {
     member.state.known().is_some_and(State::is_running)
 }
 
-/// The number of the last release that one of the members has got, or 0.
+/// The highest release number among the members that have not left, or 0.
 pub fn last_release(members: &[Member]) -> u64 {
     let staying = members.iter().filter(|member| member.state != State::Left);
     staying.filter_map(|member| member.tags.get(&Name::Release.to_string())?.parse().ok()).max().unwrap_or(0)
@@ -150,7 +160,7 @@ pub fn predates(status: &Status, minor: u32) -> bool {
     own.is_some_and(|own| own < minor)
 }
 
-/// Sorted, and with commas.
+/// The addresses for a message: sorted and separated by commas, or "no address".
 pub fn listed<'a>(addresses: impl IntoIterator<Item = &'a String>) -> String {
     let mut all = Vec::from_iter(addresses.into_iter().map(String::as_str));
     all.sort_unstable();

@@ -19,19 +19,19 @@ use crate::safety::addresses::{self, Address};
 pub const LAST_RUN: &str = "__last-run";
 
 #[derive(Deserialize)]
-struct Request {
+struct LastRunRequest {
     handler: String,
     app: String,
-    /// Replaces `DNS_NAME`.
+    /// The value that replaces the handler's `DNS_NAME`.
     names: String,
-    /// Each with the name of its server.
+    /// The addresses to publish, each with the name of its server.
     addresses: Vec<(IpAddr, String)>,
 }
 
-/// Returns the handler's output.
+/// Runs the handler from the configuration at `path`, and returns its output.
 pub fn run(path: &Path) -> Result<String, String> {
     let request = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
-    let request: Request = json::read(&request).map_err(|error| error.to_string())?;
+    let request: LastRunRequest = json::read(&request).map_err(|error| error.to_string())?;
     let set =
         request.addresses.iter().map(|(addr, node)| Address { addr: *addr, node: node.as_str().into() });
     let set = addresses::sorted(set.collect());

@@ -16,7 +16,8 @@ use crate::limits::CONFIG_FILE_MAX;
 use crate::tools::lookup::{self, Client};
 use crate::tools::web::includes::Files;
 
-/// `lines` is the output of the function `facts` in deploy-here. `wanted` has the new files, as far as they are known.
+/// Collects the facts. `lines` is the output of the shell function `facts` in deploy-here. `wanted` has the new files,
+/// as far as they are known.
 pub fn take(lines: &str, wanted: &Files) -> Facts {
     let fact = |name: &str| {
         let value = lines.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
@@ -51,7 +52,7 @@ pub fn read_text(path: &Path) -> Result<String, String> {
     read.map_err(|error| format!("{}: {}", path.display(), files::reason(&error)))
 }
 
-/// A missing or damaged one is empty.
+/// Reads a list that an earlier run has stored. It is empty if the file is missing or damaged.
 pub fn read_note<T: DeserializeOwned>(path: &str) -> Vec<T> {
     json::read(&fs::read(path).unwrap_or_default()).unwrap_or_default()
 }
@@ -80,7 +81,7 @@ fn answers_for_leaving_names(old: &Config, new: &Config) -> BTreeMap<String, Dns
     for name in lookup::managed(old).iter().filter(|name| staying.iter().all(|other| other.dns != name.name))
     {
         if let Some(answer) = client.look_up(name) {
-            let addresses = (!answer.is_proxied).then_some(answer.addresses);
+            let addresses = if answer.is_proxied { None } else { Some(answer.addresses) };
             answers.insert(name.name.clone(), DnsAnswer { addresses, alias: answer.alias });
         }
     }

@@ -1,5 +1,5 @@
-//! Warnings about keys that have no effect beside the others. `config` itself finds those that a mode or a kind of check
-//! does not have.
+//! Warnings about keys that have no effect because of other settings. `config` itself reports the keys that a mode or a
+//! kind of check does not have.
 
 use std::path::Path;
 
@@ -61,7 +61,7 @@ impl Notes {
         }
     }
 
-    /// Notes each of the `keys` that `object` has.
+    /// Adds a warning for each of the `keys` that `object` has.
     fn add(&mut self, path: &str, object: &Value, keys: &[&str], why: &str) {
         for key in keys.iter().filter(|key| !object[**key].is_null()) {
             self.0.push(Problem::unplaced(&format!("{path}{key}"), format!("has no effect {why}")));

@@ -1,4 +1,4 @@
-//! The last phase: says what is left to do until this server works in its cluster, and DNS follows it.
+//! The last phase: tests whether this server works in its cluster and DNS follows it, and says what is still missing.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +20,7 @@ use crate::tools::lookup::{self, Answer, Client, Managed, providers};
 const NO_ANSWER: &str = "picored does not answer";
 
 objects! {
+    /// The state that the change should lead to.
     pub struct Expected {
         pub node: String,
         /// The servers that must be alive.
@@ -31,31 +32,33 @@ objects! {
     }
 }
 
+/// The result of one test after the change. The caller repeats the test while there are faults.
 #[derive(Default, Serialize)]
 pub struct Outlook {
-    /// What is not as it should be yet.
+    /// The things that are not yet as they should be.
     pub faults: Vec<String>,
-    /// A handler waits for its provider's rate limit, which is no failure.
+    /// Whether a handler waits for its provider's rate limit, which is not a failure.
     pub is_postponed: bool,
-    /// What the name servers have confirmed, and what they have not.
+    /// The lines for the operator about what the name servers have confirmed, and what they have not.
     pub answers: Vec<String>,
     /// How long a slow provider's name servers may take to show a change, or 0.
     pub patience_secs: u64,
 }
 
-/// Whether this server is a working part of the cluster.
+/// Tests whether this server is a working part of the cluster.
 pub fn membership(expected: &Expected) -> Outlook {
-    let faults = daemon::status().map_or(vec![NO_ANSWER.into()], |status| of_membership(&status, expected));
+    let faults =
+        daemon::status().map_or(vec![NO_ANSWER.into()], |status| membership_faults(&status, expected));
     Outlook { faults, ..Outlook::default() }
 }
 
-/// Whether it also has nothing left to publish, and could take over.
+/// Tests the same as [`membership`], and also that this server has nothing left to publish and could take over.
 pub fn handlers(expected: &Expected) -> Outlook {
     let Some(status) = daemon::status() else { return membership(expected) };
-    let mut faults = of_membership(&status, expected);
+    let mut faults = membership_faults(&status, expected);
     if faults.is_empty() {
-        faults = of_handlers(&status);
-        faults.extend(of_addresses(&status, &daemon::ask(&Request::Why { app: None }).unwrap_or_default()));
+        faults = handler_faults(&status);
+        faults.extend(address_faults(&status, &daemon::ask(&Request::Why { app: None }).unwrap_or_default()));
     }
 
     let is_postponed =
@@ -63,7 +66,7 @@ pub fn handlers(expected: &Expected) -> Outlook {
     Outlook { faults, is_postponed, ..Outlook::default() }
 }
 
-/// Whether the name servers answer what this server has published.
+/// Tests whether the name servers answer what this server has published.
 pub fn dns(expected: &Expected) -> Outlook {
     let (Some(status), Ok((config, _))) = (daemon::status(), files::load_parts(CONFIG.as_ref())) else {
         return Outlook { faults: vec![NO_ANSWER.into()], ..Outlook::default() };
@@ -76,9 +79,11 @@ pub fn dns(expected: &Expected) -> Outlook {
     let (mut client, mut groups) = (Client::default(), Vec::new());
     for name in lookup::managed(&config) {
         let answer = client.look_up(&name);
-        outlook
-            .faults
-            .extend(answer.as_ref().and_then(|answer| of_answer(&name, answer, &status, &expected.retired)));
+        if let Some(answer) = &answer
+            && let Some(fault) = answer_fault(&name, answer, &status, &expected.retired)
+        {
+            outlook.faults.push(fault);
+        }
         outlook.patience_secs = outlook.patience_secs.max(providers::patience(name.handler).as_secs());
         alike::add(&mut groups, &describe(answer.as_ref()), &name.name, "");
     }
@@ -91,7 +96,7 @@ pub fn dns(expected: &Expected) -> Outlook {
     outlook
 }
 
-fn of_membership(status: &Status, expected: &Expected) -> Vec<String> {
+fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
     if status.node != expected.node {
         return vec![format!("picored runs as {}", status.node)];
     }
@@ -111,13 +116,16 @@ fn of_membership(status: &Status, expected: &Expected) -> Vec<String> {
     faults
 }
 
-fn of_handlers(status: &Status) -> Vec<String> {
-    // A site that is down is critical everywhere, and so is a server without a working app. The membership judges both.
+fn handler_faults(status: &Status) -> Vec<String> {
+    // A site that is down is critical everywhere, and so is a server without a working app. `membership_faults` reports both.
     let mut served = status.apps.iter().filter(|app| app.state != control::NOT_SERVED).peekable();
     let is_explained = !status.overrides.is_empty()
         || (served.peek().is_some() && served.all(|app| app.state == AppState::Down))
         || status.apps.iter().any(|app| app.site == SiteState::Down);
-    let mut faults = Vec::from_iter((status.code > 1 && !is_explained).then(|| status.summary.clone()));
+    let mut faults = Vec::new();
+    if status.code > 1 && !is_explained {
+        faults.push(status.summary.clone());
+    }
 
     for handler in &status.handlers {
         let is_needless =
@@ -138,13 +146,13 @@ fn of_handlers(status: &Status) -> Vec<String> {
     faults
 }
 
-/// It is down, and has no published set to keep. Its handlers do not run.
+/// Whether the site is down and has no published set to keep. Its handlers do not run then.
 fn was_never_served(app: &App) -> bool {
     app.site == SiteState::Down && app.publish.is_none()
 }
 
-/// Whether this server is published for each app that is up here.
-fn of_addresses(status: &Status, why: &Why) -> Vec<String> {
+/// Lists this server's addresses that are not published, although their app is up here.
+fn address_faults(status: &Status, why: &Why) -> Vec<String> {
     let mut faults = Vec::new();
     for app in status.apps.iter().filter(|app| app.state == AppState::Up) {
         let is_withdrawn =
@@ -165,7 +173,8 @@ fn of_addresses(status: &Status, why: &Why) -> Vec<String> {
     faults
 }
 
-fn of_answer(name: &Managed<'_>, answer: &Answer, status: &Status, retired: &[String]) -> Option<String> {
+/// Says how the name's answer differs from the desired set, if it does.
+fn answer_fault(name: &Managed<'_>, answer: &Answer, status: &Status, retired: &[String]) -> Option<String> {
     let apps = Vec::from_iter(status.apps.iter().filter(|app| name.handler.has_app(&app.name)));
     let has_type = |address: &&String| address.parse().is_ok_and(|addr| name.has_type_of(addr));
     let sets = Vec::from_iter(
@@ -189,6 +198,7 @@ fn of_answer(name: &Managed<'_>, answer: &Answer, status: &Status, retired: &[St
     ))
 }
 
+/// A sentence about the answer, with `NAMES` in place of the names that have it.
 fn describe(answer: Option<&Answer>) -> String {
     match answer {
         None => {
@@ -228,7 +238,7 @@ mod tests {
         );
         let mut answer = Answer::default();
         answer.addresses.extend(answered.iter().map(|address| address.to_string()));
-        of_answer(&lookup::managed(&config)[0], &answer, &status, &["192.0.2.3".into()]).is_some()
+        answer_fault(&lookup::managed(&config)[0], &answer, &status, &["192.0.2.3".into()]).is_some()
     }
 
     #[test]
@@ -244,7 +254,7 @@ mod tests {
     fn a_dead_site_is_no_fault_of_a_server_that_does_not_have_it() {
         for (site, faults) in [("down", 0), ("well", 1)] {
             let app = json!({ "name": "shop", "state": "none", "site": site });
-            assert_eq!(of_handlers(&status(json!({ "code": 2, "apps": [app] }))).len(), faults);
+            assert_eq!(handler_faults(&status(json!({ "code": 2, "apps": [app] }))).len(), faults);
         }
     }
 
@@ -252,7 +262,7 @@ mod tests {
     fn an_old_copy_is_no_fault() {
         for (copy, faults) in [("out", &[][..]), ("differs", &["web is down: why"])] {
             let app = json!({ "name": "web", "state": "down", "summary": "why", "copy": copy });
-            assert_eq!(of_membership(&status(json!({ "apps": [app] })), &Expected::default()), faults);
+            assert_eq!(membership_faults(&status(json!({ "apps": [app] })), &Expected::default()), faults);
         }
     }
 

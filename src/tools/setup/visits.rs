@@ -15,13 +15,14 @@ use crate::tools::visit::site::{OTHERS_MAX, Site};
 
 objects! {
     pub struct Apps {
-        /// Those that are new on any server, and those that are new on this one.
+        /// The apps that are new on any server.
         pub all: Vec<String>,
+        /// The apps that are new on this server.
         pub own: Vec<String>,
     }
 }
 
-/// It uses the staged file.
+/// Visits the home pages of the `apps`, as the staged configuration describes them.
 pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
     let (config, _) = files::load_staged(format!("{CONFIG}.new").as_ref()).map_err(|error| error.text(""))?;
     let mut client = Client::default();
@@ -38,9 +39,9 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
             let live = live_servers(&config, &visit.app, &mut client);
             visit.is_published = live.is_none();
             for server in live.unwrap_or_default() {
-                visit
-                    .live
-                    .extend(site.on(server).map(|there| (server.name.to_string(), HomePage::visit(&there))));
+                if let Some(there) = site.on(server) {
+                    visit.live.push((server.name.to_string(), HomePage::visit(&there)));
+                }
             }
         }
         // The first visit may have met an application that was still starting.
@@ -52,8 +53,8 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
     Ok(visits)
 }
 
-/// The other servers that DNS has, or `None` if it has this one. If it shows none, as behind a proxy, those whose picored
-/// answers count.
+/// The other servers that DNS has for the app, or `None` if DNS has this server. If DNS shows none of the servers, as
+/// behind a proxy, it returns those whose picored answers.
 fn live_servers<'a>(config: &'a Config, app: &str, client: &mut Client) -> Option<Vec<&'a Server>> {
     let managed = lookup::managed(config).into_iter().find(|managed| managed.handler.has_app(app));
     let answer = managed.and_then(|managed| client.look_up(&managed)).unwrap_or_default();

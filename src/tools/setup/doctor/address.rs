@@ -1,4 +1,4 @@
-//! Finds addresses in the file that no longer lead to this server. It prints nothing about the others.
+//! Finds configured addresses that no longer lead to this server. It prints nothing about addresses that work.
 
 use core::net::IpAddr;
 use std::path::Path;
@@ -15,8 +15,8 @@ use crate::tools::commands::client;
 const ADVICE: &str =
     "If the address has changed, correct it in \"nodes\" and deploy, or install on each server";
 
-/// Only the daemon can tell a changed address from one behind NAT. A staged file gets only notes, because it may
-/// repair what the daemon has found.
+/// Reports this server's addresses that do not lead to it. Only the daemon can tell a changed address from one behind
+/// NAT, so a failure needs its finding. A staged file gets only notes, because it may be the repair.
 pub fn own(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
     report.begin(Test::Address, "");
     let configured = configured(config);
@@ -39,6 +39,7 @@ pub fn own(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
     }
 }
 
+/// All addresses that the file gives for this server.
 fn configured(config: &Config) -> Vec<IpAddr> {
     let mut addrs = config.agent.publish.clone();
     addrs.extend(config.advertise.map(|addr| addr.ip()));
@@ -48,12 +49,13 @@ fn configured(config: &Config) -> Vec<IpAddr> {
     sorted_set(addrs)
 }
 
+/// The addresses that the running daemon has found not to lead to this server.
 fn lost_addresses(config: &Path) -> Option<Vec<String>> {
     let reply = client::reply_to(&client::named(config).control, &Request::Status { verbose: false }).ok()?;
     Some(reply.parse::<Status>().ok()?.lost_addresses)
 }
 
-/// Whether the first app that can be verified fails at `addr`.
+/// Whether the first app that has a `verify` fails that test at `addr`.
 fn is_silent(config: &Config, addr: IpAddr) -> bool {
     let mut served = config.agent.apps.iter().filter(|app| app.check.is_served());
     let verify = served.find_map(|app| app.policy.verify.as_ref());

@@ -1,11 +1,12 @@
-//! Names the CNAMEs that decide what a handler writes or refuses. A handler cannot see one in somebody else's zone.
+//! Reports the CNAMEs that change what a handler writes, or that make it fail. The handler itself cannot see a CNAME in
+//! somebody else's zone.
 
 use super::report::Report;
 use crate::config::Config;
 use crate::delivery;
 use crate::tools::lookup::{self, Client};
 
-/// Follows the line about the handler's dry run.
+/// Prints notes about the CNAMEs among the handler's names. Call it after the line about the handler's dry run.
 pub fn explain(
     report: &Report,
     client: &mut Client,

@@ -15,21 +15,24 @@ use crate::driver::children::Job;
 use crate::membership::{State, Target};
 use crate::safety;
 use crate::safety::addresses::{self, Address};
+use crate::safety::ranking::backup::Backup;
 use crate::tags::{Name, to_text};
 use crate::tools::commands::{client, plan};
 use crate::tools::lookup::Client;
 use crate::tools::lookup::limits::slow_failovers;
 
 #[derive(Clone, Copy)]
-pub struct Trial {
-    /// How many test at once, as for deploy. They share the provider's limits.
+pub struct DryRunOptions {
+    /// How many servers make the dry runs at the same time, as they do for deploy. They share the provider's rate
+    /// limits.
     pub servers: usize,
-    /// A handler for alerts sends a real message.
+    /// Whether a handler for alerts sends a real message.
     pub sends: bool,
 }
 
-pub fn dry_runs(report: &mut Report, config: &Config, trial: Trial) {
-    // The servers that deploy skips, and that the cluster does not know.
+/// Makes a dry run of each handler, for each of its apps.
+pub fn dry_runs(report: &mut Report, config: &Config, options: DryRunOptions) {
+    // deploy lists here the servers that it skips and that the cluster does not know. Their addresses are left out.
     let absent = std::env::var("PICORED_ABSENT_NODES").unwrap_or_default();
     let mut client = Client::default();
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
@@ -45,25 +48,26 @@ pub fn dry_runs(report: &mut Report, config: &Config, trial: Trial) {
         let is_per_app = handler.mode.publishes() || handler.mode == Mode::Fence;
         let apps = if is_per_app { &handler.apps[..] } else { &["".into()] };
         for app in apps {
-            let mut set = wanted(config, status.as_ref(), app);
+            let mut set = addresses_to_publish(config, status.as_ref(), app);
             set.retain(|address| absent.lines().all(|node| *node != *address.node));
-            match set {
-                set if set.is_empty() && handler.mode.publishes() => {
-                    let advice = "list the servers in \"nodes\"";
-                    report.note(&format!("not tried for {app}, because no address is known; {advice}"));
-                }
-                _ if report.failures >= FAILURES_MAX => return,
-                set => {
-                    let failures = report.failures;
-                    dry_run(report, config, handler, app, &set, trial);
-                    aliases::explain(report, &mut client, config, handler, report.failures > failures);
-                }
+            if set.is_empty() && handler.mode.publishes() {
+                let advice = "list the servers in \"nodes\"";
+                report.note(&format!("not tried for {app}, because no address is known; {advice}"));
+                continue;
             }
+            if report.failures >= FAILURES_MAX {
+                return;
+            }
+
+            let failures_before = report.failures;
+            dry_run(report, config, handler, app, &set, options);
+            aliases::explain(report, &mut client, config, handler, report.failures > failures_before);
         }
     }
 }
 
-/// Repeats what the daemons have found, because one look cannot tell a fault from a change that is on its way.
+/// Reports where the daemons have found that DNS differs from what they published. It does not ask DNS itself, because
+/// a single look-up cannot tell a fault from a change that is still spreading.
 pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
     let reply = client::reply_to(Path::new(&*config.control), &Request::Members);
     let Ok(Members { mut members }) = reply.and_then(|reply| reply.parse()) else { return };
@@ -72,7 +76,7 @@ pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
     for handler in &config.agent.handlers {
         report.begin(Test::Handler, &handler.name);
         // The set-up has its own notes about the records.
-        if let Some(records) = announced(&members, Name::Unmanaged(&handler.name)).filter(|_| !is_staged) {
+        if !is_staged && let Some(records) = announced(&members, Name::Unmanaged(&handler.name)) {
             report.note(&records);
         }
 
@@ -90,12 +94,13 @@ pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
     }
 }
 
-/// The text in this tag of the first member that has it.
+/// The text of this tag, from the first member that has the tag.
 fn announced(members: &[Member], tag: Name<'_>) -> Option<String> {
     let tag = tag.to_string();
     members.iter().find_map(|member| member.tags.get(&tag)).map(|value| to_text(value))
 }
 
+/// Warns if a provider's rate limits would slow a failover down.
 pub fn limits(report: &mut Report, config: &Config) {
     report.begin(Test::Limit, "");
     for warning in slow_failovers(config) {
@@ -109,13 +114,13 @@ fn dry_run(
     handler: &delivery::Config,
     app: &str,
     set: &[Address],
-    trial: Trial,
+    options: DryRunOptions,
 ) {
     let own = &config.agent.membership;
-    let sends = trial.sends && handler.mode == Mode::Event;
+    let sends = options.sends && handler.mode == Mode::Event;
     let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set, sends);
     if handler.mode == Mode::Sync {
-        run.set("PICORED_SHARE", format!("1/{}", trial.servers).into());
+        run.set("PICORED_SHARE", format!("1/{}", options.servers).into());
     }
     if handler.mode == Mode::Fence {
         let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
@@ -150,36 +155,55 @@ fn dry_run(
     }
 }
 
-/// The addresses that this file would publish: those of its servers, except the ones that the daemon keeps out now.
-fn wanted(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
-    let shown =
-        status.and_then(|status| status.apps.iter().find(|it| it.name == app && it.publish.is_some()));
-    let instances = || shown.into_iter().flat_map(|app| &app.instances);
-    let address = |node: &str, addr: IpAddr| Address { addr, node: node.into() };
+/// The addresses that this file would publish for `app`: those of its servers, except the ones that the daemon keeps
+/// out now.
+fn addresses_to_publish(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
+    let in_status = status
+        .and_then(|status| status.apps.iter().find(|known| known.name == app && known.publish.is_some()));
+    let instances = in_status.map_or(&[][..], |app| &app.instances);
+
     let mut set = Vec::new();
-    let is_wanted = |name: &str| instances().all(|seen| seen.node != name || seen.published);
-    for server in config.servers.iter().filter(|it| is_wanted(&it.name)) {
-        set.extend(server.addresses(app).iter().map(|&addr| address(&server.name, addr)));
-    }
-    if config.servers.is_empty() {
-        for instance in instances().filter(|it| it.published) {
+    if !config.servers.is_empty() {
+        for server in &config.servers {
+            let is_kept_out =
+                instances.iter().any(|instance| instance.node == *server.name && !instance.published);
+            if !is_kept_out {
+                set.extend(server.addresses(app).iter().map(|&addr| address(&server.name, addr)));
+            }
+        }
+    } else if in_status.is_some() {
+        for instance in instances.iter().filter(|instance| instance.published) {
             let addrs = instance.addrs.iter().filter_map(|addr| addr.parse().ok());
             set.extend(addrs.map(|addr| address(&instance.node, addr)));
         }
-    }
-    if config.servers.is_empty() && shown.is_none() {
+    } else {
+        // Neither `nodes` nor a daemon names the servers, so each address is its own server's name.
         let joined = config.agent.membership.join.iter().filter_map(Target::addr).map(|addr| addr.ip());
         let addrs = joined.chain(config.agent.publish.iter().copied());
         set.extend(addrs.map(|addr| address(&addr.to_string(), addr)));
     }
-    let configured = config.agent.apps.iter().find(|it| *it.check.name == *app);
-    if let Some(backup) = configured.and_then(|it| it.policy.backup.as_ref()) {
-        let mut nodes: Vec<Box<str>> = Vec::new();
-        for node in backup.prefer.iter().map(|it| &**it).chain(set.iter().map(|it| &*it.node)) {
-            let is_new = set.iter().any(|it| *it.node == *node) && nodes.iter().all(|it| **it != *node);
-            nodes.extend((is_new && nodes.len() < backup.publish_max).then(|| node.into()));
-        }
-        set.retain(|it| nodes.iter().any(|node| **node == *it.node));
+
+    let configured = config.agent.apps.iter().find(|known| *known.check.name == *app);
+    if let Some(backup) = configured.and_then(|app| app.policy.backup.as_ref()) {
+        keep_preferred(&mut set, backup);
     }
     addresses::sorted(set)
+}
+
+fn address(node: &str, addr: IpAddr) -> Address {
+    Address { addr, node: node.into() }
+}
+
+/// Keeps the addresses of at most `publish_max` servers, and chooses those in `prefer` first.
+fn keep_preferred(set: &mut Vec<Address>, backup: &Backup) {
+    let preferred = backup.prefer.iter().map(|node| &**node);
+    let mut chosen: Vec<Box<str>> = Vec::new();
+    for node in preferred.chain(set.iter().map(|address| &*address.node)) {
+        let has_address = set.iter().any(|address| *address.node == *node);
+        let is_chosen = chosen.iter().any(|known| **known == *node);
+        if has_address && !is_chosen && chosen.len() < backup.publish_max {
+            chosen.push(node.into());
+        }
+    }
+    set.retain(|address| chosen.iter().any(|node| **node == *address.node));
 }

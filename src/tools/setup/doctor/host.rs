@@ -1,4 +1,4 @@
-//! What starts picored on this machine, as which user, and whether that user may write its files.
+//! Tests what starts picored on this machine, as which user, and whether that user may write picored's files.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -15,7 +15,8 @@ use crate::driver::disk::files;
 use crate::tools::commands::client;
 use crate::tools::host::users;
 
-/// Reports the supervisor, and goes on as the daemon's user. Returns that user's name, or `None` if that has failed.
+/// Reports the supervisor, and switches this process to the daemon's user. `named` is the value of `--user`. Returns
+/// the user that the tests now run as, or `None` if the switch has failed.
 pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> Option<String> {
     let supervised = supervisor(report);
     report.begin(Test::User, "");
@@ -38,7 +39,7 @@ pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> O
     }
 }
 
-/// Returns the user that the supervisor starts picored as, if it names one.
+/// Reports what starts picored. Returns the user that it starts picored as, if it names one.
 fn supervisor(report: &mut Report) -> Option<String> {
     if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
         let advice = "Install and start cron, or picored will not come back after a reboot.";
@@ -64,13 +65,14 @@ fn supervisor(report: &mut Report) -> Option<String> {
     unit.lines().find_map(|line| line.strip_prefix("User=")).map(str::to_owned)
 }
 
-/// cron(8): the system's tables "must be owned by root, and must not be group- or other-writable".
+/// Whether cron refuses this table. By cron(8), the system's tables "must be owned by root, and must not be group- or
+/// other-writable".
 fn is_ignored_by_cron(table: &Path) -> bool {
     let is_of_system = table.starts_with("/etc/cron.d") || table == Path::new("/etc/crontab");
     is_of_system && table.metadata().is_ok_and(|file| file.uid() != 0 || file.mode() & 0o022 != 0)
 }
 
-/// Runs `command` with the functions that the installers detect supervisors with. Returns its first line.
+/// Runs the shell `command` with the functions of `supervisor.sh`. Returns the first line of its output.
 fn ask(command: &str) -> String {
     let script = [include_str!("../../../../scripts/lib/supervisor.sh"), command].concat();
     let done = Command::new("/bin/sh").args(["-c", &script]).current_dir("/").output();
@@ -78,7 +80,8 @@ fn ask(command: &str) -> String {
     String::from_utf8_lossy(&printed).lines().next().unwrap_or_default().into()
 }
 
-/// deploy tests the programs in a folder of its own, and names the one that they will get.
+/// Checks the permissions of the folder into which deploy will install the programs. deploy names it in a variable,
+/// because during the tests the programs are still in a temporary folder.
 pub fn install_folder(report: &mut Report, config: &Config) {
     let Ok(folder) = std::env::var("PICORED_INSTALL_FOLDER") else { return };
     let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
@@ -91,7 +94,8 @@ pub fn install_folder(report: &mut Report, config: &Config) {
     }
 }
 
-/// The daemon creates what is missing, so the nearest path that exists must be writable.
+/// Tests whether the user can write the state, the log and the control socket. The daemon creates what is missing, so
+/// the nearest existing path must be writable.
 pub fn rights(report: &mut Report, config: &Config, user: &str) {
     report.begin(Test::User, "");
     let folder = |file: &str| Path::new(file).parent().unwrap_or(Path::new("/")).to_owned();

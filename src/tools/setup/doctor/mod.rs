@@ -28,17 +28,18 @@ use crate::driver::disk::files::{self, LoadErrorKind};
 use crate::tools::standby::readiness::awaits_first_copy;
 use crate::tools::visit::release::Folder;
 use crate::tools::web;
-use handlers::Trial;
-use ports::Peers;
+use handlers::DryRunOptions;
+use ports::PeerState;
 use report::{FAILURES_MAX, Report};
 pub use report::{Finding, Test, Verdict};
 
-/// `__try-handler FILE NAME` tests one handler of a staged file for `install`. One for alerts sends a real message.
+/// The internal command `__try-handler FILE NAME`, with which `install` tests one handler of a staged file. A handler
+/// for alerts sends a real message.
 pub const TRY_HANDLER: &str = "__try-handler";
-/// `install` sets this variable, because it knows nothing about the other servers.
+/// The variable by which `install` says that it knows nothing about the other servers.
 const ALONE: &str = "PICORED_ALONE";
 
-/// In this variable, `scripts/deploy` lists the apps that fail with the old file too.
+/// The variable in which `scripts/deploy` lists the apps that fail with the old file too.
 const BROKEN_APPS: &str = "PICORED_BROKEN_APPS";
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -46,9 +47,10 @@ const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Options {
     /// The user that the daemon will run as. By default it is looked up.
     pub user: Option<String>,
-    /// For `scripts/deploy`: `FILE.new` stands in for each file of secrets, and all other servers must be listening.
+    /// Set by `scripts/deploy` to test a file that is not installed yet. `FILE.new` then stands in for each file of
+    /// secrets, and all other servers must be listening.
     pub is_staged: bool,
-    /// Only answers at the gossip port.
+    /// Set by `--listen`: `doctor` tests nothing, and only answers at the gossip port.
     pub listens: bool,
 }
 
@@ -59,9 +61,9 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
     }
     let mut report = Report::new(json);
     let peers = match options.is_staged {
-        false => Peers::Installed,
-        true if std::env::var_os(ALONE).is_some() => Peers::Unknown,
-        true => Peers::Listening,
+        false => PeerState::Installed,
+        true if std::env::var_os(ALONE).is_some() => PeerState::Unknown,
+        true => PeerState::Listening,
     };
     // deploy tests the relay and the hand-over by itself, once it has written them.
     let renewals = (!options.is_staged).then(web::renewals::find);
@@ -75,8 +77,8 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
-        let servers = if peers == Peers::Listening { config.servers.len().max(1) } else { 1 };
-        handlers::dry_runs(&mut report, &config, Trial { servers, sends: false });
+        let servers = if peers == PeerState::Listening { config.servers.len().max(1) } else { 1 };
+        handlers::dry_runs(&mut report, &config, DryRunOptions { servers, sends: false });
         handlers::name_servers(&mut report, &config, options.is_staged);
         handlers::limits(&mut report, &config);
         witnesses(&mut report, &config);
@@ -97,13 +99,14 @@ pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
     match files::load_staged(path.as_ref()) {
         Ok((mut config, _)) => {
             config.agent.handlers.retain(|handler| name == *handler.name);
-            handlers::dry_runs(&mut report, &config, Trial { servers: 1, sends: true });
+            handlers::dry_runs(&mut report, &config, DryRunOptions { servers: 1, sends: true });
         }
         Err(error) => report.fail(&error.text(""), ""),
     }
     report.finish()
 }
 
+/// Loads the configuration, and reports its problems and warnings. Returns `None` if the tests cannot go on.
 fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
     report.begin(Test::File, "");
     let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
@@ -136,7 +139,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
     Some(config)
 }
 
-/// Returns the apps without a failure.
+/// Runs each app's checks. Returns the apps that had no failure.
 fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config> {
     let broken = std::env::var(BROKEN_APPS).unwrap_or_default();
     let mut still_broken = 0;
@@ -157,7 +160,8 @@ fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config>
             continue;
         }
 
-        for check in if report.failures < FAILURES_MAX { &app.check.checks[..] } else { &[] } {
+        let to_try = if report.failures < FAILURES_MAX { &app.check.checks[..] } else { &[] };
+        for check in to_try {
             let outcome = blocking::attempt(&check.target, check.timeout);
             let text = format!("{}: {}", check.target, outcome.text());
             match outcome.passed() {
@@ -182,7 +186,8 @@ fn advice_for(outcome: &Outcome) -> &'static str {
     }
 }
 
-/// An unreadable version stops no failover, and the next release may bring the file. So it is only a note.
+/// Reports the app's version. An unreadable one is only a note, because it stops no failover and the next release may
+/// bring the file.
 fn read_version(report: &mut Report, app: &check::Config) {
     let Some(target) = &app.version else { return };
 
@@ -197,7 +202,8 @@ fn read_version(report: &mut Report, app: &check::Config) {
     }
 }
 
-/// Tests an app that was broken before the deploy, so its failure is only a note. `failed` counts those so far.
+/// Tests an app that was broken before the deploy, so a failure is only a note. `failed` is the number of such apps
+/// that have failed so far.
 fn is_repaired(report: &Report, app: &check::Config, failed: usize) -> bool {
     if failed >= FAILURES_MAX {
         report.note("not tried, because it was broken before");
@@ -216,7 +222,7 @@ fn is_repaired(report: &Report, app: &check::Config, failed: usize) -> bool {
     true
 }
 
-/// `witness_min` of them are enough.
+/// Tries each witness. One that does not answer is a failure only if fewer than `witness_min` answer.
 fn witnesses(report: &mut Report, config: &Config) {
     report.begin(Test::Witness, "");
     let safety = &config.agent.safety;

@@ -15,9 +15,10 @@ use crate::tools::lookup::{self, Answer, Client, Managed};
 /// How many other servers a fault is compared with.
 const OTHERS_MAX: usize = 3;
 
-/// `passed` has the apps whose checks pass. For the others, each name would repeat the check's fault.
+/// Tests the DNS names of the apps in `passed`, whose checks pass. For any other app, each name would only repeat the
+/// check's fault.
 pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config], is_staged: bool) {
-    let mut tester = Tester { config, is_staged, client: Client::default(), silent: Vec::new() };
+    let mut tester = NameTester { config, is_staged, client: Client::default(), silent: Vec::new() };
     for app in passed {
         let Some((_, request)) = app.site_check() else { continue };
         report.begin(Test::Name, &app.name);
@@ -38,22 +39,24 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config], is_s
     }
 }
 
-struct Tester<'a> {
+struct NameTester<'a> {
     config: &'a Config,
     is_staged: bool,
     client: Client,
-    /// The other servers that did not answer. Each costs its timeout once.
+    /// The other servers that did not answer. They are not asked again, so each costs only one timeout.
     silent: Vec<IpAddr>,
 }
 
-enum Fault {
+/// Why a visit to a DNS name has failed, with the text of the error.
+enum NameFault {
     Certificate(String),
     Page(String),
     NoAnswer(String),
 }
 
-impl<'a> Tester<'a> {
-    /// The handlers' names, and the bare domain or `www` that a CNAME ties to one of them.
+impl<'a> NameTester<'a> {
+    /// The app's names to test: those of its handlers, and each bare domain or `www` name that a CNAME ties to one of
+    /// them.
     fn names_of(&mut self, app: &check::Config) -> Vec<Managed<'a>> {
         let mut names = lookup::managed(self.config);
         names.retain(|name| name.handler.has_app(&app.name));
@@ -74,17 +77,18 @@ impl<'a> Tester<'a> {
         names
     }
 
+    /// Reports a name's fault, as a failure or as a note.
     fn judge(
         &mut self,
         report: &mut Report,
         app: &str,
         request: &HttpTarget,
         name: &Managed<'_>,
-        fault: &Fault,
+        fault: &NameFault,
     ) {
         let (why, remedy) = match fault {
-            Fault::Certificate(why) => (why, "Get a certificate with this name"),
-            Fault::Page(why) | Fault::NoAnswer(why) => (why, "Let the web server serve this name"),
+            NameFault::Certificate(why) => (why, "Get a certificate with this name"),
+            NameFault::Page(why) | NameFault::NoAnswer(why) => (why, "Let the web server serve this name"),
         };
         let text = format!("{}: {why}", name.name);
         let advice = format!("{remedy}, or list it in the app's \"untested_names\"");
@@ -103,7 +107,7 @@ impl<'a> Tester<'a> {
                 &text,
                 &format!("It works at {other}, but visitors who come here get an error. {advice}."),
             );
-        } else if !self.is_staged && matches!(fault, Fault::Certificate(_)) {
+        } else if !self.is_staged && matches!(fault, NameFault::Certificate(_)) {
             report.fail(&text, &format!("Browsers refuse that. {advice}."));
         } else {
             report.note(&format!("{text}. No other server was found to do better. {advice}"));
@@ -116,14 +120,15 @@ impl<'a> Tester<'a> {
         own.map_or(&agent.publish, |server| server.addresses(app))
     }
 
-    /// Looks for a server without this fault, first among those that have the name's visitors now.
+    /// Looks for another server on which the name does not have this fault. The servers that DNS has for the name are
+    /// tried first.
     fn better_server(
         &mut self,
         app: &str,
         request: &HttpTarget,
         name: &str,
         answer: &Answer,
-        fault: &Fault,
+        fault: &NameFault,
     ) -> Option<IpAddr> {
         let in_dns = answer.addresses.iter().filter_map(|addr| addr.parse().ok());
         let in_file = self.config.servers.iter().flat_map(|server| server.addresses(app)).copied();
@@ -138,8 +143,8 @@ impl<'a> Tester<'a> {
             let mut there = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
             there.addr.set_ip(addr);
             match (visit(&there, name), fault) {
-                (Ok(()), _) | (Err(Fault::Page(_)), Fault::Certificate(_)) => return Some(addr),
-                (Err(Fault::NoAnswer(_)), _) => self.silent.push(addr),
+                (Ok(()), _) | (Err(NameFault::Page(_)), NameFault::Certificate(_)) => return Some(addr),
+                (Err(NameFault::NoAnswer(_)), _) => self.silent.push(addr),
                 (Err(_), _) => {}
             }
         }
@@ -147,12 +152,13 @@ impl<'a> Tester<'a> {
     }
 }
 
-fn visit(request: &HttpTarget, name: &str) -> Result<(), Fault> {
+/// Tries the TLS handshake and the home page of `name`, at the address of `request`.
+fn visit(request: &HttpTarget, name: &str) -> Result<(), NameFault> {
     if request.tls.is_some() {
         match blocking::attempt(&names::handshake(request, name), names::TIMEOUT) {
             outcome if outcome.passed() => {}
-            Outcome::Fail(why) => return Err(Fault::Certificate(why.into())),
-            outcome => return Err(Fault::NoAnswer(outcome.text().into())),
+            Outcome::Fail(why) => return Err(NameFault::Certificate(why.into())),
+            outcome => return Err(NameFault::NoAnswer(outcome.text().into())),
         }
     }
     // No page is known under a wildcard.
@@ -165,12 +171,13 @@ fn visit(request: &HttpTarget, name: &str) -> Result<(), Fault> {
         Outcome::Wrong(why)
         | Outcome::Mismatch(why, _)
         | Outcome::ServerError(why)
-        | Outcome::NoStatus(why) => Err(Fault::Page(why.into())),
-        outcome => Err(Fault::NoAnswer(outcome.text().into())),
+        | Outcome::NoStatus(why) => Err(NameFault::Page(why.into())),
+        outcome => Err(NameFault::NoAnswer(outcome.text().into())),
     }
 }
 
-/// A visitor's request, without the check's secrets. A redirect, a login and a rate limit pass.
+/// The request that a visitor would send for the home page, without the check's secrets. A redirect, a request to log
+/// in and a rate limit count as success.
 fn home_page(request: &HttpTarget, name: &str) -> Target {
     let port = request.host.find(':').map_or("", |at| &request.host[at..]);
     let mut page = HttpTarget {

@@ -24,10 +24,12 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
             ));
         }
 
-        if let Some(proposal) = text_to_require(app) {
-            let text = match proposal {
-                Some(end) => &format!("\"{end}\" to the check"),
-                None => "\"TEXT\" to the check, with a late part of the page that never changes",
+        if let Some(required) = text_to_require(app) {
+            let text = match required {
+                RequiredText::ClosingTag(tag) => &format!("\"{tag}\" to the check"),
+                RequiredText::OperatorsChoice => {
+                    "\"TEXT\" to the check, with a late part of the page that never changes"
+                }
             };
             report.note(&format!(
                 "no check looks at the page's text, so an error with status 200 would go unnoticed, such as a fatal error \
@@ -45,9 +47,16 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
     }
 }
 
-/// Proposes a text that only a whole page has. `None` if a check has one already, or if none asks for a page.
-/// The proposal itself is `None` for a page that is not HTML, or that could outgrow the limit of a check.
-pub fn text_to_require(app: &check::Config) -> Option<Option<&'static str>> {
+/// The text that a check should look for with `body_contains`.
+pub enum RequiredText {
+    /// The tag that ends the page, such as `</html>`.
+    ClosingTag(&'static str),
+    /// The operator must choose a text, because the page is not HTML or could outgrow what a check reads.
+    OperatorsChoice,
+}
+
+/// Proposes a text that only a whole page has. `None` if a check has one already, or if there is no page to look at.
+pub fn text_to_require(app: &check::Config) -> Option<RequiredText> {
     if health_pages(app).any(|request| request.body != Body::Any) {
         return None;
     }
@@ -59,10 +68,13 @@ pub fn text_to_require(app: &check::Config) -> Option<Option<&'static str>> {
 
     let has_room_to_grow = page.body.len() < HTTP_BODY_MAX / 4;
     let text = String::from_utf8_lossy(&page.body);
-    Some(["</html>", "</HTML>"].into_iter().find(|end| has_room_to_grow && text.contains(end)))
+    match ["</html>", "</HTML>"].into_iter().find(|tag| text.contains(tag)) {
+        Some(tag) if has_room_to_grow => Some(RequiredText::ClosingTag(tag)),
+        _ => Some(RequiredText::OperatorsChoice),
+    }
 }
 
-/// One check that reaches the application is enough.
+/// Says what shows that a cache answers the app's checks. `None` if even one check reaches the application.
 fn cache_before_every_page(app: &check::Config, web_servers: &WebServers) -> Option<String> {
     let mut evidence = None;
     for request in health_pages(app) {

@@ -20,22 +20,23 @@ use crate::membership::Target;
 use crate::wire::packet::{Builder, Envelope};
 use crate::wire::{Message, Ping};
 
-/// A datagram may be lost.
+/// How often a ping is sent, since a datagram may be lost.
 const UDP_TRIES: u32 = 3;
 /// `doctor --listen` ends by itself after this long, in case the program that started it was killed.
 const LISTEN_MAX: Duration = Duration::from_secs(900);
 
 /// What is known about the other servers.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Peers {
-    /// They may be dead, or not yet set up.
+pub enum PeerState {
+    /// The other servers may be dead, or not yet set up.
     Unknown,
+    /// The other servers should have picored, but it may be stopped.
     Installed,
-    /// A refused connection is a firewall's, because a daemon or [`listen`] is there.
+    /// A daemon or [`listen`] runs on every other server, so only a firewall can refuse a connection.
     Listening,
 }
 
-pub fn peers(report: &mut Report, config: &Config, peers: Peers) {
+pub fn peers(report: &mut Report, config: &Config, peers: PeerState) {
     for target in &config.agent.membership.join {
         let found = match target {
             Target::Addr(addr) => Ok(Some(*addr)),
@@ -58,12 +59,12 @@ pub fn peers(report: &mut Report, config: &Config, peers: Peers) {
             "Open TCP and UDP port {port} between the two servers, in their firewalls and the providers'."
         );
         match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused && peers != Peers::Listening => {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused && peers != PeerState::Listening => {
                 let why = "picored is not running there, or a firewall rejects them";
                 report.note(&format!("{addr} refuses connections: {why}"));
             }
             Err(error)
-                if peers == Peers::Unknown && !server.is_some_and(|it| has_open_web_port(config, it)) =>
+                if peers == PeerState::Unknown && !server.is_some_and(|it| has_open_web_port(config, it)) =>
             {
                 report.note(&format!("{addr} over TCP: {}. {open}", blocking::why(&error, PING_TIME_MAX)));
             }
@@ -80,7 +81,8 @@ pub fn peers(report: &mut Report, config: &Config, peers: Peers) {
     }
 }
 
-/// That server is then up, so it is a firewall that leaves the gossip port without an answer.
+/// Whether the server accepts connections at an app's port. If so, it is up, and a silent gossip port is due to a
+/// firewall.
 fn has_open_web_port(config: &Config, server: &Server) -> bool {
     let mut endpoints = config.agent.apps.iter().filter_map(|app| {
         app.policy.verify.as_ref()?.target(*server.addresses(&app.check.name).first()?).addr()
@@ -101,24 +103,26 @@ fn answers_ping(config: &Config, addr: SocketAddr) -> io::Result<()> {
     builder.push_message(&Message::Ping(Ping::default()));
     getrandom::fill(&mut nonce).map_err(|_| ErrorKind::Other)?;
     builder.finish(&envelope, nonce, false, &mut packet);
-    let answers = |_| socket.send_to(&packet, addr).and_then(|_| socket.recv_from(&mut [0; 1])).is_ok();
-    (0..UDP_TRIES).any(answers).then_some(()).ok_or(ErrorKind::TimedOut.into())
+
+    for _ in 0..UDP_TRIES {
+        if socket.send_to(&packet, addr).is_ok() && socket.recv_from(&mut [0; 1]).is_ok() {
+            return Ok(());
+        }
+    }
+    Err(ErrorKind::TimedOut.into())
 }
 
 /// `doctor --listen`: stands in for a daemon that is not running yet, so that the others can test this server's port.
 pub fn listen(path: &Path, is_staged: bool) -> u8 {
-    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
-    let failed = |error| format!("cannot listen at the gossip port: {}", blocking::why(&error, LISTEN_MAX));
-    let bind = |config: Config| {
-        let udp = UdpSocket::bind(&config.bind[..]).map_err(failed)?;
-        Ok((udp.local_addr().and_then(TcpListener::bind).map_err(failed)?, udp))
-    };
-    let (tcp, udp) = match loaded.map_err(|error| error.text("")).and_then(|(config, _)| bind(config)) {
+    let (tcp, udp) = match bind_gossip_port(path, is_staged) {
         Ok(sockets) => sockets,
         Err(why) => return fail(exit::REFUSED, &why),
     };
     print("listening\n");
-    let (start, _) = (Instant::now(), (tcp.set_nonblocking(true), udp.set_read_timeout(Some(PING_TIME_MAX))));
+
+    let start = Instant::now();
+    let _ = tcp.set_nonblocking(true);
+    let _ = udp.set_read_timeout(Some(PING_TIME_MAX));
     while start.elapsed() < LISTEN_MAX {
         // The answer is shorter than any ping, so it is of no use for a flood.
         if let Ok((2.., from)) = udp.recv_from(&mut [0; 2]) {
@@ -127,4 +131,15 @@ pub fn listen(path: &Path, is_staged: bool) -> u8 {
         tcp.incoming().take(64).map_while(Result::ok).for_each(drop);
     }
     exit::DONE
+}
+
+/// Opens the gossip port that the configuration at `path` names, for TCP and UDP.
+fn bind_gossip_port(path: &Path, is_staged: bool) -> Result<(TcpListener, UdpSocket), String> {
+    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let (config, _) = loaded.map_err(|error| error.text(""))?;
+
+    let failed = |error| format!("cannot listen at the gossip port: {}", blocking::why(&error, LISTEN_MAX));
+    let udp = UdpSocket::bind(&config.bind[..]).map_err(failed)?;
+    let tcp = udp.local_addr().and_then(TcpListener::bind).map_err(failed)?;
+    Ok((tcp, udp))
 }

@@ -1,4 +1,5 @@
-//! Names each protection that the file leaves off. The notes about the file have the witness and `retest`.
+//! Reports each protection that the file leaves switched off. A missing witness or `retest` is not among them, because
+//! `check-config` already warns about those.
 
 use std::path::Path;
 
@@ -19,24 +20,27 @@ pub fn missing(report: &mut Report, path: &Path, config: &Config) {
     let sites = Vec::from_iter(config.agent.apps.iter().filter(is_site));
 
     report.begin(Test::Protection, "");
-    let note = |lacks: &dyn Fn(&AppConfig) -> bool, text: &str| {
-        let lacking = sites.iter().filter(|app| lacks(app));
-        let names = Vec::from_iter(lacking.map(|app| app.check.name.to_string()));
-        if !names.is_empty() {
-            report.note(&format!("off for {}: {text}", alike::few(&names)));
-        }
-    };
-
-    note(&|app| app.policy.outside.is_none(), NO_OUTSIDE);
-    note(&|app| app.check.version.is_none(), NO_VERSION);
-    note(&|app| !handlers.iter().any(|handler| tells_of_outages(handler, &app.check.name)), NO_ALERT);
+    note_sites(report, &sites, NO_OUTSIDE, |app| app.policy.outside.is_none());
+    note_sites(report, &sites, NO_VERSION, |app| app.check.version.is_none());
+    note_sites(report, &sites, NO_ALERT, |app| {
+        !handlers.iter().any(|handler| alerts_on_outages(handler, &app.check.name))
+    });
     // With a plan, the test of the hand-over names the missing line.
     if matches!(Plan::read(path), Ok(None)) && !config.agent.safety.without.contains(&Waiver::HandOver) {
-        note(&|_| true, NO_HAND_OVER);
+        note_sites(report, &sites, NO_HAND_OVER, |_| true);
     }
 }
 
-fn tells_of_outages(handler: &delivery::Config, app: &str) -> bool {
+/// Prints one note for all the sites that lack a protection. `text` says what follows from that.
+fn note_sites(report: &Report, sites: &[&AppConfig], text: &str, lacks: impl Fn(&AppConfig) -> bool) {
+    let lacking = sites.iter().filter(|app| lacks(app));
+    let names = Vec::from_iter(lacking.map(|app| app.check.name.to_string()));
+    if !names.is_empty() {
+        report.note(&format!("off for {}: {text}", alike::few(&names)));
+    }
+}
+
+fn alerts_on_outages(handler: &delivery::Config, app: &str) -> bool {
     let is_wanted = |event| handler.events.is_empty() || handler.events.contains(&event);
     handler.mode == Mode::Event
         && handler.has_app(app)

@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::renewals::survey;
 
-/// A fault is only a note, because failover works.
+/// Reports the obstacles to a renewal. Each is only a note, because failover works anyway.
 pub(super) fn test(report: &mut Report, config: &Config, renewals: &[Renewal]) {
     let Some(survey) = survey(config, renewals).filter(|survey| survey.is_needed) else { return };
 

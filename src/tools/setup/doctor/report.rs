@@ -1,4 +1,4 @@
-//! The lines that `doctor` prints. Each goes out at once, because a test may take seconds.
+//! The lines that `doctor` prints. Each is printed at once, because a test may take seconds.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +18,9 @@ pub struct Report {
     pub json: bool,
     pub failures: usize,
     pub untested: usize,
-    /// What the next lines are about.
+    /// The test that the next lines are about.
     pub test: Test,
+    /// The app, handler or server that the next lines are about, or empty.
     pub name: String,
 }
 
@@ -59,7 +60,7 @@ pub struct Finding {
     pub verdict: Verdict,
     pub test: Word<Test>,
     pub name: String,
-    /// It is set if the text says what a handler would change.
+    /// The app for which a handler's dry run was made, if the text is that run's result. Otherwise it is empty.
     pub app: String,
     pub text: String,
     pub advice: String,
@@ -90,7 +91,7 @@ impl Report {
         Self { json, failures: 0, untested: 0, test: Test::Supervisor, name: String::new() }
     }
 
-    /// `name` is that of the app, handler or server, or empty.
+    /// Sets the test that the next lines are about. `name` is that of the app, handler or server, or empty.
     pub fn begin(&mut self, test: Test, name: &str) {
         self.test = test;
         self.name = visible(name).into();
@@ -100,23 +101,23 @@ impl Report {
         self.print(Verdict::Ok, "", text, "");
     }
 
-    /// A handler has said what it would change for `app`.
+    /// Prints what a handler's dry run would change for `app`.
     pub fn plan(&self, app: &str, said: &str) {
         self.print(Verdict::Ok, app, &format!("for {app}: {said}"), "");
     }
 
-    /// A handler's dry run has to wait for a rate limit.
+    /// Notes that a handler's dry run for `app` was postponed by a rate limit.
     pub fn untested(&mut self, app: &str, said: &str) {
         self.untested += 1;
         self.print(Verdict::Note, app, &format!("for {app}: {said}"), "");
     }
 
-    /// Something that could not be tested, or that may be a mistake.
+    /// Prints something that could not be tested, or that may be a mistake.
     pub fn note(&self, text: &str) {
         self.print(Verdict::Note, "", text, "");
     }
 
-    /// `advice` is empty if `text` already says what to do.
+    /// Prints and counts a failure. `advice` is empty if `text` already says what to do.
     pub fn fail(&mut self, text: &str, advice: &str) {
         self.failures += 1;
         self.print(Verdict::Fail, "", text, advice);

@@ -12,13 +12,15 @@ use crate::driver::blocking;
 use crate::driver::os::clock::wait_until;
 use crate::safety::verify::PROBE_TIMEOUT;
 
-struct Probe<'a> {
+/// A connection attempt at one address of another server.
+struct PortProbe<'a> {
     server: &'a str,
     target: Target,
     stream: io::Result<TcpStream>,
 }
 
-/// A failure is only a note, because a firewall that admits only a CDN is a choice. A server's port gets one note.
+/// Tries each app's `verify` at each other server. A failure is only a note, because the operator may want a firewall
+/// that admits only a CDN. A closed port is reported once, even if several apps share it.
 pub fn others(report: &mut Report, config: &Config) {
     let mut failed = Vec::new();
     for app in &config.agent.apps {
@@ -27,20 +29,21 @@ pub fn others(report: &mut Report, config: &Config) {
         for server in config.servers.iter().filter(|it| *it.name != *config.agent.membership.node) {
             for target in server.addresses(name).iter().map(|&addr| verify.target(addr)) {
                 let Some(addr) = target.addr().filter(|addr| !failed.contains(addr)) else { continue };
-                probes.push(Probe { server: &server.name, target, stream: TcpStream::connect(addr) });
+                probes.push(PortProbe { server: &server.name, target, stream: TcpStream::connect(addr) });
             }
         }
         // All connect at once, so a firewall that drops packets costs one timeout.
-        wait_until(PROBE_TIMEOUT, &mut || probes.iter_mut().filter_map(Probe::pending).count() == 0);
+        wait_until(PROBE_TIMEOUT, &mut || probes.iter_mut().filter_map(PortProbe::pending).count() == 0);
         for of_server in probes.chunk_by_mut(|a, b| a.server == b.server) {
             report.begin(Test::Verify, of_server[0].server);
-            tell(report, name, of_server, &mut failed);
+            report_server(report, name, of_server, &mut failed);
         }
     }
 }
 
-/// One address that answers is enough, as for the daemon.
-fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>], failed: &mut Vec<SocketAddr>) {
+/// Reports the probes of one server. One address that answers is enough, as it is for the daemon. If none does, they
+/// are all added to `failed`.
+fn report_server(report: &Report, app: &str, probes: &mut [PortProbe<'_>], failed: &mut Vec<SocketAddr>) {
     let mut failure = None;
     for probe in &mut *probes {
         let outcome = probe.outcome();
@@ -56,7 +59,8 @@ fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>], failed: &mut Vec<S
                     "{text}; the port is open, but {app} fails, so run `picored doctor` on {server}"
                 ));
             }
-            _ => _ = failure.get_or_insert(text),
+            _ if failure.is_none() => failure = Some(text),
+            _ => {}
         }
     }
     failed.extend(probes.iter().filter_map(|probe| probe.target.addr()));
@@ -68,8 +72,8 @@ fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>], failed: &mut Vec<S
     ));
 }
 
-impl Probe<'_> {
-    /// Returns `None` once the connection is made or has failed.
+impl PortProbe<'_> {
+    /// Returns the "not connected" error while the connection is under way, and `None` once it is made or has failed.
     fn pending(&mut self) -> Option<io::Error> {
         if let Ok(Some(error)) = self.stream.as_ref().ok()?.take_error() {
             self.stream = Err(error);

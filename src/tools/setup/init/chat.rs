@@ -10,10 +10,10 @@ use crate::encoding::json;
 use crate::tools::host::page::Page;
 
 pub const SECRETS: &str = "/etc/picored/chat.env";
-/// For each address of a server that may be ntfy.
+/// The timeout for asking one address of a server whether it runs ntfy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBED_ADDRESSES_MAX: usize = 3;
-/// The domains of Workflows, also in the national clouds, and of the older connectors.
+/// The domains of Microsoft Teams: those of Workflows, also in the national clouds, and those of the older connectors.
 const TEAMS: [&str; 8] = [
     "logic.azure.com",
     "logic.azure.us",
@@ -30,11 +30,11 @@ const HOOK_ID_LENGTHS: [usize; 3] = [17, 24, 26];
 #[derive(Debug, PartialEq)]
 pub struct Chat {
     url: String,
-    /// `install` makes its file several times, and the server is asked only once.
+    /// Whether the server runs ntfy. The answer is kept, because `install` makes its file several times.
     is_ntfy: OnceCell<bool>,
 }
 
-struct Url<'a> {
+struct ChatUrl<'a> {
     is_https: bool,
     /// The host and the port, without a login.
     server: &'a str,
@@ -58,6 +58,7 @@ impl Chat {
         ))
     }
 
+    /// The content of the file [`SECRETS`].
     pub fn secrets(&self) -> String {
         // The file's reader refuses what a shell would expand, unless it has single quotes.
         let quote = if self.url.contains('$') { "'" } else { "" };
@@ -71,9 +72,10 @@ impl Chat {
         (self.template() == Ok(None)).then_some(text)
     }
 
-    /// `None` for an unknown service. ntfy runs under any name, and would show JSON as it is, so its server is asked.
+    /// The value for `WEBHOOK_TEMPLATE`, or `None` for an unknown service. ntfy runs under any host name and would show
+    /// JSON as raw text, so a server that may be ntfy is asked.
     fn template(&self) -> Result<Option<&'static str>, &'static str> {
-        let url = Url::parse(&self.url)?;
+        let url = ChatUrl::parse(&self.url)?;
         let known = url.known_template()?;
         let is_ntfy = known != Some("ntfy")
             && url.is_like_topic()
@@ -82,7 +84,7 @@ impl Chat {
     }
 }
 
-impl<'a> Url<'a> {
+impl<'a> ChatUrl<'a> {
     fn parse(text: &'a str) -> Result<Self, &'static str> {
         let rest = text.strip_prefix("https://").or(text.strip_prefix("http://")).unwrap_or_default();
         let rest = rest.split('#').next().unwrap_or_default();
@@ -100,6 +102,7 @@ impl<'a> Url<'a> {
         Ok(url)
     }
 
+    /// The template that the URL alone points to. Fails if the URL is not enough for its service.
     fn known_template(&self) -> Result<Option<&'static str>, &'static str> {
         if self.is_in(&["pagerduty.com"]) {
             return Err("PagerDuty needs a key beside its URL, so add its handler by hand; see alerts.md");
@@ -133,7 +136,8 @@ impl<'a> Url<'a> {
         })
     }
 
-    /// Mattermost and Rocket.Chat take them at `/hooks/`, which may be below a folder. Discord does at `/slack`.
+    /// Whether the service accepts Slack's format. Mattermost and Rocket.Chat do at `/hooks/`, which may be below a
+    /// folder, and Discord does at `/slack`.
     fn takes_slack_messages(&self) -> bool {
         let id =
             self.path.split_once("/hooks/").and_then(|(_, rest)| rest.split('/').next()).unwrap_or_default();
@@ -152,7 +156,8 @@ impl<'a> Url<'a> {
         self.path.strip_prefix('/').is_some_and(|topic| topic.bytes().all(is_of_topic))
     }
 
-    /// ntfy answers `/v1/health` without a login, so this request has no secret in it.
+    /// Whether the server answers `/v1/health` as ntfy does. That page needs no login, so the request has no secret in
+    /// it.
     fn answers_as_ntfy(&self) -> bool {
         let has_port = self.server.rsplit(']').next().is_some_and(|end| end.contains(':'));
         let default_port = if self.is_https { 443 } else { 80 };
@@ -171,11 +176,12 @@ impl<'a> Url<'a> {
         health.is_some_and(|health| health["healthy"].is_boolean())
     }
 
-    /// In lower case.
+    /// The host name in lower case, without the port.
     fn host(&self) -> String {
         self.server.split(':').next().unwrap_or_default().to_ascii_lowercase()
     }
 
+    /// Whether the host is one of the `domains`, or below one.
     fn is_in(&self, domains: &[&str]) -> bool {
         let host = format!(".{}", self.host());
         domains.iter().any(|domain| host.ends_with(&format!(".{domain}")))
@@ -216,7 +222,7 @@ mod tests {
             ("https://api.telegram.org/bot1:key/sendMessage?chat_id=@room", Some("json")),
             ("https://notslack.com/discord.com", None),
         ] {
-            assert_eq!(Url::parse(url).and_then(|url| url.known_template()), Ok(expected), "{url}");
+            assert_eq!(ChatUrl::parse(url).and_then(|url| url.known_template()), Ok(expected), "{url}");
         }
     }
 
@@ -229,7 +235,7 @@ mod tests {
             "https://ntfy.sh/a\nPATH=/tmp",
             "ntfy.sh/topic",
         ] {
-            assert!(Url::parse(url).and_then(|url| url.known_template()).is_err(), "{url}");
+            assert!(ChatUrl::parse(url).and_then(|url| url.known_template()).is_err(), "{url}");
         }
     }
 }

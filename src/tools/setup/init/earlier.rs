@@ -1,7 +1,8 @@
 //! The file that `init --output` replaces, and the edits that would be lost with it.
 //!
-//! init leaves a stamp in the file, so any options may replace one that was not edited since. In a file with edits or
-//! without a stamp, an edit looks like an earlier option. There, only the servers and what follows from them may go.
+//! init leaves a stamp in the file, which shows whether the file was edited since. An unedited file may be replaced with any
+//! options. In any other file, an edit cannot be told from an option of the earlier run. So only the servers, and the settings
+//! that init derives from them, may change there.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,9 +16,9 @@ use crate::encoding::hash::Fnv;
 use crate::encoding::json::{self, is_comment, members};
 use crate::text::{typed, visible};
 
-/// A comment with two hashes: of all settings, and of the servers' names and addresses.
+/// The key of the stamp. That is a comment with two hashes: of all settings, and of the servers' names and addresses.
 const STAMP: &str = "// init";
-/// The new file takes these from the earlier one.
+/// The settings for the gossip key, which the new file takes from the earlier one.
 const KEYS: [&str; 2] = ["keys", "keys_file"];
 /// The one comment that versions 0.3 and 0.4 worded differently.
 const RELEASED_COMMENT: &str = concat!(
@@ -26,6 +27,7 @@ const RELEASED_COMMENT: &str = concat!(
     r#"{"exec": ["/path/program", "argument"]}"#
 );
 
+/// The JSON of the file that is about to be replaced.
 pub struct Earlier(Value);
 
 /// For each DNS name, the name of its site.
@@ -37,7 +39,7 @@ impl Earlier {
         json::read(&text).map(Self).map_err(|error| error.to_string())
     }
 
-    /// Its `"keys"` or `"keys_file"`, with the value.
+    /// The file's `"keys"` or `"keys_file"` with its value, as JSON text.
     pub fn key_setting(&self) -> Result<String, String> {
         let setting = |key: &&str| Some(format!("\"{key}\": {}", json::text(self.0.get(key)?)));
         KEYS.iter().find_map(setting).ok_or("this file has no \"keys\" to keep".into())
@@ -58,7 +60,8 @@ impl Earlier {
         found
     }
 
-    /// Fails with a list of the settings that the `new` file would lose. It has no values, because they may be secrets.
+    /// Fails with a list of the settings that the `new` file would lose. The list has no values, because they may be
+    /// secrets.
     pub fn check_replacement(&self, path: &str, new: &str) -> Result<(), String> {
         let lost = self.lost_by(&json::read(new).unwrap_or_default());
         if lost.is_empty() {
@@ -74,6 +77,7 @@ impl Earlier {
         ))
     }
 
+    /// The paths of the operator's settings that the `new` file would lose or change.
     fn lost_by(&self, new: &Value) -> Vec<String> {
         let stamp = self.0[STAMP].as_str().and_then(|stamp| stamp.split_once(' '));
         let is_unedited = stamp.is_some_and(|(settings, _)| settings == settings_hash(&self.0));
@@ -97,6 +101,7 @@ impl Earlier {
     }
 }
 
+/// Whether any app in the file has this key.
 fn has_setting(file: &Value, key: &str) -> bool {
     file["apps"].as_object().is_some_and(|apps| apps.values().any(|app| app.get(key).is_some()))
 }
@@ -124,6 +129,7 @@ fn servers_hash(file: &Value) -> String {
     format!("{:08x}", hash.hash())
 }
 
+/// The file without the gossip key and the stamp.
 fn settings(file: &Value) -> Value {
     let mut settings = file.clone();
     for key in KEYS.into_iter().chain([STAMP]) {
@@ -132,7 +138,7 @@ fn settings(file: &Value) -> Value {
     settings
 }
 
-/// Adds the paths of all that `old` has and `new` has not.
+/// Adds to `lost` the path of each value in `old` that `new` lacks or changes.
 fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     let is_list_of_names = path.starts_with("sites.") || path.ends_with(".DNS_NAME");
     match (old, new) {
@@ -155,7 +161,8 @@ fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     }
 }
 
-/// Drops what `--nodes` or `--join` replaces. A server that stays must not just lose an address or its login.
+/// Removes from `old` what `--nodes` or `--join` may replace. If a server stays but would lose an address or its login,
+/// that setting is kept, so that the loss is reported.
 fn drop_servers(old: &mut Value, new: &Value) {
     if new.get("join").is_some_and(|join| *join != json!([])) {
         remove(old, "", "join");
@@ -175,7 +182,7 @@ fn drop_servers(old: &mut Value, new: &Value) {
     }
 }
 
-/// Drops the values that init has derived from the file's servers.
+/// Removes from `old` the values that init has derived from the file's servers.
 fn drop_derived(old: &mut Value) {
     let nodes = nodes_of(old);
     for node in &nodes {
@@ -198,7 +205,7 @@ fn drop_derived(old: &mut Value) {
     remove_if_equal(old, "/safety", "witness", &list(families::released_witnesses(&nodes, name_server)));
 }
 
-/// Drops what released versions wrote differently for the same options.
+/// Removes from `old` what released versions wrote differently for the same options.
 fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
     remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
@@ -217,6 +224,7 @@ fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     }
 }
 
+/// The zone that version 0.3 guessed for a name.
 fn guessed_zone(name: &str) -> String {
     let labels: Vec<&str> = name.split('.').collect();
     let length = match labels[..] {
@@ -236,7 +244,7 @@ fn nodes_of(file: &Value) -> Vec<Node> {
     nodes
 }
 
-/// `parent` is a JSON pointer.
+/// Removes `key` from the object at the JSON pointer `parent`.
 fn remove(file: &mut Value, parent: &str, key: &str) {
     if let Some(Value::Object(object)) = file.pointer_mut(parent) {
         object.remove(key);

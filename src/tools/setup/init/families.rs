@@ -5,12 +5,12 @@ use core::net::{IpAddr, SocketAddr};
 use super::nodes::Node;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Family {
+enum IpFamily {
     V4,
     V6,
 }
 
-impl Family {
+impl IpFamily {
     fn of(addr: IpAddr) -> Self {
         if addr.is_ipv4() { Self::V4 } else { Self::V6 }
     }
@@ -28,6 +28,7 @@ impl Family {
         node.addrs.iter().copied().find(|&addr| Self::of(addr) == self)
     }
 
+    /// The name of the first node that has no address of this family.
     fn lacked_by(self, nodes: &[Node]) -> Option<&str> {
         nodes.iter().find(|node| self.address_of(node).is_none()).map(|node| &*node.name)
     }
@@ -41,25 +42,25 @@ impl Family {
     }
 }
 
-/// The node's gossip address, if its first address will not do.
+/// The node's gossip address, if that is not its first address.
 pub fn advertise(node: &Node, all: &[Node]) -> Option<IpAddr> {
-    Family::common(all)?.address_of(node).filter(|addr| node.addrs.first() != Some(addr))
+    IpFamily::common(all)?.address_of(node).filter(|addr| node.addrs.first() != Some(addr))
 }
 
 /// The entries of `safety.witness`. They have the family of the gossip: a server that loses only that family must not
 /// conclude that the others are dead.
 pub fn witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
-    let families = Family::common(nodes).map_or(vec![Family::V4, Family::V6], |family| vec![family]);
-    let name_server = name_server.filter(|addr| families.contains(&Family::of(*addr)));
+    let families = IpFamily::common(nodes).map_or(vec![IpFamily::V4, IpFamily::V6], |family| vec![family]);
+    let name_server = name_server.filter(|addr| families.contains(&IpFamily::of(*addr)));
     witnesses_in(families, nodes, name_server)
 }
 
-/// The entries as versions 0.3 and 0.4 wrote them.
+/// The entries of `safety.witness` as versions 0.3 and 0.4 wrote them.
 pub fn released_witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
-    witnesses_in(vec![Family::V4], nodes, name_server)
+    witnesses_in(vec![IpFamily::V4], nodes, name_server)
 }
 
-fn witnesses_in(families: Vec<Family>, nodes: &[Node], name_server: Option<IpAddr>) -> String {
+fn witnesses_in(families: Vec<IpFamily>, nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let mut endpoints = Vec::new();
     if let Some(addr) = name_server
         && !addr.is_loopback()
@@ -67,32 +68,33 @@ fn witnesses_in(families: Vec<Family>, nodes: &[Node], name_server: Option<IpAdd
     {
         endpoints.push(SocketAddr::new(addr, 53).to_string());
     }
-    endpoints.extend(families.into_iter().flat_map(Family::resolvers).map(String::from));
+    endpoints.extend(families.into_iter().flat_map(IpFamily::resolvers).map(String::from));
 
     format!("\"tcp://{}\"", endpoints.join("\", \"tcp://"))
 }
 
 /// The value of `DNS_TYPES`. A type for which no server has an address is left out, or its records would be deleted.
 pub fn record_types(nodes: &[Node]) -> &'static str {
-    let has = |family: Family| nodes.iter().any(|node| family.address_of(node).is_some());
-    match (has(Family::V4), has(Family::V6)) {
+    let has = |family: IpFamily| nodes.iter().any(|node| family.address_of(node).is_some());
+    match (has(IpFamily::V4), has(IpFamily::V6)) {
         (true, true) => "A AAAA",
         (true, false) => "A",
         (false, _) => "AAAA",
     }
 }
 
-/// These are no errors, because a server may have a route for a family in which it publishes nothing.
+/// The warnings about servers that may be unable to reach each other or the name server. They are not errors, because a
+/// server may have a route for a family in which it publishes nothing.
 pub fn warnings(nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let mut text = String::new();
-    if let (Some(only_v6), Some(only_v4)) = (Family::V4.lacked_by(nodes), Family::V6.lacked_by(nodes)) {
+    if let (Some(only_v6), Some(only_v4)) = (IpFamily::V4.lacked_by(nodes), IpFamily::V6.lacked_by(nodes)) {
         text += &format!(
             "Warning: {only_v4} has only IPv4 and {only_v6} only IPv6, but all servers must reach each other. List an \
              address of one family for all, as in {only_v4}=IPV4+IPV6.\n"
         );
     }
     if let Some(addr) = name_server.filter(|addr| !addr.is_loopback())
-        && let Some(node) = Family::of(addr).lacked_by(nodes)
+        && let Some(node) = IpFamily::of(addr).lacked_by(nodes)
     {
         text += &format!(
             "Warning: {node} has no address of the same family as {addr}, so it may not reach that name server. Give \

@@ -1,5 +1,5 @@
-//! `init`: prints a configuration with a new gossip key. With a site it needs no edit. Without one it is a commented
-//! file to edit.
+//! `init`: prints a configuration with a new gossip key. If a site is given, the file is ready to install. Otherwise it
+//! is a commented file for the operator to edit.
 
 mod chat;
 mod earlier;
@@ -28,7 +28,7 @@ pub use chat::{Chat, SECRETS as CHAT_SECRETS};
 use earlier::{Earlier, SiteNames};
 use nodes::Node;
 pub use provider::Provider;
-use site::Site;
+use site::SiteUrl;
 
 pub const DNS_SECRETS: &str = "/etc/picored/dns.env";
 const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show the names, write in "status_page":
@@ -39,45 +39,49 @@ const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show
 pub struct Options {
     /// The site's names. The first may be the URL of the page to check.
     pub names: Vec<String>,
-    /// Replaces standard output. A file that exists passes its gossip key on.
+    /// The file to write instead of standard output. If it exists, its gossip key is kept.
     pub output: Option<String>,
     pub dns: Option<String>,
     /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
     pub dns_server: Option<String>,
     pub zone: Option<String>,
-    /// In seconds. The handler's dry run tests whether the provider allows it.
+    /// The records' TTL in seconds. The handler's dry run tests whether the provider allows it.
     pub ttl: Option<u32>,
-    /// At Cloudflare. Only `install` sets it, which asks.
+    /// Whether the handler may lower the TTL at Cloudflare. Only `install` sets it, after asking the operator.
     pub lowers_ttl: bool,
     pub mail: Vec<String>,
     pub chat: Option<Chat>,
-    /// For the check. Only `install` sets it, which can see the page.
+    /// The text that the check looks for. Only `install` sets it, because it can fetch the page.
     pub body_contains: Option<String>,
     /// Further keys of the check, with their values as JSON. `install` finds out which the site needs.
     pub check_settings: Vec<(&'static str, String)>,
-    /// The other servers are its read-only standbys.
+    /// The name of the primary server. The other servers are its read-only standbys.
     pub primary: Option<String>,
-    /// The data that they copy from it.
+    /// The data that the standbys copy from the primary.
     pub copy: Vec<String>,
+    /// Whether to add the handler that closes the port while the app is down.
     pub refuse: bool,
+    /// Whether each domain among the names is a site of its own.
     pub each: bool,
-    /// The folder for the page.
+    /// The folder for the status page.
     pub status_page: Option<String>,
     /// The servers, with their addresses.
     pub nodes: Vec<Node>,
-    /// Only without a site, like `join`. The default is the host name.
+    /// This server's name, by default the host name. Like `join`, it is used only if no site is given.
     pub node: Option<String>,
     pub join: Vec<String>,
 }
 
-/// Returns the exit code.
+/// Runs the command, and returns the exit code.
 pub fn init(options: &Options) -> u8 {
     let (text, mut next) = match file(options) {
         Ok(made) => made,
         Err(error) => return fail(exit::USAGE, &error),
     };
     if let Some(chat) = &options.chat {
-        next.extend(chat.warning().map(|warning| format!("Warning: {warning}\n")));
+        if let Some(warning) = chat.warning() {
+            next += &format!("Warning: {warning}\n");
+        }
         match keep_chat_url(chat, options.output.as_deref()) {
             Ok(said) => next.insert_str(0, &said),
             Err(error) => return fail(exit::SYSTEM, &format!("chat.env: {}", files::reason(&error))),
@@ -100,7 +104,8 @@ pub fn init(options: &Options) -> u8 {
     code
 }
 
-/// The URL is a secret, so it gets a file of its own. Returns what to tell the operator.
+/// Writes the chat's URL to chat.env beside the `output` file, because it is a secret. Returns what to tell the
+/// operator.
 fn keep_chat_url(chat: &Chat, output: Option<&str>) -> io::Result<String> {
     let Some(output) = output else {
         return Ok("Beside the file, write chat.env with your chat's URL:\n  WEBHOOK_URL=URL\n".into());
@@ -118,7 +123,7 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(text.as_bytes())
 }
 
-/// A valid file with a new key.
+/// The text of a valid configuration with a new key.
 pub fn text(options: &Options) -> Result<String, String> {
     file(options).map(|(text, _)| text)
 }
@@ -143,9 +148,10 @@ fn file(options: &Options) -> Result<(String, String), String> {
     let keys = format!("[\"{}\"]", keygen(None)?);
     let earlier = options.output.as_deref().filter(|path| has_content(path));
     let site_names = earlier.and_then(|path| Earlier::read(path).ok()).map(|file| file.site_names());
-    let (mut text, mut next) = match options.names.is_empty() {
-        false => finished(options, &keys, &site_names.unwrap_or_default())?,
-        true => (commented(options, &keys), String::new()),
+    let (mut text, mut next) = if options.names.is_empty() {
+        (commented_file(options, &keys), String::new())
+    } else {
+        complete_file(options, &keys, &site_names.unwrap_or_default())?
     };
     for warning in limits::slow_failovers(&validate(&text, &keys)?) {
         next = format!("Warning: {warning}\n{next}");
@@ -162,7 +168,7 @@ fn file(options: &Options) -> Result<(String, String), String> {
     Ok((earlier::stamped(&text), next))
 }
 
-/// `keys` stands in for the content of a `keys_file`, which is on the servers.
+/// Parses the generated `text`. `keys` stands in for the content of a `keys_file`, which exists only on the servers.
 fn validate(text: &str, keys: &str) -> Result<Config, String> {
     let mut read_secret =
         |path: &str| Ok(if [DNS_SECRETS, CHAT_SECRETS].contains(&path) { "" } else { keys }.into());
@@ -186,50 +192,50 @@ pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
     Ok(base64::encode(&bytes))
 }
 
-fn finished(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(String, String), String> {
+/// Returns the configuration for the given sites, which needs no edit, and the text that says what is left to do.
+fn complete_file(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(String, String), String> {
     let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
     let provider = Provider::named(dns.trim())?;
-    let Provider { handler, secrets, source, .. } = &provider;
+    let handler = provider.handler;
     if options.nodes.is_empty() {
         return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
     }
-    let sites = options.names.iter().map(|name| Site::parse(name)).collect::<Result<Vec<_>, _>>()?;
-    let ((list, checked), web, dns) = match (options.each, options.refuse) {
-        (true, true) => return Err("with --each, --refuse would close the port for all sites".into()),
-        (true, false) => (each(&sites, earlier)?, "{site}", "dns-{site}"),
-        (false, _) => ((String::new(), checked(&sites)?.clone()), "web", "dns"),
+    let sites = options.names.iter().map(|name| SiteUrl::parse(name)).collect::<Result<Vec<_>, _>>()?;
+    if options.each && options.refuse {
+        return Err("with --each, --refuse would close the port for all sites".into());
+    }
+    let (list, checked) = if options.each {
+        separate_sites(&sites, earlier)?
+    } else {
+        (String::new(), page_to_check(&sites)?.clone())
     };
+    let (web, dns) = if options.each { ("{site}", "dns-{site}") } else { ("web", "dns") };
+
     let mut handlers = vec![format!(
         r#""{dns}": {{
       "run": ["/etc/picored/handlers/{handler}"], "apps": ["{web}"], "retest": "1d", "env_file": "{DNS_SECRETS}",
       "env": {{ {} }}
     }}"#,
-        env(options, &provider, &sites)?
+        dns_handler_env(options, &provider, &sites)?
     )];
-    handlers.extend(options.refuse.then(|| {
+    if options.refuse {
         let port = checked.port;
-        format!(
+        handlers.push(format!(
             r#""refuse": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
-        )
-    }));
-    let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
-    if let Some(wrong) = options.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address))
-    {
-        return Err(format!("--mail {}: not a mail address", typed(wrong)));
+        ));
     }
-    handlers.extend((!options.mail.is_empty()).then(|| {
-        format!(
-            r#""mail": {{
-      "run": ["/etc/picored/handlers/mail", "{}"],
-      "mode": "event", "quorum": "off", "group": "20s", "remind": "1d", "retest": "1d"
-    }}"#,
-            options.mail.join("\", \"")
-        )
-    }));
-    handlers.extend(options.chat.as_ref().map(Chat::handler).transpose()?);
-    let folder = options.status_page.as_ref().map(|folder| quote(folder.trim_end_matches('/')));
-    let page = folder
-        .map_or(String::new(), |it| format!("\n  \"status_page\": {{ \"folder\": {it}, \"show\": [] }},"));
+    if !options.mail.is_empty() {
+        handlers.push(mail_handler(&options.mail)?);
+    }
+    if let Some(chat) = &options.chat {
+        handlers.push(chat.handler()?);
+    }
+
+    let mut page = String::new();
+    if let Some(folder) = &options.status_page {
+        let folder = quote(folder.trim_end_matches('/'));
+        page = format!("\n  \"status_page\": {{ \"folder\": {folder}, \"show\": [] }},");
+    }
     let name_server: Option<IpAddr> = options.dns_server.as_ref().and_then(|server| server.parse().ok());
     let text = format!(
         r#"{{
@@ -247,40 +253,75 @@ fn finished(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(Strin
   "log": {{ "file": "/var/log/picored.log" }}
 }}
 "#,
-        entries(&options.nodes),
-        app(&checked, options) + &standby(options)?,
+        node_entries(&options.nodes),
+        app_settings(&checked, options) + &standby_settings(options)?,
         handlers.join(",\n    "),
         families::witnesses(&options.nodes, name_server),
     );
+    let warnings = families::warnings(&options.nodes, name_server);
+    Ok((text, warnings + &next_steps(options, &provider, &sites, &checked)))
+}
+
+/// The entry of `handlers` that sends alerts to these mail addresses.
+fn mail_handler(recipients: &[String]) -> Result<String, String> {
+    for recipient in recipients {
+        let is_plain =
+            recipient.chars().all(|letter| letter.is_ascii_alphanumeric() || "@._+=-".contains(letter));
+        if recipient.starts_with('-') || !is_plain {
+            return Err(format!("--mail {}: not a mail address", typed(recipient)));
+        }
+    }
+    Ok(format!(
+        r#""mail": {{
+      "run": ["/etc/picored/handlers/mail", "{}"],
+      "mode": "event", "quorum": "off", "group": "20s", "remind": "1d", "retest": "1d"
+    }}"#,
+        recipients.join("\", \"")
+    ))
+}
+
+/// The text that tells the operator what the new file has, and how to install it.
+fn next_steps(options: &Options, provider: &Provider<'_>, sites: &[SiteUrl], checked: &SiteUrl) -> String {
+    let Provider { secrets, source, .. } = provider;
     let (servers, name) = (options.nodes.len(), if options.each { "each site" } else { &checked.name });
     let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
     let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
     let is_mixed = !options.each && sites.iter().any(|site| site.bare != checked.bare);
     let hint = if is_mixed { " If the other names are separate sites, add --each." } else { "" };
     let page_hint = if options.status_page.is_some() { PAGE_HINT } else { "" };
-    let next = format!(
+    format!(
         "The file has {servers}, and checks {name}.{hint}{save}\n{page_hint}Beside it, write the file dns.env with {source}:\n  \
          {secrets}\nThen run on each server: picored install {0}\nOr for all at once: scripts/deploy {0}\n\
          Both copy dns.env to {DNS_SECRETS}.\n",
         options.output.as_deref().unwrap_or("picored.json")
-    );
-    Ok((text, families::warnings(&options.nodes, name_server) + &next))
+    )
 }
 
-/// Returns the key `sites`, and the page to check at each `{host}`.
-fn each(all: &[Site], earlier: &SiteNames) -> Result<(String, Site), String> {
-    let (mut rest, mut lines, mut common) = (all.to_vec(), String::new(), None);
-    while let Some(Site { bare, .. }) = rest.first().cloned() {
-        let group: Vec<Site> = rest.iter().filter(|site| site.bare == bare).cloned().collect();
+/// Groups the names into sites for `--each`. Returns the text of the setting `sites`, and the page to check at each
+/// `{host}`.
+fn separate_sites(all: &[SiteUrl], earlier: &SiteNames) -> Result<(String, SiteUrl), String> {
+    let mut rest = all.to_vec();
+    let mut lines = String::new();
+    let mut common: Option<SiteUrl> = None;
+
+    while let Some(SiteUrl { bare, .. }) = rest.first().cloned() {
+        let group: Vec<SiteUrl> = rest.iter().filter(|site| site.bare == bare).cloned().collect();
         rest.retain(|site| site.bare != bare);
-        let mut page = checked(&group)?.clone();
+
+        // The checked name comes first in the site's line.
+        let mut page = page_to_check(&group)?.clone();
         let mut names = core::mem::replace(&mut page.name, "{host}".into());
-        if app(&page, &Options::default()) != app(common.get_or_insert(page), &Options::default()) {
+        let settings = app_settings(&page, &Options::default());
+        let first_page = common.get_or_insert(page);
+        if settings != app_settings(first_page, &Options::default()) {
             return Err(format!("{names}: with --each, give all sites the same scheme, port and path"));
         }
-        for Site { name, .. } in &group {
-            names.extend(names.split(' ').all(|known| known != name).then(|| format!(" {name}")));
+        for SiteUrl { name, .. } in &group {
+            if names.split(' ').all(|known| known != name) {
+                names += &format!(" {name}");
+            }
         }
+
         // A site's history is kept under its name.
         let is_free = |key: &String| !lines.contains(&quote(key));
         let kept = group.iter().find_map(|site| earlier.get(&site.name)).cloned().filter(is_free);
@@ -295,8 +336,9 @@ fn each(all: &[Site], earlier: &SiteNames) -> Result<(String, Site), String> {
     Ok((format!("\n  \"sites\": {{{}\n  }},", &lines[1..]), page))
 }
 
-/// The name with a path, or else the first. The daemon tests only the others' certificates.
-fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
+/// The URL that gets the health check: the one with a path, or else the first. Of the other names, the daemon tests
+/// only the certificates.
+fn page_to_check(sites: &[SiteUrl]) -> Result<&SiteUrl, &'static str> {
     let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
     let mut pages = plain.clone().filter(|site| site.path != "/");
     let page = pages.next();
@@ -307,7 +349,7 @@ fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
 }
 
 /// The settings of the site's app.
-fn app(site: &Site, options: &Options) -> String {
+fn app_settings(site: &SiteUrl, options: &Options) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
     let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
     let url = quote(&format!("{origin}{port}{path}"));
@@ -324,7 +366,7 @@ fn app(site: &Site, options: &Options) -> String {
 }
 
 /// The further settings of an app with a primary.
-fn standby(options: &Options) -> Result<String, String> {
+fn standby_settings(options: &Options) -> Result<String, String> {
     let Some(primary) = &options.primary else {
         return if options.copy.is_empty() {
             Ok(String::new())
@@ -353,10 +395,13 @@ fn standby(options: &Options) -> Result<String, String> {
     Ok(text)
 }
 
-fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {
+/// The entries of the DNS handler's `"env"`.
+fn dns_handler_env(options: &Options, provider: &Provider<'_>, sites: &[SiteUrl]) -> Result<String, String> {
     let mut names: Vec<&str> = Vec::new();
     for site in sites {
-        names.extend((!names.contains(&&*site.name)).then_some(&*site.name));
+        if !names.contains(&&*site.name) {
+            names.push(&site.name);
+        }
     }
     // Without --zone, the handler asks the provider for each name's zone.
     let mut zone = String::new();
@@ -388,7 +433,7 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
     Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}"{ttl}{lower}{follow}"#))
 }
 
-/// The configuration has a key, so a file that it is written to becomes private.
+/// Makes standard output private if it is a file, because the configuration contains a key.
 fn protect_output() {
     let out = io::stdout();
     if fstat(&out).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile) {
@@ -401,7 +446,7 @@ fn quote(text: &str) -> String {
 }
 
 /// The lines inside `"nodes": { }`.
-fn entries(nodes: &[Node]) -> String {
+fn node_entries(nodes: &[Node]) -> String {
     let entry = |node: &Node| {
         let Node { name, addrs, ssh } = node;
         let advertise = families::advertise(node, nodes)
@@ -414,7 +459,8 @@ fn entries(nodes: &[Node]) -> String {
     nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")
 }
 
-fn commented(options: &Options, keys: &str) -> String {
+/// The configuration to edit, with a comment for each setting.
+fn commented_file(options: &Options, keys: &str) -> String {
     let node = match &options.node {
         Some(node) => format!("\"node\": {},", quote(node)),
         None => "\"//node\": \"fra1\",".into(),
@@ -422,7 +468,7 @@ fn commented(options: &Options, keys: &str) -> String {
     let join: Vec<String> = options.join.iter().map(|peer| quote(peer)).collect();
     let servers = match options.nodes.is_empty() {
         true => JOIN.replace("@JOIN@", &join.join(", ")),
-        false => NODES.replace("@NODES@", &entries(&options.nodes)),
+        false => NODES.replace("@NODES@", &node_entries(&options.nodes)),
     };
     let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", keys);
     let text = text.replace("@WITNESSES@", &families::witnesses(&options.nodes, None));

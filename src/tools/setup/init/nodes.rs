@@ -9,7 +9,7 @@ use crate::text::typed;
 pub struct Node {
     pub name: String,
     pub addrs: Vec<IpAddr>,
-    /// Where `scripts/deploy` logs in, if a user was named.
+    /// The login for `scripts/deploy`, such as `admin@203.0.113.10`, if a user was named.
     pub ssh: Option<String>,
 }
 
@@ -19,7 +19,7 @@ pub fn parse(entries: &[String]) -> Result<Vec<Node>, String> {
     read(entries).map_err(|why| format!("--nodes {why}"))
 }
 
-/// Like [`parse`], for entries that come from no option.
+/// Like [`parse`], but the error does not mention `--nodes`.
 pub fn read(entries: &[String]) -> Result<Vec<Node>, String> {
     let mut nodes = Vec::new();
     for entry in entries {

@@ -1,6 +1,6 @@
 //! The DNS providers, and the secrets that each needs.
 
-/// The shipped DNS handlers, each with its line for `dns.env` and the words that say what to fill in.
+/// The shipped DNS handlers. Each has its name, its line for `dns.env`, and a description of the secret to fill in.
 pub const PROVIDERS: [(&str, &str, &str); 7] = [
     ("cloudflare", "CLOUDFLARE_API_TOKEN=TOKEN", "a token with the permissions DNS Edit and Zone Read"),
     ("desec", "DESEC_API_TOKEN=TOKEN", "a token that may write the name's records"),
@@ -14,8 +14,8 @@ pub const PROVIDERS: [(&str, &str, &str); 7] = [
     ("nsupdate", "DNS_TSIG=hmac-sha256:picored:SECRET", "the secret of a key from `tsig-keygen picored`"),
     ("powerdns", "POWERDNS_API_KEY=KEY", "the api-key from pdns.conf"),
 ];
-/// The credentials of the providers that lexicon.md counts, as the source of dns-lexicon names them. For any other,
-/// the handler's dry run lists them.
+/// The names of the credentials for each provider that lexicon.md lists, from the source of dns-lexicon. For any other
+/// provider, the handler's dry run lists them.
 const LEXICON: [(&str, &str); 14] = [
     ("godaddy", "AUTH_KEY AUTH_SECRET"),
     ("inwx", "AUTH_USERNAME AUTH_PASSWORD"),
@@ -33,25 +33,27 @@ const LEXICON: [(&str, &str); 14] = [
     ("vultr", "AUTH_TOKEN"),
 ];
 
-/// What `--dns` names.
+/// The DNS provider that `--dns` names.
 pub struct Provider<'a> {
     pub handler: &'a str,
-    /// The name that dns-lexicon has for it.
+    /// The provider's name in dns-lexicon, if the handler is `lexicon`.
     pub lexicon: Option<&'a str>,
     /// The lines for `dns.env`.
     pub secrets: String,
+    /// A description of the secrets for the operator, such as "the api-key from pdns.conf".
     pub source: String,
 }
 
 impl<'a> Provider<'a> {
     pub fn named(dns: &'a str) -> Result<Self, String> {
         let dns = if ["bind", "knot"].contains(&dns) { "nsupdate" } else { dns };
-        let lexicon =
-            dns.strip_prefix("lexicon:").or(LEXICON.iter().any(|(name, _)| *name == dns).then_some(dns));
+        let lexicon = match dns.strip_prefix("lexicon:") {
+            Some(name) => Some(name),
+            None if LEXICON.iter().any(|(name, _)| *name == dns) => Some(dns),
+            None => None,
+        };
         let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
-        let is_of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-        let is_name = |name: &&str| !name.is_empty() && name.bytes().all(is_of_name);
-        match (own, lexicon.filter(is_name)) {
+        match (own, lexicon.filter(|name| is_lexicon_name(name))) {
             (Some((handler, secret, source)), None) => {
                 Ok(Self { handler, lexicon: None, secrets: secret.into(), source: source.into() })
             }
@@ -85,4 +87,9 @@ impl<'a> Provider<'a> {
         let source = format!("your credentials (each server needs python3-lexicon{more}{hint})");
         Self { handler: "lexicon", lexicon: Some(name), secrets: lines.join("\n  "), source }
     }
+}
+
+/// Whether `name` has the form of dns-lexicon's names for providers.
+fn is_lexicon_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
 }

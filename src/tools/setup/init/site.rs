@@ -5,18 +5,18 @@ use core::net::IpAddr;
 use crate::text::{passwords, typed};
 
 #[derive(Clone)]
-pub struct Site {
-    /// In lower case, without a final dot.
+pub struct SiteUrl {
+    /// The host name in lower case, without a final dot.
     pub name: String,
     /// The name without `www.` or `*.`.
     pub bare: String,
     pub is_https: bool,
     pub port: u16,
-    /// With the query. It begins with `/`.
+    /// The path with the query. It begins with `/`.
     pub path: String,
 }
 
-impl Site {
+impl SiteUrl {
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::read(text.trim()).ok_or_else(|| {
             let text = typed(&passwords::hidden(text));
@@ -49,7 +49,7 @@ impl Site {
         is_name.then_some(Self { name, bare, is_https, port: port.unwrap_or(usual_port(is_https)), path })
     }
 
-    /// `:8443`, or nothing for the scheme's usual port.
+    /// The port as a URL has it, such as `:8443`. It is empty for the scheme's usual port.
     pub fn port_suffix(&self) -> String {
         if self.port == usual_port(self.is_https) { String::new() } else { format!(":{}", self.port) }
     }

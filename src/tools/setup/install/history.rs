@@ -22,18 +22,19 @@ use crate::tools::web::includes::Files;
 const PATH: &str = "/etc/picored/.deployed/history";
 const VERSIONS_MAX: usize = 100;
 
-type Version = BTreeSet<u32>;
+/// One version of a file, as a set of hashes.
+type FileVersion = BTreeSet<u32>;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct History {
-    /// Each with the installed file's path, the newest last.
-    versions: Vec<(String, Version)>,
-    /// The last copy that was installed, and its settings.
-    source: Option<(PathBuf, Version)>,
+    /// The versions that have been live, each with the path of its installed file. The newest comes last.
+    versions: Vec<(String, FileVersion)>,
+    /// The path of the operator's copy that was installed last, and its settings at that time.
+    source: Option<(PathBuf, FileVersion)>,
 }
 
 impl History {
-    /// A missing or damaged one is empty.
+    /// Reads the history. It is empty if its file is missing or damaged.
     pub fn read() -> Self {
         json::read(&fs::read_to_string(PATH).unwrap_or_default()).unwrap_or_default()
     }
@@ -43,7 +44,10 @@ impl History {
         let new = wanted.settings();
         if live.is_object() && self.is_old(&absolute(&wanted.source), &of_settings(live), &of_settings(&new))
         {
-            return Some(alike::few(&changes::between(&shared(live), &shared(&new))));
+            return Some(alike::few(&changes::between(
+                &without_own_settings(live),
+                &without_own_settings(&new),
+            )));
         }
 
         let (path, _) = secrets(wanted).find(|(path, text)| {
@@ -66,10 +70,13 @@ impl History {
         })
     }
 
-    /// An edited copy is old if an earlier version is closer to it than the live one. That test is skipped for the copy that
-    /// the live settings came from, because there it would refuse to replace a server that was just added.
-    fn is_old(&self, source: &Path, live: &Version, new: &Version) -> bool {
-        let distance = |version: &Version| version.symmetric_difference(new).count();
+    /// Whether the settings `new`, from the file `source`, are based on an outdated copy. They are if an earlier
+    /// version is closer to them than the live one.
+    ///
+    /// If the live settings came from the same file, only an exact match counts. Otherwise the operator could not
+    /// replace a server that was just added.
+    fn is_old(&self, source: &Path, live: &FileVersion, new: &FileVersion) -> bool {
+        let distance = |version: &FileVersion| version.symmetric_difference(new).count();
         let is_working_copy = self.source.as_ref().is_some_and(|(path, then)| path == source && then == live);
 
         let earlier =
@@ -77,28 +84,38 @@ impl History {
         earlier.min().is_some_and(|closest| closest < distance(live) && (closest == 0 || !is_working_copy))
     }
 
-    /// A full disk only loses this guard. The file is private, because its hashes could confirm a guessed secret.
+    /// Adds the replaced and the newly installed files, and stores the history. A failure to store it is ignored,
+    /// because it only weakens this guard. The file is private, because its hashes could confirm a guessed secret.
     pub fn record(mut self, shell: &mut Shell, replaced: &Value, wanted: &Wanted) {
         let live = of_settings(&wanted.settings());
         if wanted.source != Path::new(CONFIG) {
             self.source = Some((absolute(&wanted.source), live.clone()));
         }
 
-        let settings = replaced.is_object().then(|| of_settings(replaced)).into_iter().chain([live]);
-        let kept = wanted
-            .kept_secrets
-            .iter()
-            .filter_map(|path| Some((path.clone(), of_text(&read_text(path.as_ref()).ok()?))));
-        let secrets = secrets(wanted).map(|(path, text)| (path.clone(), of_text(text))).chain(kept);
-        for entry in settings.map(|version| (CONFIG.to_owned(), version)).chain(secrets) {
-            self.versions.retain(|earlier| *earlier != entry);
-            self.versions.push(entry);
+        if replaced.is_object() {
+            self.add(CONFIG, of_settings(replaced));
+        }
+        self.add(CONFIG, live);
+        for (path, text) in secrets(wanted) {
+            self.add(path, of_text(text));
+        }
+        for path in &wanted.kept_secrets {
+            if let Ok(text) = read_text(path.as_ref()) {
+                self.add(path, of_text(&text));
+            }
         }
         self.versions.drain(..self.versions.len().saturating_sub(VERSIONS_MAX));
 
         if shell.stage("stage", PATH, &json::text(&self)).is_ok() {
             let _ = fs::rename(format!("{PATH}.new"), PATH);
         }
+    }
+
+    /// Makes `version` the newest of the file at `path`.
+    fn add(&mut self, path: &str, version: FileVersion) {
+        let entry = (path.to_owned(), version);
+        self.versions.retain(|earlier| *earlier != entry);
+        self.versions.push(entry);
     }
 }
 
@@ -110,25 +127,25 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_default()
 }
 
-fn version_of(path: &str, text: &str) -> Version {
+fn version_of(path: &str, text: &str) -> FileVersion {
     match json::read(text) {
         Ok(settings) if path == CONFIG => of_settings(&settings),
         _ => of_text(text),
     }
 }
 
-fn of_text(text: &str) -> Version {
+fn of_text(text: &str) -> FileVersion {
     [Fnv::start().write(text.as_bytes()).hash()].into()
 }
 
-fn of_settings(settings: &Value) -> Version {
-    let mut version = Version::new();
-    add_hashes("", &shared(settings), &mut version);
+fn of_settings(settings: &Value) -> FileVersion {
+    let mut version = FileVersion::new();
+    add_hashes("", &without_own_settings(settings), &mut version);
     version
 }
 
-fn add_hashes(path: &str, value: &Value, version: &mut Version) {
-    // With its name, a new setting is as far away as another value.
+fn add_hashes(path: &str, value: &Value, version: &mut FileVersion) {
+    // The path gets a hash too, so that an added setting counts as much as a changed value.
     version.extend(of_text(path));
     match value {
         Value::Object(_) => {
@@ -143,8 +160,8 @@ fn add_hashes(path: &str, value: &Value, version: &mut Version) {
     }
 }
 
-/// Without what `install` adds for one server.
-fn shared(settings: &Value) -> Value {
+/// The settings without `node` and `safety.retired`, which `install` adds to a server's copy.
+fn without_own_settings(settings: &Value) -> Value {
     let mut shared = settings.clone();
     if let Some(top) = shared.as_object_mut() {
         top.remove("node");

@@ -11,7 +11,8 @@ use crate::limits::PING_TIME_MAX;
 use crate::membership::Target;
 use crate::text::{alike, typed};
 
-/// `chosen` is the value of `--node`, and `in_file` the file's `"node"`, which may have come with a copy.
+/// Returns this server's name in `nodes`. `chosen` is the value of `--node`. `in_file` is the file's `"node"`, which is
+/// only a hint, because the file may have been copied from another server.
 pub fn find(
     config: &Config,
     server: &Server,
@@ -37,7 +38,7 @@ pub fn find(
         return require(&entry.name);
     }
 
-    // Behind NAT, only names are left. One whose picored answers belongs to another machine.
+    // Behind NAT, only the names can tell. An entry whose picored answers belongs to another machine.
     let by_host_name =
         candidates.iter().find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
     let mut hinted = by_host_name.into_iter().chain(in_file.and_then(named));
@@ -62,7 +63,7 @@ fn entries_with_own_address(config: &Config) -> Vec<&config::Server> {
     config.servers.iter().filter(|entry| entry.addrs.iter().any(is_own)).collect()
 }
 
-/// Whether this machine has a public address in place of the entry's.
+/// Whether this machine has a different public address than the entry, which rules out NAT.
 fn has_other_address(entry: &config::Server) -> bool {
     entry.addrs.first().is_some_and(|&addr| advertise::public_successor(addr).is_some())
 }

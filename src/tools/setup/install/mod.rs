@@ -33,9 +33,10 @@ pub use sources::Sources;
 pub use steps::Options;
 use steps::Stop;
 
+/// The exit code of an install that has changed the server, but could not finish.
 const UNFINISHED: u8 = 2;
 
-/// Returns the exit code.
+/// Runs `install`, and returns the exit code.
 pub fn install(options: &Options, sources: Sources) -> u8 {
     umask(Mode::from_raw_mode(0o022));
     match require_root().map_err(Stop::from).and_then(|()| steps::run(options, sources)) {

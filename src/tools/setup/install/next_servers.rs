@@ -4,8 +4,11 @@ use core::net::IpAddr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
+use crate::config::Config;
 use crate::tools::web::render::relay::in_url;
 
 pub const SSH_PORT: u16 = 22;
@@ -14,26 +17,29 @@ const PARENTS_MAX: usize = 8;
 
 /// The servers that still need the change.
 pub struct NextServers {
-    /// No picored of theirs has joined.
+    /// The servers whose picored has not joined the cluster.
     pub absent: Vec<String>,
-    /// They run with another file.
+    /// The servers that run with a different file.
     pub behind: Vec<String>,
-    /// They may lack a change that their tags do not show, such as a new token.
+    /// The servers that may lack a change that their tags do not show, such as a new token.
     pub unsure: Vec<String>,
+    /// Whether the commands need `--go-back`.
     pub goes_back: bool,
 }
 
-/// How the operator has logged in here, and where the files are. The other servers are taken to be alike.
+/// How the operator has logged in to this server, and where the files are. The commands assume the same login on the
+/// other servers.
 pub struct Origin {
     user: String,
     port: u16,
-    /// dropbear has no SFTP, which scp uses unless it gets `-O`.
+    /// Whether the SSH server is dropbear. It has no SFTP, which scp uses unless it gets `-O`.
     has_dropbear: bool,
-    /// Its path for scp.
+    /// The path of the folder with the files, as scp needs it.
     folder: PathBuf,
     /// The program's name on the operator's machine.
     program: String,
-    /// The installed program is running, so he may not have that file.
+    /// The path of the installed program, if that is the one running now. The operator may then have no copy of it to
+    /// send on.
     installed: Option<String>,
 }
 
@@ -53,7 +59,7 @@ impl Origin {
         Self { user, port: ssh_port().unwrap_or(SSH_PORT), has_dropbear, folder, program, installed }
     }
 
-    /// ssh and scp with their options.
+    /// The commands ssh and scp, each with its options.
     fn programs(&self) -> (String, String) {
         let scp = if self.has_dropbear { "scp -O -r" } else { "scp -r" };
         match self.port {
@@ -70,15 +76,12 @@ impl Origin {
 impl NextServers {
     pub fn commands(&self, wanted: &Wanted, origin: &Origin) -> String {
         let (config, settings) = (&wanted.config, wanted.settings());
-        let login = |name: &str| {
-            let addr = config.servers.iter().find(|entry| *entry.name == *name)?.addrs.first().copied()?;
-            let named = settings["nodes"][name]["ssh"].as_str().and_then(|login| login.split_once('@'));
-            let user = named.map(|(user, _)| user).filter(|user| is_plain(user)).unwrap_or(&origin.user);
-            Some(Login { user: user.into(), addr })
+        let logins = |names: &[String]| {
+            Vec::from_iter(names.iter().filter_map(|name| SshLogin::at(name, config, &settings, origin)))
         };
-        let logins = |names: &[String]| Vec::from_iter(names.iter().filter_map(|name| login(name)));
 
-        let own = login(&config.agent.membership.node).map(|own| Login { user: origin.user.clone(), ..own });
+        let own = SshLogin::at(&config.agent.membership.node, config, &settings, origin);
+        let own = own.map(|own| SshLogin { user: origin.user.clone(), ..own });
         let running = logins(&[&self.behind[..], &self.unsure].concat());
         let options = if self.goes_back { " --go-back" } else { "" };
         let lines = lines(origin, own.as_ref(), &running, &logins(&self.absent), options);
@@ -96,12 +99,20 @@ impl NextServers {
     }
 }
 
-struct Login {
+struct SshLogin {
     user: String,
     addr: IpAddr,
 }
 
-impl Login {
+impl SshLogin {
+    /// The login at the server `name`. Its user comes from the server's `"ssh"`, or else is the one who has logged in here.
+    fn at(name: &str, config: &Config, settings: &Value, origin: &Origin) -> Option<Self> {
+        let addr = config.servers.iter().find(|entry| *entry.name == *name)?.addrs.first().copied()?;
+        let named = settings["nodes"][name]["ssh"].as_str().and_then(|login| login.split_once('@'));
+        let user = named.map(|(user, _)| user).filter(|user| is_plain(user)).unwrap_or(&origin.user);
+        Some(Self { user: user.into(), addr })
+    }
+
     fn for_scp(&self) -> String {
         format!("{}@{}:", self.user, in_url(self.addr))
     }
@@ -111,12 +122,12 @@ impl Login {
     }
 }
 
-/// The running servers come first, so that they expect the new ones.
+/// The commands, one per line. The running servers get the file first, so that they expect the new ones.
 fn lines(
     origin: &Origin,
-    own: Option<&Login>,
-    running: &[Login],
-    absent: &[Login],
+    own: Option<&SshLogin>,
+    running: &[SshLogin],
+    absent: &[SshLogin],
     options: &str,
 ) -> Vec<String> {
     let (ssh, scp) = origin.programs();
@@ -125,20 +136,22 @@ fn lines(
     let mut lines = Vec::new();
     if let Some(own) = own {
         lines.push(format!("{scp} {}{} .", own.for_scp(), quoted(&origin.folder)));
-        if let Some(installed) = origin.installed.as_ref().filter(|_| !absent.is_empty()) {
+        if !absent.is_empty()
+            && let Some(installed) = &origin.installed
+        {
             lines.push(format!("{scp} {}{installed} {}", own.for_scp(), quoted(program.as_ref())));
         }
     }
-    for login @ Login { user, addr } in running {
+    for login @ SshLogin { user, addr } in running {
         lines.push(format!("{scp} {folder} {}", login.for_scp()));
         lines.push(format!("{ssh} {user}@{addr} \"{}picored install{options} {folder}\"", login.sudo()));
     }
 
     // A browser may have named the download `picored (1)`.
-    let (here, there) =
-        (quoted(program.as_ref()), if is_plain(program) { program.clone() } else { format!("'{program}'") });
+    let here = quoted(program.as_ref());
+    let there = if is_plain(program) { program.clone() } else { format!("'{program}'") };
     let argument = if folder == FOLDER { String::new() } else { format!(" {folder}") };
-    for login @ Login { user, addr } in absent {
+    for login @ SshLogin { user, addr } in absent {
         lines.push(format!("{scp} {here} {folder} {}", login.for_scp()));
         lines.push(format!(
             "{ssh} {user}@{addr} \"chmod +x {there} && {}./{there} install{argument}\"",
@@ -153,11 +166,13 @@ fn quoted(path: &Path) -> String {
     if is_plain(&path) { path.into() } else { format!("\"{path}\"") }
 }
 
+/// Whether the word needs no quotes in a shell.
 fn is_plain(word: &str) -> bool {
     word.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter))
 }
 
-/// The last field of `SSH_CONNECTION`. sudo drops that variable, so it is looked for in the parents too.
+/// The port at which the operator has logged in, from `SSH_CONNECTION`. sudo drops that variable, so the parent
+/// processes are searched too.
 pub fn ssh_port() -> Option<u16> {
     let mut process = String::from("self");
     for _ in 0..PARENTS_MAX {
@@ -173,7 +188,7 @@ pub fn ssh_port() -> Option<u16> {
     None
 }
 
-/// scp's relative paths begin there. sudo has replaced `HOME`.
+/// The user's home folder, where scp's relative paths begin. `HOME` does not help, because sudo replaces it.
 fn home_of(user: &str) -> Option<String> {
     let passwd = fs::read_to_string("/etc/passwd").ok()?;
     let entry = passwd.lines().find(|line| line.split(':').next() == Some(user))?;
@@ -194,7 +209,7 @@ mod tests {
             program: "picored (1)".into(),
             installed: Some("/opt/bin/picored".into()),
         };
-        let login = |user: &str, addr: &str| Login { user: user.into(), addr: addr.parse().unwrap() };
+        let login = |user: &str, addr: &str| SshLogin { user: user.into(), addr: addr.parse().unwrap() };
         let (own, behind, absent) =
             (login("admin", "192.0.2.1"), login("admin", "::2"), login("root", "192.0.2.3"));
 

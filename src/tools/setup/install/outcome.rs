@@ -18,21 +18,22 @@ use crate::tools::setup::facts::is_running;
 use crate::tools::setup::plan::members::Former;
 use crate::tools::setup::verify::{self, Expected};
 
-/// For `settle`, the first checks, `hold_up` and a handler's run.
+/// How long to wait for `settle`, the first checks, `hold_up` and a handler's run.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// For a daemon or a name server that works.
+/// How long to wait for a daemon or a name server that works normally.
 const SHORT_PATIENCE: Duration = Duration::from_secs(20);
-/// For a quorum, the first checks and two probes.
+/// How long to wait for a new server's admission, which takes a quorum, the first checks and two probes.
 const ADMISSION_PATIENCE: Duration = Duration::from_secs(45);
 
-/// The daemon refuses that for a member that still runs.
+/// Makes the daemon forget the former servers. Errors are ignored, because it refuses that for a member that still
+/// runs.
 pub fn forget(server: &mut Server, former: &[Former]) {
     for Former { name, .. } in former {
         let _ = server.shell.call(&["ask", "forget", name]);
     }
 }
 
-/// Returns once the servers whose picored has `answered` are members.
+/// Waits until the servers in `answered`, whose picored has answered the tests, are running members.
 pub fn join(answered: &[String]) -> Result<(), String> {
     retry(SHORT_PATIENCE, || {
         status()?;
@@ -45,7 +46,7 @@ pub fn join(answered: &[String]) -> Result<(), String> {
     })
 }
 
-/// The other servers of the file that are no members.
+/// The file's other servers that are not members of the cluster.
 pub fn absent(config: &Config) -> Vec<String> {
     let peers = daemon::peers();
     let others = config.servers.iter().map(|entry| entry.name.to_string());
@@ -62,7 +63,7 @@ pub fn note_unlisted(config: &Config) {
     }
 }
 
-/// Returns once another server has reached this one's web port, if it is new.
+/// Waits until another server has reached this server's web port. It returns at once unless this server is new.
 pub fn be_admitted() -> Result<(), String> {
     let is_waiting =
         |member: &Member| member.is_self && member.tags.get(&Name::Newcomer.to_string()).is_some();
@@ -71,7 +72,8 @@ pub fn be_admitted() -> Result<(), String> {
     })
 }
 
-/// Waits until DNS follows the file. A provider may take minutes, and the daemon goes on comparing, so that is no failure.
+/// Waits until DNS has what the file asks for. A slow provider is not a failure, because it may take minutes and the
+/// daemon keeps comparing.
 pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
     if !wait_for(&has_settled)? {
@@ -95,7 +97,8 @@ pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns false if another server is down, or fails meanwhile, and that takes long. It is no fault of this install.
+/// Repeats `test` until it passes, and then returns true. Returns false if it takes long while another server is down,
+/// because that is not the fault of this install.
 fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<bool, String> {
     let began = Instant::now();
     retry(PATIENCE, || match test() {
@@ -104,7 +107,7 @@ fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<bool, String> {
     })
 }
 
-/// The other servers of the file that run.
+/// The file's other servers that are running members.
 pub fn running_servers(config: &Config) -> Vec<String> {
     let running = daemon::peers().into_iter().filter(is_running).map(|peer| peer.name);
     running.filter(|name| !config.servers.is_empty() && wanted::lists(config, name)).collect()
@@ -124,7 +127,8 @@ pub fn with_other_file(config: &Config) -> Vec<String> {
     others.into_iter().filter(|member| is_running(member)).map(|member| member.name.clone()).collect()
 }
 
-/// `sync` publishes what this server knows, so it must know all.
+/// Fails until the daemon may act and has a check result from every live server. `sync` must wait for that, because it
+/// publishes what this server knows.
 fn has_settled() -> Result<(), String> {
     let status = status()?;
     if let Some(reason) = status.waiting {

@@ -9,7 +9,7 @@ use crate::tools::lookup::{Client, Kinds};
 use crate::tools::web::servers::WebServers;
 
 const DNS_TIME_MAX: Duration = Duration::from_secs(8);
-/// How the host names of a provider's name servers end.
+/// The endings of the host names of name servers, each with the provider that it belongs to.
 const NAME_SERVERS: [(&str, &str); 7] = [
     (".ns.cloudflare.com", "cloudflare"),
     (".desec.io", "desec"),
@@ -22,14 +22,16 @@ const NAME_SERVERS: [(&str, &str); 7] = [
 
 /// What public DNS says about a site.
 #[derive(Default)]
-pub struct Zone {
+pub struct SiteDns {
     pub addresses: Vec<IpAddr>,
     pub ttl: u64,
+    /// The provider's name for `--dns`, or empty if it was not recognized.
     pub provider: &'static str,
+    /// The address of one of the name servers, or empty.
     pub name_server: String,
 }
 
-impl Zone {
+impl SiteDns {
     pub fn of(name: &str) -> Self {
         let Some(answer) = Client::for_time(DNS_TIME_MAX).public_records(name, Kinds { a: true, aaaa: true })
         else {
@@ -44,7 +46,8 @@ impl Zone {
         }
     }
 
-    /// This machine's addresses that DNS has, or else its public one. It is empty behind NAT.
+    /// The proposed answer for this server, such as `fra1=203.0.113.10`. It has this machine's addresses that are in
+    /// DNS, or else its public address. It is empty behind NAT.
     pub fn own_server(&self, host_name: &str) -> String {
         let mut own = advertise::interface_addresses();
         own.retain(|addr| self.addresses.contains(addr));
@@ -60,7 +63,8 @@ impl Zone {
         }
     }
 
-    /// Without this server among them, the name's addresses may be a proxy's or an old host's.
+    /// The proposed answer for the other servers. It is empty unless DNS has one of this server's addresses, `own`,
+    /// because the name may otherwise point to a proxy or an old host.
     pub fn other_servers(&self, own: &[IpAddr]) -> String {
         if !own.iter().any(|addr| self.addresses.contains(addr)) {
             return String::new();
@@ -80,7 +84,7 @@ pub fn own_address() -> Option<IpAddr> {
     advertise::default_advertise((Ipv6Addr::UNSPECIFIED, 0).into()).map(|addr| addr.ip())
 }
 
-/// The web server's first name. If it has that both with and without www, both are the site's.
+/// The proposed answer for the site: the web server's first name, both with and without `www.` if it serves both.
 pub fn site() -> String {
     let names = WebServers::find(None).site_names();
     let Some(first) = names.first() else { return String::new() };

@@ -1,10 +1,11 @@
-//! Asks for what `init` takes as options, and tests each answer at once. One that fails is asked for again.
+//! Asks the operator for what `init` takes as options, and tests each answer at once. If the test fails, the question
+//! is asked again.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use std::net::TcpStream;
 
 use super::preflight::Findings;
-use super::proposals::{self, Zone};
+use super::proposals::{self, SiteDns};
 use super::remedies::{NONE, Remedies};
 use super::server::Server;
 use super::terminal::{ask, ask_secret, confirm, say};
@@ -15,7 +16,7 @@ use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
 use crate::tools::host::page::Page;
 use crate::tools::lookup;
-use crate::tools::setup::doctor::pages;
+use crate::tools::setup::doctor::pages::{self, RequiredText};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::setup::records::TTL_GOOD;
@@ -27,24 +28,28 @@ use crate::tools::web::servers::WebServers;
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
     in DNS, and make the change to its web server that it prints. Get the certificate on the new server, and then install there.";
 
-/// The outer error ends the questions. The inner one says what is wrong with an answer.
-type Tested = Result<Result<(), String>, String>;
+/// The TTL in seconds for records on the operator's own name server.
+const OWN_SERVER_TTL: u32 = 30;
+
+/// The result of one question. An outer error ends the interview. An inner error says what is wrong with the answer,
+/// and the question is asked again.
+type QuestionResult = Result<Result<(), String>, String>;
 
 struct Interview<'a> {
     server: &'a mut Server,
     /// The answers so far, with stand-ins for the later ones.
     options: init::Options,
     dns_secrets: String,
-    zone: Zone,
+    zone: SiteDns,
 }
 
-/// Writes the setup folder, and returns this server's name in its file.
+/// Asks all questions, and writes the setup folder. Returns this server's name in the new file.
 pub fn run(server: &mut Server) -> Result<String, String> {
     say("Press Enter to accept the answer in brackets. Nothing is installed until the last question.");
     let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
     let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
     let options = init::Options { nodes, dns: Some("cloudflare".into()), ..init::Options::default() };
-    let mut interview = Interview { server, options, dns_secrets: String::new(), zone: Zone::default() };
+    let mut interview = Interview { server, options, dns_secrets: String::new(), zone: SiteDns::default() };
 
     for question in [
         Interview::site,
@@ -71,7 +76,7 @@ pub fn run(server: &mut Server) -> Result<String, String> {
 }
 
 impl Interview<'_> {
-    fn site(&mut self) -> Tested {
+    fn site(&mut self) -> QuestionResult {
         say("\nName your site, or give the URL of its health page. Add its other names after a space.");
         let answer = ask("Site", &proposals::site())?;
         self.options.names =
@@ -105,20 +110,22 @@ impl Interview<'_> {
         };
 
         describe_load(&config);
-        self.zone = Zone::of(&lookup::managed(&config)[0].name);
+        self.zone = SiteDns::of(&lookup::managed(&config)[0].name);
         Ok(Ok(()))
     }
 
-    fn text(&mut self) -> Tested {
+    fn text(&mut self) -> QuestionResult {
         self.options.body_contains = None;
-        let Some(proposal) = pages::text_to_require(&self.config()?.agent.apps[0].check) else {
-            return Ok(Ok(()));
+        let proposal = match pages::text_to_require(&self.config()?.agent.apps[0].check) {
+            Some(RequiredText::ClosingTag(tag)) => tag,
+            Some(RequiredText::OperatorsChoice) => NONE,
+            None => return Ok(Ok(())),
         };
 
         say(
             "\nA broken page can still have status 200, so the health check can also look for a text from the end of the page.",
         );
-        let answer = ask(r#"Text that a working page always contains, or "none""#, proposal.unwrap_or(NONE))?;
+        let answer = ask(r#"Text that a working page always contains, or "none""#, proposal)?;
         if answer.eq_ignore_ascii_case(NONE) {
             return Ok(Ok(()));
         }
@@ -126,7 +133,7 @@ impl Interview<'_> {
         Ok(self.config().and_then(|config| check_site(&config)))
     }
 
-    fn servers(&mut self) -> Tested {
+    fn servers(&mut self) -> QuestionResult {
         say(
             "\nGive each server's public address. Write par1=198.51.100.7 to name it, and add +2001:db8::7 for IPv6.",
         );
@@ -154,12 +161,12 @@ impl Interview<'_> {
             .map_err(|_| "this server has an address that you gave for another")?;
         for other in &config.servers[1..] {
             test_port(other)?;
-            test_copy(&config, other);
+            test_site_at(&config, other);
         }
         Ok(())
     }
 
-    fn refuse(&mut self) -> Tested {
+    fn refuse(&mut self) -> QuestionResult {
         if WebServers::find(self.options.nodes[0].addrs.first().copied()).lacks_hand_over() {
             say(
                 "\nThis web server cannot hand the visitors of a failed application over. picored can close its port instead,",
@@ -172,17 +179,17 @@ impl Interview<'_> {
         Ok(Ok(()))
     }
 
-    fn primary(&mut self) -> Tested {
+    fn primary(&mut self) -> QuestionResult {
         let own = &self.options.nodes[0].name;
         say(&format!(
             "\nIf one server has the database or the uploads, name it, such as {own}. The others then only stand by, and refuse writes."
         ));
         let answer = ask(r#"Primary server, or "none""#, NONE)?;
-        self.options.primary = (!answer.eq_ignore_ascii_case(NONE)).then_some(answer);
+        self.options.primary = if answer.eq_ignore_ascii_case(NONE) { None } else { Some(answer) };
         Ok(self.config().map(drop))
     }
 
-    fn data(&mut self) -> Tested {
+    fn data(&mut self) -> QuestionResult {
         if self.options.primary.is_none() {
             return Ok(Ok(()));
         }
@@ -206,11 +213,12 @@ impl Interview<'_> {
         Ok(self.config().and_then(|config| test_data(&config)))
     }
 
-    fn dns(&mut self) -> Tested {
+    fn dns(&mut self) -> QuestionResult {
         say(
             "\nWhere is the site's DNS hosted? Choose cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
         );
-        let earlier = self.options.dns.as_deref().filter(|_| !self.dns_secrets.is_empty());
+        // Until this question has been answered once, `options.dns` is only a stand-in.
+        let earlier = if self.dns_secrets.is_empty() { None } else { self.options.dns.as_deref() };
         let name = ask("DNS provider", earlier.unwrap_or(self.zone.provider))?.to_ascii_lowercase();
         let Some(provider) = Provider::named(&name).ok().filter(Provider::has_known_secrets) else {
             return Ok(Err(
@@ -218,13 +226,13 @@ impl Interview<'_> {
             ));
         };
 
-        let earlier = self.options.dns_server.as_deref().filter(|_| earlier == Some(&name));
+        let earlier = if earlier == Some(&name) { self.options.dns_server.as_deref() } else { None };
         self.options.dns_server = match provider.handler {
             "nsupdate" => Some(ask("Its primary name server", earlier.unwrap_or(&self.zone.name_server))?),
             "powerdns" => Some(ask("The URL of its API", earlier.unwrap_or_default())?),
             _ => None,
         };
-        self.options.ttl = self.options.dns_server.is_some().then_some(30);
+        self.options.ttl = if self.options.dns_server.is_some() { Some(OWN_SERVER_TTL) } else { None };
 
         say(&format!("picored needs {}.", provider.source));
         if provider.handler == "nsupdate" {
@@ -239,8 +247,9 @@ impl Interview<'_> {
         Ok(self.test_handler("dns").map(|()| say("  ok    the provider accepts it")))
     }
 
-    /// The other providers' handlers set the TTL anyway. Behind the proxy it does not matter, and DNS shows no server.
-    fn ttl(&mut self) -> Tested {
+    /// Offers to lower a long TTL at Cloudflare. The other providers' handlers set the TTL anyway. The question is left
+    /// out if DNS shows none of the servers, as behind the proxy, where the TTL does not matter.
+    fn ttl(&mut self) -> QuestionResult {
         let mut addrs = self.options.nodes.iter().flat_map(|node| &node.addrs);
         let is_direct = addrs.any(|addr| self.zone.addresses.contains(addr));
 
@@ -254,7 +263,7 @@ impl Interview<'_> {
         Ok(Ok(()))
     }
 
-    fn alerts(&mut self) -> Tested {
+    fn alerts(&mut self) -> QuestionResult {
         say(
             "\nAlerts go to a mail address, which needs sendmail, or to the URL of a chat such as ntfy, Slack or Discord.",
         );
@@ -292,7 +301,9 @@ impl Interview<'_> {
         let mut files = Files::new();
         files.insert(CONFIG.into(), init::text(&self.options)?);
         files.insert(DNS_SECRETS.into(), self.dns_secrets.clone());
-        files.extend(self.options.chat.as_ref().map(|chat| (CHAT_SECRETS.into(), chat.secrets())));
+        if let Some(chat) = &self.options.chat {
+            files.insert(CHAT_SECRETS.into(), chat.secrets());
+        }
         Ok(files)
     }
 
@@ -315,7 +326,8 @@ fn check_site(config: &Config) -> Result<(), String> {
     Ok(())
 }
 
-/// With several databases, nothing tells which is this site's, and a copy would overwrite another site's on the standby.
+/// The proposed answer for the data to copy. It is empty if there are several folders or databases, because nothing
+/// tells which are this site's, and a wrong copy would overwrite another site's data on the standby.
 fn propose_data() -> String {
     let found = proposal::find();
     let entries = [&found.folders[..], &found.databases].concat().join(" ");
@@ -335,6 +347,7 @@ fn test_data(config: &Config) -> Result<(), String> {
     Ok(())
 }
 
+/// Tells the operator what load the health check puts on the site.
 fn describe_load(config: &Config) {
     let app = &config.agent.apps[0].check;
     let secs = app.checks[0].interval.as_secs().max(1);
@@ -348,7 +361,8 @@ fn describe_load(config: &Config) {
     }
 }
 
-/// Answering the questions on a second server would found a second cluster, with another key.
+/// Fails if picored already runs on the `other` server. Answering the questions here too would found a second cluster,
+/// with another key.
 fn test_port(other: &crate::config::Server) -> Result<(), String> {
     let Some(addr) = other.gossip else { return Ok(()) };
     match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
@@ -367,8 +381,9 @@ fn test_port(other: &crate::config::Server) -> Result<(), String> {
     Ok(())
 }
 
-/// A failure is only a note, because that server is published only once its own check passes.
-fn test_copy(config: &Config, other: &crate::config::Server) {
+/// Says whether the `other` server serves the site. A failure is only a note, because that server is published only
+/// once its own check passes.
+fn test_site_at(config: &Config, other: &crate::config::Server) {
     for (request, &addr) in health_pages(&config.agent.apps[0].check).zip(&other.addrs) {
         let mut request = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
         request.addr.set_ip(addr);
@@ -387,7 +402,7 @@ fn list(answer: &str) -> impl Iterator<Item = &str> {
     answer.split([',', ' ', '\t']).filter(|item| !item.is_empty())
 }
 
-/// A server without a name gets the first free one of `server1`, `server2` and so on, from its position.
+/// Parses a list of servers. One without a name is called `serverN`, where N is its position or the next free number.
 fn parse_servers(answer: &str) -> Result<Vec<nodes::Node>, String> {
     let mut entries = Vec::from_iter(list(answer).map(String::from));
     for position in 0..entries.len() {
@@ -400,7 +415,8 @@ fn parse_servers(answer: &str) -> Result<Vec<nodes::Node>, String> {
     nodes::read(&entries)
 }
 
-/// `form` is the value with a placeholder at its end. People paste the secret alone, the whole value, or the whole line.
+/// Makes a line for `dns.env` from the operator's answer, which may be the secret alone, the whole value or the whole
+/// line. `form` is the value with a placeholder at its end, such as `hmac-sha256:picored:SECRET`.
 fn secret_line(variable: &str, form: &str, answer: &str) -> String {
     let value = answer.strip_prefix(&format!("{variable}=")).unwrap_or(answer).trim_matches('"');
     match form.rsplit_once(':') {

@@ -10,7 +10,7 @@ use crate::config::{Config, Server};
 use crate::control::{App, Instance};
 use crate::driver::disk::files;
 use crate::driver::net::advertise;
-use crate::safety::ranking::{Rank, Verdict};
+use crate::safety::ranking::Rank;
 use crate::text::alike;
 use crate::tools::lookup::{self, Client};
 use crate::tools::setup::daemon;
@@ -21,17 +21,19 @@ use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::render::relay;
 use crate::tools::web::servers::{Leftover, WebServers};
 
-/// `picored __uninstall STEP` prints these notes for `scripts/lib/uninstall-here`.
+/// The internal command `picored __uninstall STEP`, which prints this file's notes for `scripts/lib/uninstall-here`.
 pub const UNINSTALL: &str = "__uninstall";
 
 const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(8);
 
-/// It is read first, because `--purge` deletes the configuration.
+/// The configuration and the web server's plan. They are read before the removal, because `--purge` deletes the
+/// configuration.
 pub struct Remains {
     pub config: Option<Config>,
     pub plan: Option<Plan>,
 }
 
+/// Whether this server shares a DNS name with other servers.
 enum InDns {
     /// This name leads to these servers, and this server is one of them.
     Shared {
@@ -54,8 +56,8 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> Result<String, String> {
     Ok(notes.iter().flat_map(|note| [note.trim_start(), "\n"]).collect())
 }
 
-/// Why this server must stop without leaving the cluster. Its address would stay in DNS anyway, but nobody checks a
-/// server that has left, so the site would be reported as down.
+/// Returns a note if this server must stop without leaving the cluster, because it is the only one that works. Its
+/// address would stay in DNS anyway, but nobody checks a server that has left, so the site would be reported as down.
 pub fn why_stay() -> Option<String> {
     let status = daemon::status()?;
     let node = &status.node;
@@ -74,14 +76,20 @@ pub fn why_stay() -> Option<String> {
 }
 
 fn is_only_working_server(app: &App, node: &str) -> bool {
-    let rank = |server: &Instance| server.verdict.known().map(Verdict::rank);
-    let works = |server: &Instance| rank(server).is_some_and(|rank| rank < Rank::Mismatch);
-    let fails = |server: &Instance| !works(server) && rank(server).is_some_and(|rank| rank != Rank::Excluded);
     let (own, others): (Vec<_>, Vec<_>) = app.instances.iter().partition(|server| server.node == node);
 
     own.iter().any(|own| own.published && works(own))
         && others.iter().any(|other| fails(other))
         && !others.iter().any(|other| works(other))
+}
+
+fn works(server: &Instance) -> bool {
+    server.verdict.known().is_some_and(|verdict| verdict.rank() < Rank::Mismatch)
+}
+
+/// Whether the instance does not work. One that is excluded, or whose verdict is unknown, neither works nor fails.
+fn fails(server: &Instance) -> bool {
+    !works(server) && server.verdict.known().is_some_and(|verdict| verdict.rank() != Rank::Excluded)
 }
 
 impl Remains {
@@ -94,7 +102,7 @@ impl Remains {
         WebServers::find(self.plan.as_ref().and_then(Plan::addr))
     }
 
-    /// Says if renewals still need the relay.
+    /// Returns a note if certificate renewals still need picored's relay in the web server.
     pub fn about_renewals(&self) -> Option<String> {
         let has_line = |leftover: &Leftover| !leftover.traces.with_line.is_empty();
         if self.trusted().is_empty() || !self.web_servers().leftovers().iter().any(has_line) {
@@ -112,7 +120,7 @@ impl Remains {
         ))
     }
 
-    /// Says what the line costs.
+    /// Says what follows from leaving picored's include line in the web server.
     pub fn about_trust(&self, web_server: &str) -> String {
         let trusted = Vec::from_iter(self.trusted().iter().map(IpAddr::to_string));
         if trusted.is_empty() {
@@ -124,7 +132,7 @@ impl Remains {
         )
     }
 
-    /// Names the files that stay, and says when they can go.
+    /// Returns notes that name the files that stay, and say when they can be deleted.
     pub fn about_files(&self) -> Vec<String> {
         let folders = [FOLDER, relay::FOLDER].into_iter().filter(|folder| Path::new(folder).exists());
         let mut own = Vec::from_iter(folders.map(String::from));
@@ -169,7 +177,7 @@ impl Remains {
         )
     }
 
-    /// The other servers' addresses in the web server's files.
+    /// The other servers' addresses that the web server's files may trust.
     fn trusted(&self) -> BTreeSet<IpAddr> {
         let mut addrs =
             BTreeSet::from_iter(self.plan.iter().flat_map(|plan| &plan.peers).map(|peer| peer.addr));

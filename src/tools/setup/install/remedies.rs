@@ -1,4 +1,4 @@
-//! Settles the usual reasons for which the check of a working site fails, each with one more setting.
+//! Fixes the usual reasons why the check of a working site fails. Each remedy adds one setting to the check.
 
 use std::path::Path;
 
@@ -10,10 +10,11 @@ use crate::tools::host::page::Page;
 use crate::tools::visit::site::TIMEOUT;
 use crate::wire::base64;
 
+/// The answer with which the operator declines a question.
 pub const NONE: &str = "none";
 const FORWARDED: &str = "X-Forwarded-Proto";
 
-/// What a check has been given so far.
+/// The settings and headers that have been added to the check so far.
 #[derive(Default)]
 pub struct Remedies {
     settings: Vec<(&'static str, String)>,
@@ -23,11 +24,15 @@ pub struct Remedies {
 impl Remedies {
     /// The keys for the check, with their values as JSON.
     pub fn settings(&self) -> Vec<(&'static str, String)> {
-        let headers = (!self.headers.is_empty()).then(|| ("headers", json::text(&self.headers)));
-        self.settings.iter().cloned().chain(headers).collect()
+        let mut settings = self.settings.clone();
+        if !self.headers.is_empty() {
+            settings.push(("headers", json::text(&self.headers)));
+        }
+        settings
     }
 
-    /// Returns whether it has added something that may let the `request` pass. Each remedy is added only once.
+    /// Looks for a remedy for the failed `request`, and returns whether it has added one. Each remedy is added only
+    /// once.
     pub fn add(&mut self, request: &HttpTarget, outcome: &Outcome) -> Result<bool, String> {
         // A failure of TLS names the key that would settle it.
         let names = |key: &str| outcome.text().contains(&json::text(&key));
@@ -48,6 +53,7 @@ impl Remedies {
         }
     }
 
+    /// Asks for the certificate of the CA, or else offers to accept any certificate.
     fn trust(&mut self, outcome: &Outcome) -> Result<bool, String> {
         say(&format!("  note  {}", outcome.text()));
         if self.add_file("ca_file", "Path to the certificate of the CA, or \"none\"")? {
@@ -58,10 +64,13 @@ impl Remedies {
             "Failover and alerts work without a valid certificate, but picored cannot warn you before it expires, or hand visitors over.",
         );
         let accepts = terminal::confirm("Accept any certificate?").is_ok();
-        self.settings.extend(accepts.then(|| ("any_certificate", "true".into())));
+        if accepts {
+            self.settings.push(("any_certificate", "true".into()));
+        }
         Ok(accepts)
     }
 
+    /// Asks for a file, and sets `key` to its path. Returns false if the operator declines.
     fn add_file(&mut self, key: &'static str, question: &str) -> Result<bool, String> {
         loop {
             let answer = ask(question, NONE)?;
@@ -89,7 +98,8 @@ impl Remedies {
         Ok(!login.is_empty())
     }
 
-    /// Behind a proxy that speaks plain HTTP, an application redirects unless it hears that the visitor came by HTTPS.
+    /// Adds the header `X-Forwarded-Proto` if that helps. Behind a proxy that speaks plain HTTP, an application
+    /// redirects unless it is told that the visitor came by HTTPS.
     fn pose_as_proxy(&mut self, request: &HttpTarget) -> bool {
         let mut request = request.clone();
         request.extras.headers = format!("{}{FORWARDED}: https\r\n", request.extras.headers).into();

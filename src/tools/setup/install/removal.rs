@@ -9,6 +9,7 @@ use super::{include, setup_folder};
 use crate::tools::setup::daemon;
 use crate::tools::web::servers::LineRemoval;
 
+/// The options of `uninstall`: `--yes`, `--leave` and `--purge`.
 #[derive(Debug, PartialEq)]
 pub struct Removal {
     pub is_confirmed: bool,
@@ -16,7 +17,7 @@ pub struct Removal {
     pub purges: bool,
 }
 
-/// It writes nothing until picored's own files have made room, so that it also works on a full disk.
+/// Uninstalls picored. It writes nothing before picored's own files are deleted, so it also works on a full disk.
 pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
     let mut shell = Server::start_shell(sources)?;
     shell.call(&["give_way"])?;
@@ -38,8 +39,12 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
 
     let script = sources.script(&["uninstall-here"]);
     let mut call = vec!["sh", "-c", &script, "uninstall", "--no-advice"];
-    call.extend(leaves.then_some("--leave"));
-    call.extend(removal.purges.then_some("--purge"));
+    if leaves {
+        call.push("--leave");
+    }
+    if removal.purges {
+        call.push("--purge");
+    }
 
     let copies = setup_folder::remembered();
     shell.begin_changes();
@@ -47,7 +52,9 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
 
     // The script leaves a picored alone that was installed in another way.
     if daemon::status().is_none() {
-        line.iter().for_each(|line| take_out(&mut shell, &remains, line));
+        if let Some(line) = &line {
+            take_out(&mut shell, &remains, line);
+        }
         remains.about_files().iter().for_each(|note| say(note));
     }
     if removal.purges {
@@ -56,7 +63,8 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
     Ok(())
 }
 
-/// As with `install`, `--yes` agrees to no edit of the operator's own files.
+/// Whether picored's include line may be removed. That needs the operator's consent if it changes their own files. As
+/// with `install`, `--yes` does not give that consent.
 fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
     if line.edits.is_empty() {
         return true;
@@ -70,7 +78,7 @@ fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
     terminal::confirm("Take it out?").is_ok()
 }
 
-/// picored is gone by now, so a failure is only a warning.
+/// Removes picored's include line from the web server. A failure is only a warning, because picored is already gone.
 fn take_out(shell: &mut Shell, remains: &Remains, line: &LineRemoval) {
     let name = &line.web_server;
     let result = Server::begin_without_program(shell)

@@ -1,4 +1,4 @@
-//! The folder with the operator's answers. He copies it to the next server, where `install` finds it.
+//! The folder with the operator's answers. The operator copies it to the next server, where `install` finds it.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
@@ -17,14 +17,15 @@ use crate::tools::setup::survey::read_text;
 use crate::tools::web::includes::Files;
 
 pub const FOLDER: &str = "picored-setup";
-/// The same for a file that was edited in place, or came from elsewhere.
+/// The folder that takes the place of [`FOLDER`] if the configuration was edited in place, or came from elsewhere.
 const EXPORT: &str = "picored-current";
 
 pub fn file() -> PathBuf {
     Path::new(FOLDER).join("picored.json")
 }
 
-/// The file says what root runs, so a folder that another user has left in /tmp does not count.
+/// Whether the working directory has the folder. Fails if it belongs to another user, who may have left it in /tmp,
+/// because the file in it says what root runs.
 pub fn exists() -> Result<bool, String> {
     match fs::symlink_metadata(FOLDER) {
         Err(_) => Ok(false),
@@ -45,7 +46,7 @@ pub fn write(contents: &Files) -> Result<(), String> {
     write_to(FOLDER, contents)
 }
 
-/// A login with sudo gets the folder, so that scp can read it.
+/// Creates `folder` with these files. Under sudo they are given to the user who logged in, so that scp can read them.
 fn write_to(folder: &str, contents: &Files) -> Result<(), String> {
     let give_away = |path: &Path| lchown(path, sudo_id("SUDO_UID"), sudo_id("SUDO_GID"));
     let fill = || -> io::Result<()> {
@@ -62,7 +63,7 @@ fn write_to(folder: &str, contents: &Files) -> Result<(), String> {
     written.map_err(|error| format!("cannot write {folder}: {}", files::reason(&error)))
 }
 
-/// A copy that has passed through Windows is readable by all.
+/// Makes the folder private again. A copy that has passed through Windows is readable by all.
 pub fn protect() {
     let _ = rustix::fs::chmod(FOLDER, rustix::fs::Mode::RWXU);
 }
@@ -107,7 +108,8 @@ fn refuse_to_lose_an_edit(contents: &Files) -> Result<(), String> {
     Ok(())
 }
 
-/// Notes the copies of the `installed` files for `uninstall --purge`, if picored has written their folder here or elsewhere.
+/// Records the copies of the `installed` files in `folder`, so that `uninstall --purge` deletes them. It does nothing
+/// unless the folder has one of picored's own names.
 pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files) {
     let Ok(folder) = std::path::absolute(folder) else { return };
     if folder.ends_with(FOLDER) || folder.ends_with(EXPORT) {
@@ -118,7 +120,8 @@ pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files) {
     }
 }
 
-/// An install that was cancelled has noted nothing, so what the questions write to the working directory counts too.
+/// The copies that `uninstall --purge` deletes. They include those in the working directory's setup folder, because a
+/// cancelled install has recorded nothing.
 pub fn remembered() -> BTreeSet<PathBuf> {
     let noted = fs::read_to_string("/etc/picored/.deployed/copies").unwrap_or_default();
     let mut all = BTreeSet::from_iter(noted.lines().map(PathBuf::from));
@@ -137,7 +140,7 @@ pub fn purge(copy: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// It follows no link in place of the folder, and removes that once it is empty.
+/// Deletes a copy, and its folder too once that is empty. It refuses a folder that is a symbolic link.
 fn remove(copy: &Path) -> io::Result<()> {
     let folder = copy.parent().filter(|folder| folder.symlink_metadata().is_ok_and(|found| found.is_dir()));
     let folder = folder.ok_or(io::ErrorKind::NotFound)?;
@@ -146,6 +149,7 @@ fn remove(copy: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// The path that the copy of an installed file has in `folder`.
 fn copy_of(installed: &str, folder: &Path) -> PathBuf {
     folder.join(Path::new(installed).file_name().unwrap_or_default())
 }

@@ -1,6 +1,6 @@
 //! The shell that changes the server, with the same functions that deploy calls over SSH.
 //!
-//! It has its own process group, and cleans up when its input ends. So it does that however this process dies.
+//! It has its own process group, and cleans up when its input ends. So the clean-up happens however this process dies.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, Write};
@@ -18,17 +18,17 @@ use super::terminal;
 use crate::driver::disk::files;
 use crate::driver::os::console::complain;
 
-/// As a shell reports SIGINT.
+/// The exit code after a signal. A shell reports SIGINT with the same code.
 const INTERRUPTED: i32 = 130;
 
 pub struct Shell {
-    process: Arc<Mutex<Process>>,
+    process: Arc<Mutex<ShellProcess>>,
     output: BufReader<ChildStdout>,
 }
 
-struct Process {
+struct ShellProcess {
     child: Child,
-    /// An interruption lets the current step finish.
+    /// Whether the shell has begun to change the server. An interruption then lets the current step finish.
     is_changing: bool,
 }
 
@@ -40,7 +40,8 @@ impl Shell {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
 
         let output = BufReader::new(child.stdout.take().expect("it is piped"));
-        let shell = Self { process: Arc::new(Mutex::new(Process { child, is_changing: false })), output };
+        let shell =
+            Self { process: Arc::new(Mutex::new(ShellProcess { child, is_changing: false })), output };
         end_at_signal(shell.process.clone())?;
         shell.send(functions)?;
         Ok(shell)
@@ -50,7 +51,7 @@ impl Shell {
         locked(&self.process).is_changing = true;
     }
 
-    /// Calls a function. Both results are what it has printed.
+    /// Calls a shell function. Returns what it has printed, as an error if it has failed.
     pub fn call(&mut self, words: &[&str]) -> Result<String, String> {
         self.run(&command_line(words))
     }
@@ -72,7 +73,8 @@ impl Shell {
         }
     }
 
-    /// Lets `function` create `PATH.new`, and fills that. So a secret is in no command.
+    /// Lets the shell `function` create `PATH.new`, and writes `content` into it from here. That keeps secrets out of
+    /// the commands.
     pub fn stage(&mut self, function: &str, path: &str, content: &str) -> Result<(), String> {
         self.call(&[function, path])?;
 
@@ -104,14 +106,15 @@ impl Shell {
 }
 
 impl Drop for Shell {
-    /// `wait` closes the input.
+    /// Closes the shell's input, which `wait` does, and waits until the shell has cleaned up.
     fn drop(&mut self) {
         let _ = locked(&self.process).child.wait();
     }
 }
 
-/// After Control-C, the prompt returns only once the shell has cleaned up.
-fn end_at_signal(shared: Arc<Mutex<Process>>) -> io::Result<()> {
+/// Starts a thread that ends this process at SIGINT or SIGTERM. It first waits for the shell, so that the prompt
+/// returns only after the clean-up.
+fn end_at_signal(shared: Arc<Mutex<ShellProcess>>) -> io::Result<()> {
     let mut signals = Signals::new([Signal::INT.as_raw(), Signal::TERM.as_raw()])?;
     let mut poll = Poll::new()?;
     poll.registry().register(&mut signals, Token(0), Interest::READABLE)?;
@@ -133,7 +136,7 @@ fn end_at_signal(shared: Arc<Mutex<Process>>) -> io::Result<()> {
     std::thread::Builder::new().spawn(wait_and_exit).map(drop)
 }
 
-fn locked(process: &Mutex<Process>) -> MutexGuard<'_, Process> {
+fn locked(process: &Mutex<ShellProcess>) -> MutexGuard<'_, ShellProcess> {
     process.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,20 +1,22 @@
-//! The part of the source tree that travels in the program. `src/shipped.rs` lists it.
+//! The files of the source tree that are embedded in the program. `src/shipped.rs` lists them.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
+/// The embedded files as one text, in which a NUL comes before each path and each content.
 #[derive(Clone, Copy)]
 pub struct Sources(pub &'static str);
 
 impl Sources {
-    /// Each path with its content.
+    /// The path and the content of each file.
     fn files(self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let mut parts = self.0.split('\0').skip(1);
         core::iter::from_fn(move || parts.next().zip(parts.next()))
     }
 
-    /// Joins scripts of `scripts/lib` behind `supervisor.sh`, which they then need not include.
+    /// Joins `supervisor.sh` and the named scripts of `scripts/lib` into one script, without the lines that include
+    /// other files.
     pub(super) fn script(self, names: &[&str]) -> String {
         let mut script = String::new();
         for name in ["supervisor.sh"].iter().chain(names) {

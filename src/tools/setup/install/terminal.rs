@@ -8,23 +8,25 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use crate::driver::os::console::print;
 use crate::text::visible;
 
-/// A terminal passes no longer line on.
+/// The longest answer in bytes. A terminal does not pass on a longer line.
 const ANSWER_MAX: u64 = 4096;
 
+/// Whether the terminal's echo is off, because a secret is being typed.
 static IS_HIDING: AtomicBool = AtomicBool::new(false);
 
+/// Whether standard input is a terminal, so that questions can be asked.
 pub fn exists() -> bool {
     io::stdin().is_terminal()
 }
 
-/// What a server or DNS has said must not control the terminal.
+/// Prints the text with its control characters escaped, because it may come from another server or from DNS.
 pub fn say(text: &str) {
     for line in text.split('\n') {
         print(&format!("{}\n", visible(line)));
     }
 }
 
-/// An empty answer takes the `proposal`.
+/// Asks a question, and returns the answer. An empty answer selects the `proposal`.
 pub fn ask(question: &str, proposal: &str) -> Result<String, String> {
     let offer = if proposal.is_empty() { String::new() } else { format!(" [{}]", visible(proposal)) };
     let answer = read(&format!("{question}{offer}: "))?;
@@ -47,6 +49,7 @@ pub fn confirm(question: &str) -> Result<(), String> {
     }
 }
 
+/// Switches the terminal's echo on again, if [`ask_secret`] has switched it off.
 pub fn show_typing() {
     if IS_HIDING.swap(false, Ordering::SeqCst) {
         set_echo(true);

@@ -15,10 +15,11 @@ use crate::tools::setup::survey::read_text;
 use crate::tools::web::includes::Files;
 
 pub struct Wanted {
-    /// By their paths on the server.
+    /// The configuration and the secrets to install, by their paths on the server.
     pub files: Files,
-    /// The files of secrets that stay as they are.
+    /// The paths of the installed files of secrets that stay as they are.
     pub kept_secrets: Vec<String>,
+    /// The path of the operator's file.
     pub source: PathBuf,
     pub config: Config,
     pub node: String,
@@ -54,7 +55,7 @@ impl Wanted {
         settings_in(&self.files)
     }
 
-    /// Takes this server's copy of the files from the plan.
+    /// Replaces the files with the copy that the plan has made for this server.
     pub fn adopt(&mut self, files: &Files) -> Result<(), String> {
         let mut read_secret =
             |path: &str| files.get(path).cloned().map_or_else(|| files::read_secret(path), Ok);
@@ -69,7 +70,7 @@ impl Wanted {
     }
 }
 
-/// A file without `nodes` admits any server.
+/// Whether the file has the server `name`. A file without `nodes` admits any server.
 pub fn lists(config: &Config, name: &str) -> bool {
     config.servers.is_empty() || config.servers.iter().any(|entry| *entry.name == *name)
 }
@@ -79,7 +80,8 @@ pub fn parse(path: &Path, text: &str, node: &str, read_secret: ReadSecret<'_>) -
         .map_err(|problems| LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text(""))
 }
 
-/// `None` if the server keeps its own. As for deploy, `NODE/dns.env` comes before `dns.env`.
+/// Reads the operator's copy of `secret` from beside the configuration `file`. As for deploy, `NODE/dns.env` is
+/// preferred to `dns.env`. Returns `None` if the server keeps its installed one.
 fn secret_beside(file: &Path, node: &str, secret: &str) -> Result<Option<String>, String> {
     if file == Path::new(CONFIG) {
         return Ok(None);

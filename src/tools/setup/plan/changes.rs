@@ -7,13 +7,13 @@ use serde_json::Value;
 use crate::encoding::json::{self, members};
 use crate::text::shortened;
 
-/// Whatever is below these keys may be a secret.
+/// The keys whose values may contain a secret, at any depth.
 const SECRET_KEYS: [&str; 5] = ["keys", "env", "headers", "run", "exec"];
-/// These are below `env`, and say which names are changed.
+/// The variables in `env` that are shown anyway, because they say which DNS records change.
 const PUBLIC_KEYS: [&str; 4] = ["DNS_NAME", "DNS_ZONE", "DNS_TYPES", "DNS_TTL"];
 const VALUE_WIDTH_MAX: usize = 50;
 
-/// One line for each setting, such as `remove handlers.mail`.
+/// Returns one line for each setting that differs, such as `remove handlers.mail`.
 pub fn between(old: &Value, new: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     compare("", old, new, false, &mut lines);
@@ -47,7 +47,7 @@ fn compare(path: &str, old: &Value, new: &Value, is_secret: bool, lines: &mut Ve
     }
 }
 
-/// `None` if it may hold a secret, as a URL or an object may.
+/// The value as text for the operator. `None` if it may hold a secret, as any URL or object may.
 fn shown(value: &Value, is_secret: bool) -> Option<String> {
     let text = json::text(value);
     let is_public = !is_secret && !text.contains("://") && !text.contains("\":");

@@ -14,14 +14,16 @@ use crate::control::Instance;
 use crate::membership::State;
 use crate::tools::setup::facts::{CONFIG, Facts, LastRun, ManagedName, listed};
 
+/// What becomes of the DNS names that leave the file.
 #[derive(Default)]
 pub struct Departures {
+    /// The plan's lines for the operator.
     pub lines: Vec<String>,
-    /// For each surveyed server.
+    /// The last runs that each surveyed server has to make, in the order of [`Request::surveyed`].
     pub runs: Vec<Vec<LastRun>>,
 }
 
-/// `old` has the installed file of each surveyed server.
+/// Plans the last runs. `old` has the installed configuration of each surveyed server.
 pub fn find(
     request: &Request,
     old: &[Option<Config>],
@@ -70,13 +72,16 @@ pub fn find(
             let run = last_run(name, facts, &gone)?;
             found.lines.push(run.to_string());
             let is_contested = !running.is_empty() && run.kept.keys().any(|kept| addresses.contains(kept));
-            runs.extend((!run.removed.is_empty() || is_contested).then_some(run));
+            if !run.removed.is_empty() || is_contested {
+                runs.push(run);
+            }
         }
     }
     Ok(found)
 }
 
-/// A file without `nodes` does not tell which addresses are gone.
+/// The addresses that the cluster had and that are not among the `staying` ones. It is empty for a file without
+/// `nodes`, which does not tell.
 fn gone_addresses(
     request: &Request,
     old: &[Option<Config>],
@@ -97,6 +102,7 @@ fn is_alive(facts: &Facts, name: &str) -> bool {
     facts.members.iter().any(|member| member.name == name && member.state == State::Alive)
 }
 
+/// Plans the last run for one name. Fails if all addresses that the name could keep are `gone`.
 pub(super) fn last_run(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>) -> Result<LastRun, String> {
     let app = facts.status.iter().flat_map(|status| &status.apps).find(|app| app.name == name.app);
     let mut owners = BTreeMap::new();
@@ -123,7 +129,8 @@ pub(super) fn last_run(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>
     Ok(LastRun { name, kept: kept.into_iter().map(with_server).collect(), removed, config })
 }
 
-/// A backup takes the retired server's place. A failing server is still better than a stranger's.
+/// Chooses the addresses that a name keeps. Its current ones are preferred, and then a healthy backup in place of the
+/// retired server. Even a failing server is better than a retired address, which may go to a stranger.
 fn addresses_to_keep(
     current: &BTreeSet<String>,
     owners: &BTreeMap<String, &Instance>,

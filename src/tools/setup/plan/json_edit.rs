@@ -18,7 +18,8 @@ pub fn keys(object: &str) -> Vec<String> {
     all.into_iter().map(|(key, _)| key).filter(|key| !json::is_comment(key)).collect()
 }
 
-/// A new key goes on the first line, so that the line numbers in messages still fit.
+/// Sets a member to the JSON text `value`. A new key goes on the first line, so that the line numbers in messages still
+/// fit.
 pub fn with_member(object: &str, key: &str, value: &str) -> String {
     if let Some(old) = member(object, key) {
         let start = old.as_ptr().addr() - object.as_ptr().addr();

@@ -1,4 +1,4 @@
-//! Which servers the cluster has and the file has not, and whether the file is this cluster's at all.
+//! Finds the servers that the cluster has and the new file lacks, and refuses a file that belongs to another cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,23 +9,25 @@ use super::names;
 use super::request::{Request, Surveyed};
 use crate::check::AppState;
 use crate::config::Config;
-use crate::control::Instance;
+use crate::control::{App, Instance};
 use crate::encoding::json::members;
 use crate::membership::State;
 use crate::safety::ranking::Verdict;
 use crate::tools::setup::facts::{Facts, is_running, listed, settings_in};
 
+/// A server that the cluster has, and that the new file no longer lists.
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub struct Former {
     pub name: String,
     pub address: String,
-    /// Its `"ssh"`, or empty.
+    /// The server's `"ssh"` setting, or empty.
     pub login: String,
-    /// Its machine or its address goes on under a name of the file, so there is nothing to stop or to keep out.
+    /// Whether the new file has the same machine or address under another name. There is then nothing to stop or to
+    /// keep out.
     pub is_replaced: bool,
 }
 
-/// A file without `nodes` retires no server.
+/// Finds the servers that the new file retires. A file without `nodes` retires none.
 pub fn former(request: &Request) -> Result<Vec<Former>, String> {
     let file = file_of(request);
     let nodes = &file["nodes"];
@@ -63,13 +65,14 @@ pub fn former(request: &Request) -> Result<Vec<Former>, String> {
     }
 
     found.retain(|name, _| nodes[name].is_null());
-    let with_name = |(name, entry): (String, Former)| {
+    let mut former = Vec::new();
+    for (name, entry) in found {
         let is_reused =
             members(nodes).any(|(_, new)| !entry.address.is_empty() && first_address(new) == entry.address);
         let is_renamed = request.servers.iter().any(|server| server.facts.is_called(&name));
-        Former { name, is_replaced: is_reused || is_renamed, ..entry }
-    };
-    Ok(found.into_iter().map(with_name).collect())
+        former.push(Former { name, is_replaced: is_reused || is_renamed, ..entry });
+    }
+    Ok(former)
 }
 
 /// The servers that were retired while their picored could not be stopped. They stay out until they are in `nodes` again.
@@ -86,28 +89,19 @@ pub fn kept_out(request: &Request, former: &[Former]) -> Vec<String> {
     names.into_iter().filter(|name| file["nodes"][name].is_null()).collect()
 }
 
-/// A site must not lose the only server that works. A server that is new to the site has its tests instead.
+/// Fails if a site would lose its only working servers. That is allowed if the site also gets a new server, because
+/// that one is tested before the change.
 pub fn refuse_last_server(request: &Request, new: &Config, former: &[Former]) -> Result<(), String> {
-    let works = |one: &&Instance| {
-        one.member == State::Alive && one.state == AppState::Up && one.verdict != Verdict::Unreachable
-    };
-    let leaves = |one: &&Instance| former.iter().any(|it| it.name == one.node && !it.is_replaced);
     let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
 
     for app in apps {
-        let serves = |name: &str| {
-            new.servers.iter().any(|it| *it.name == *name && !it.addresses(&app.name).is_empty())
-        };
-        let is_new = |server: &Surveyed| {
-            let is_known =
-                server.facts.status.is_some() && app.instances.iter().any(|one| one.node == server.name);
-            serves(&server.name) && !is_known
-        };
-        let stays = new.servers.iter().any(|server| serves(&server.name));
+        let working = Vec::from_iter(app.instances.iter().filter(|instance| works(instance)));
+        let Some(last) = working.first().map(|instance| &instance.node) else { continue };
 
-        let mut working = app.instances.iter().filter(works).peekable();
-        let Some(last) = working.peek().map(|one| &one.node) else { continue };
-        if stays && working.all(|one| leaves(&one)) && !request.servers.iter().any(is_new) {
+        let site_stays = new.servers.iter().any(|server| serves(new, &server.name, &app.name));
+        let all_leave = working.iter().all(|instance| leaves(instance, former));
+        let gets_new_server = request.servers.iter().any(|server| is_new_to_site(server, new, app));
+        if site_stays && all_leave && !gets_new_server {
             return Err(format!(
                 "{last} leaves the file, but no server that stays has a working {}. Repair or add one first; see `picored why`",
                 app.name
@@ -117,12 +111,35 @@ pub fn refuse_last_server(request: &Request, new: &Config, former: &[Former]) ->
     Ok(())
 }
 
-/// Whether its picored may run on, or return, after this run.
+fn works(instance: &Instance) -> bool {
+    instance.member == State::Alive
+        && instance.state == AppState::Up
+        && instance.verdict != Verdict::Unreachable
+}
+
+/// Whether the instance's server leaves the cluster, and does not just get another name.
+fn leaves(instance: &Instance, former: &[Former]) -> bool {
+    former.iter().any(|server| server.name == instance.node && !server.is_replaced)
+}
+
+/// Whether `config` gives the server `node` an address for the app.
+fn serves(config: &Config, node: &str, app: &str) -> bool {
+    config.servers.iter().any(|server| *server.name == *node && !server.addresses(app).is_empty())
+}
+
+/// Whether the server will serve the app with the `new` file, and does not do so yet.
+fn is_new_to_site(server: &Surveyed, new: &Config, app: &App) -> bool {
+    let is_known = server.facts.status.is_some() && app.instances.iter().any(|one| one.node == server.name);
+    serves(new, &server.name, &app.name) && !is_known
+}
+
+/// Whether picored may keep running on the former server after this run, or may come back there.
 pub fn may_go_on(former: &Former, request: &Request) -> bool {
     let is_stopped = request.leaving.iter().any(|server| server.name == former.name);
     !former.is_replaced && !is_stopped && !request.gone.contains(&former.name)
 }
 
+/// The operator's new configuration as JSON.
 fn file_of(request: &Request) -> Value {
     let Some(server) = request.servers.first() else { return Value::Null };
     let files =
@@ -134,7 +151,7 @@ fn first_address(entry: &Value) -> String {
     entry["publish"][0].as_str().or(entry["publish"].as_str()).unwrap_or_default().into()
 }
 
-/// A server that was moved here from another cluster must not get that whole cluster retired.
+/// Fails if the server still runs in another cluster. Otherwise all members of that cluster would be retired.
 fn refuse_stranger(server: &Surveyed, request: &Request, nodes: &Value) -> Result<(), String> {
     let Facts { members, .. } = &server.facts;
     let running = members.iter().filter(|member| is_running(member) && !member.is_self);
@@ -150,7 +167,8 @@ fn refuse_stranger(server: &Surveyed, request: &Request, nodes: &Value) -> Resul
     Err(format!("{} runs in another cluster, with {}. Retire it there first", server.name, listed(outside)))
 }
 
-/// A file that keeps none of a server's DNS names, and only some of its peers, is that of another cluster.
+/// Fails if the new file has none of the server's DNS names and also lacks some of its peers. Such a file belongs to
+/// another cluster.
 fn refuse_other_sites(server: &Surveyed, nodes: &Value) -> Result<(), String> {
     let facts = &server.facts;
     let dns_names = |config: Option<Config>| {

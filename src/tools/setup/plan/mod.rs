@@ -31,7 +31,7 @@ pub struct Plan {
     pub kept_out: Vec<String>,
     /// What becomes of the sites and their DNS names, for the operator.
     pub sites: Vec<String>,
-    /// In the order of the request's servers, and then of those that leave.
+    /// The work for each server: first the request's servers in their order, and then those that leave.
     pub work: Vec<Work>,
 }
 
@@ -66,7 +66,8 @@ pub fn make(request: &Request) -> Result<Plan, String> {
     Ok(Plan { former, kept_out, sites, work })
 }
 
-/// The operator's files with what he need not write: the further sites, the retired servers, and this one's name.
+/// The files for one server. They are the operator's, with the settings that the set-up adds: the templates for further
+/// sites, the retired servers, and this server's name.
 fn copy_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
     let mut files = server.files.clone();
     for text in files.values_mut() {

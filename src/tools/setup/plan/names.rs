@@ -8,12 +8,15 @@ use crate::text::alike;
 use crate::tools::lookup;
 use crate::tools::setup::facts::{ManagedName, listed};
 
-/// Two are the same if their texts are, which stay the same when a site is renamed.
+/// The names that the shared `sync` handlers write, each once. Names are compared by their displayed text, so a DNS
+/// name stays the same when its site is renamed.
 pub fn managed(config: &Config) -> Vec<ManagedName> {
     let mut all: Vec<ManagedName> = Vec::new();
     for handler in config.agent.handlers.iter().filter(|one| one.mode == Mode::Sync && one.place.is_one()) {
         let mut dns_names = Vec::from_iter(lookup::variable(handler, "DNS_NAME").split_ascii_whitespace());
-        dns_names.extend(dns_names.is_empty().then_some(""));
+        if dns_names.is_empty() {
+            dns_names.push("");
+        }
 
         for app in apps(config).into_iter().filter(|app| handler.has_app(app)) {
             for dns in &dns_names {
@@ -36,11 +39,15 @@ pub fn find<'a>(names: &'a [ManagedName], text: &str) -> Option<&'a ManagedName>
 pub fn addresses(config: &Config, app: Option<&str>) -> BTreeSet<String> {
     let served = config.servers.iter().flat_map(|server| &server.apps);
     let of_app = served.filter(|(name, _)| app.is_none_or(|app| **name == *app)).flat_map(|(_, addrs)| addrs);
-    let others = config.servers.iter().filter(|_| app.is_none()).flat_map(|server| &server.addrs);
-    of_app.chain(others).map(ToString::to_string).collect()
+    let mut all = BTreeSet::from_iter(of_app.map(ToString::to_string));
+    if app.is_none() {
+        all.extend(config.servers.iter().flat_map(|server| &server.addrs).map(ToString::to_string));
+    }
+    all
 }
 
-/// The plan's lines about sites, and about the names that come. `old` has each server's file.
+/// The plan's lines about added and removed sites, and about new or moved DNS names. `old` has each server's installed
+/// configuration.
 pub fn changes(old: &[&Config], new: &Config) -> Vec<String> {
     let (before, after) = (BTreeSet::from_iter(old.iter().flat_map(|config| apps(config))), apps(new));
     let added = after.iter().filter(|app| !before.contains(*app)).map(|app| format!("add the site {app}"));
@@ -70,6 +77,7 @@ fn apps(config: &Config) -> Vec<&str> {
     config.agent.apps.iter().map(|app| &*app.check.name).collect()
 }
 
+/// Describes the servers that the app's names will point to.
 fn servers_of(config: &Config, app: &str) -> String {
     let found = config.agent.apps.iter().find(|one| *one.check.name == *app);
     let mut text = match found.and_then(|app| app.policy.backup.as_ref()) {

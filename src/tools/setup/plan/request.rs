@@ -10,31 +10,34 @@ objects! {
     pub struct Request {
         /// The servers of the file that this run changes.
         pub servers: Vec<Surveyed>,
-        /// The former servers on which it will stop picored.
+        /// The former servers on which this run will stop picored.
         pub leaving: Vec<Surveyed>,
         /// The former servers whose address now leads to a machine without their picored.
         pub gone: Vec<String>,
         pub options: Options,
     }
 
+    /// One server, with the files meant for it and what the survey has found there.
     #[derive(Serialize)]
     pub struct Surveyed {
         pub name: String,
         /// The operator's file and secrets, by their paths on the server.
         pub files: Files,
         pub facts: Facts,
-        /// That of the archive which deploy would install there.
+        /// The digest of the archive that deploy would install on the server. It is empty for `install`.
         pub digest: String,
     }
 
     pub struct Options {
         pub no_cron: bool,
-        /// Both are empty unless the operator has named one.
+        /// The value of `--prefix`, or empty.
         pub prefix: String,
+        /// The value of `--user`, or empty.
         pub user: String,
-        /// This run brings the file to the whole cluster, so no other file can be on its way.
+        /// Whether this run brings the file to the whole cluster. If so, no other version of the file can be on its
+        /// way.
         pub is_for_all: bool,
-        /// The questions have just sent a test alert.
+        /// Whether the questions of `install` have just sent a test alert.
         pub has_tested_alerts: bool,
     }
 }

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::json_edit::{keys, member, with_last_member, with_member};
 use crate::encoding::json::{self, members};
 
-/// Adds an app and a handler with `{site}` in their names to a valid file that has sites, and no such template.
+/// Adds an app and a handler with `{site}` in their names, if the valid file `text` has `sites` but no such template
+/// yet.
 pub fn with_templates(text: &str) -> Result<String, String> {
     let file: Value = json::read(text).unwrap_or_default();
     let [apps, handlers] = ["apps", "handlers"].map(|key| member(text, key).unwrap_or_default());
@@ -32,6 +33,7 @@ pub fn with_templates(text: &str) -> Result<String, String> {
     Ok(with_member(&with_member(text, "apps", &apps), "handlers", &handlers))
 }
 
+/// Whether the handler has DNS names and exactly one app, so that it can be copied for other sites.
 fn is_of_one_site(handler: &Value) -> bool {
     !dns_names(&handler["env"]["DNS_NAME"]).is_empty()
         && handler["apps"].as_array().is_some_and(|apps| apps.len() == 1)
@@ -45,10 +47,12 @@ fn dns_names(value: &Value) -> Vec<String> {
         .collect()
 }
 
+/// Fails if `sites` repeats the name of an app, or a DNS name of the first site.
 fn refuse_taken(file: &Value, first_names: &[String]) -> Result<(), String> {
     for (site, names) in members(&file["sites"]) {
         let name = dns_names(names).into_iter().find(|name| first_names.contains(name));
-        if let Some(taken) = file["apps"].get(site).map(|_| site).or(name.as_deref()) {
+        let taken = if file["apps"].get(site).is_some() { Some(site) } else { name.as_deref() };
+        if let Some(taken) = taken {
             return Err(format!(
                 "\"sites\" has {taken}, which belongs to an app already. List only the further sites there"
             ));
@@ -81,7 +85,7 @@ fn app_template(apps: &Value, app: &str, names: &[String]) -> Result<Value, Stri
     if !has_host(&template["version"]) {
         remove(&mut template, "version");
     }
-    // Even an entry with {host} goes. A copy of the folder without the database would pass for a whole one.
+    // Even entries with {host} are removed. A copy of the folder without the database would look like a complete one.
     remove(&mut template, "copy");
     Ok(template)
 }

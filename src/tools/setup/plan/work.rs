@@ -1,4 +1,4 @@
-//! What one server needs.
+//! The part of the plan that says what to do on one server.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -18,26 +18,30 @@ objects! {
         pub name: String,
         /// Why this server cannot be set up.
         pub obstacle: Option<String>,
-        /// The steps and the settings that change, for the operator. There is no step if the server is up to date.
+        /// The steps, for the operator. There are none if the server is up to date.
         pub lines: Vec<String>,
+        /// The settings that change, for the operator.
         pub settings: Vec<String>,
         pub files: Files,
-        /// The program is or will be in its folder `bin`.
+        /// The folder whose `bin` has, or will have, the program.
         pub prefix: String,
-        /// The call of the installer's shell function, or empty.
+        /// The installer's shell function with its arguments. It is empty if nothing needs to be installed.
         pub installer: Vec<String>,
-        /// The one to set up, or empty.
+        /// The kind of supervisor to set up, or empty.
         pub supervisor: String,
-        /// That of the status page, or empty.
+        /// The folder of the status page, or empty.
         pub page_folder: String,
         pub state_file: String,
-        /// The apps that it would serve for the first time.
+        /// The apps that the server would serve for the first time.
         pub new_apps: Vec<String>,
-        /// Another server must reach its web port. That of a running one is the business of the outside rule.
+        /// Whether another server must first reach this server's web port. It is false if picored already runs here,
+        /// because the outside rule then watches the port.
         pub must_answer: bool,
-        /// No other server could test that, so its daemon has to wait for it. The judge of the tests sets this.
+        /// Whether no other server could test the web port, so that the daemon must wait for its admission. It is set
+        /// when the tests are judged.
         pub awaits_admission: bool,
-        /// Its copy of the sites counts as current. The number is that of the last release that the survey has seen.
+        /// Set if the server's copy of the sites is to count as current. The number is that of the last release that
+        /// the survey has seen.
         pub release: Option<u64>,
         /// The shipped handlers for alerts that have yet to send a real message.
         pub untested_alerts: Vec<String>,
@@ -63,7 +67,7 @@ impl Work {
             state_file: config.state.to_string(),
             new_apps: new_apps(facts, old.as_ref(), config),
             must_answer: facts.status.is_none() && !has_outside_off(&settings),
-            release: has_no_number.then_some(release),
+            release: if has_no_number { Some(release) } else { None },
             files,
             ..Self::default()
         };
@@ -78,6 +82,7 @@ impl Work {
         work
     }
 
+    /// The work for a server that leaves the cluster.
     pub fn of_leaving(server: &Surveyed) -> Self {
         Self {
             name: server.name.clone(),
@@ -90,6 +95,7 @@ impl Work {
         format!("{}/bin/picored", self.prefix)
     }
 
+    /// Decides whether the program must be installed or upgraded, and fills in `installer`.
     fn plan_program(&mut self, Surveyed { facts, digest, .. }: &Surveyed, options: &Options) {
         let is_same = if digest.is_empty() { facts.has_new_program } else { facts.release == *digest };
         let has_other_user = !options.user.is_empty() && options.user != facts.user;
@@ -108,7 +114,9 @@ impl Work {
                 if digest.is_empty() { vec!["run_installer"] } else { vec!["install_release", digest] };
             let prefix = format!("{}/", self.prefix);
             call.extend([&self.supervisor, "--prefix", &prefix]);
-            call.extend(["--user", &options.user].into_iter().filter(|_| !options.user.is_empty()));
+            if !options.user.is_empty() {
+                call.extend(["--user", &options.user]);
+            }
             self.installer = call.into_iter().map(String::from).collect();
         }
     }
@@ -117,19 +125,26 @@ impl Work {
         let changed = self.files.iter().filter(|(path, text)| facts.files.get(*path) != Some(text));
         let changed = Vec::from_iter(changed.map(|(path, _)| path.as_str()));
 
-        for (is_due, line) in [
-            (!changed.is_empty(), format!("write {}", changed.join(", "))),
-            (!self.supervisor.is_empty(), format!("let {} supervise picored", self.supervisor)),
-            (facts.status.is_none(), "start picored".into()),
-            (facts.is_unfinished, "finish an interrupted deploy".into()),
-            (!self.untested_alerts.is_empty(), "send a test alert".into()),
-        ] {
-            self.lines.extend(is_due.then_some(line));
+        if !changed.is_empty() {
+            self.lines.push(format!("write {}", changed.join(", ")));
+        }
+        if !self.supervisor.is_empty() {
+            self.lines.push(format!("let {} supervise picored", self.supervisor));
+        }
+        if facts.status.is_none() {
+            self.lines.push("start picored".into());
+        }
+        if facts.is_unfinished {
+            self.lines.push("finish an interrupted deploy".into());
+        }
+        if !self.untested_alerts.is_empty() {
+            self.lines.push("send a test alert".into());
         }
     }
 }
 
-/// The supervisor to set up. It is empty if the server has one, or with `no_cron` may have one of the operator's own.
+/// The kind of supervisor to set up. It is empty if the server already has one, or if `no_cron` leaves that to the
+/// operator.
 pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
     match &*facts.supervisor {
         "foreground" if !no_cron => {
@@ -154,6 +169,7 @@ pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
     }
 }
 
+/// Fails if picored is installed as a package, and this run would install a second program beside it.
 pub fn refuse_other_program(facts: &Facts, options: &Options) -> Result<(), String> {
     let has_other_user = !options.user.is_empty() && options.user != facts.user;
     let is_moved = facts.program != format!("{}/bin/picored", prefix(facts, options));
@@ -180,12 +196,9 @@ fn has_outside_off(settings: &Value) -> bool {
     members(&settings["apps"]).any(|(_, app)| is_off(app))
 }
 
-/// The installed file may have been edited in place, so a running daemon knows better.
+/// The apps that the server does not serve yet. A running daemon is believed rather than the installed file, which may
+/// have been edited in place.
 fn new_apps(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
-    let served = |config: &Config| {
-        let apps = config.agent.apps.iter().filter(|app| app.check.is_served());
-        Vec::from_iter(apps.map(|app| app.check.name.to_string()))
-    };
     let known = match &facts.status {
         Some(status) => {
             let apps =
@@ -197,19 +210,30 @@ fn new_apps(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
     served(new).into_iter().filter(|app| !known.contains(app)).collect()
 }
 
-/// Those that the running daemon lacks, that get other settings, or whose test an earlier run has not finished.
+/// The shipped handlers for alerts that need a test: those that the running daemon lacks, that get other settings, or
+/// whose test an earlier run has not finished.
 fn untested_alerts(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
-    let is_tested = |handler: &delivery::Config| {
-        let mut running = facts.status.iter().flat_map(|status| &status.handlers);
-        let mut installed = old.iter().flat_map(|config| &config.agent.handlers);
-        running.any(|known| *known.name == *handler.name)
-            && installed.any(|known| known.run == handler.run && known.env == handler.env)
-            && facts.untested_alerts.iter().all(|name| **name != *handler.name)
-    };
-    let is_shipped = |handler: &delivery::Config| {
-        handler.mode == Mode::Event && ["mail", "webhook"].contains(&providers::name(handler))
-    };
-
-    let handlers = new.agent.handlers.iter().filter(|handler| is_shipped(handler) && !is_tested(handler));
+    let handlers = new.agent.handlers.iter();
+    let handlers =
+        handlers.filter(|handler| is_shipped_for_alerts(handler) && !is_tested(handler, facts, old));
     handlers.map(|handler| handler.name.to_string()).collect()
+}
+
+fn is_shipped_for_alerts(handler: &delivery::Config) -> bool {
+    handler.mode == Mode::Event && ["mail", "webhook"].contains(&providers::name(handler))
+}
+
+/// Whether the daemon already runs this handler with the same settings, and no test of it is outstanding.
+fn is_tested(handler: &delivery::Config, facts: &Facts, old: Option<&Config>) -> bool {
+    let mut running = facts.status.iter().flat_map(|status| &status.handlers);
+    let mut installed = old.iter().flat_map(|config| &config.agent.handlers);
+    running.any(|known| *known.name == *handler.name)
+        && installed.any(|known| known.run == handler.run && known.env == handler.env)
+        && facts.untested_alerts.iter().all(|name| **name != *handler.name)
+}
+
+/// The names of the apps that this server serves.
+fn served(config: &Config) -> Vec<String> {
+    let apps = config.agent.apps.iter().filter(|app| app.check.is_served());
+    apps.map(|app| app.check.name.to_string()).collect()
 }

@@ -5,32 +5,36 @@ use crate::membership::Cidr;
 use crate::tools::lookup::Answer;
 use crate::tools::lookup::others::Others;
 
-/// The default of the DNS handlers. Many providers allow no less.
+/// The longest TTL in seconds that gets no warning. It is the default of the DNS handlers, and many providers allow no
+/// less.
 pub const TTL_GOOD: u64 = 60;
 const HOW_TO_ADD: &str = "Add it to DNS_NAME in the handler {handler} or to its line in \"sites\", after a space, or \
     give it to picored init as a further name.";
 
-/// What DNS has for one name. It is a line of `__records`.
+/// What DNS has for one name. `__records` prints each as a line of JSON.
 #[derive(Default, serde::Serialize)]
 pub struct Record {
     pub name: String,
-    /// False for a bare domain, a `www` or a wildcard that no handler has.
+    /// Whether a handler writes this name. It is false for a related bare domain, `www` name or wildcard.
     pub managed: bool,
     pub handler: String,
+    /// The handler's `DNS_TYPES`, or empty.
     pub types: String,
+    /// The handler's `DNS_TTL`, or empty.
     pub new_ttl: String,
     /// How long a slow provider's name servers may take to show a change, or 0.
     pub patience_secs: u64,
-    /// `null` if no server has answered.
+    /// The name's addresses, or `None` if no name server has answered.
     pub answer: Option<Answer>,
     #[serde(flatten)]
     pub others: Others,
     /// The addresses that the file's servers publish.
     pub servers: Vec<String>,
-    /// Advice that fits several names stands only with the first.
+    /// The warnings about this name. One that fits several names is listed only with the first of them.
     pub advice: Vec<String>,
 }
 
+/// Fills in each record's `advice`.
 pub fn add(records: &mut [Record]) {
     let updated = Vec::from_iter(records.iter().filter(|record| record.managed).map(Record::owner));
     let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&updated)));
@@ -56,7 +60,8 @@ impl Record {
         self.answer.as_ref().and_then(|answer| answer.alias.as_ref()).unwrap_or(&self.name)
     }
 
-    /// They have `{name}` and `{handler}` left to fill in. `updated` has the names whose addresses the handlers write.
+    /// The warnings about this name, with `{name}` and `{handler}` left to fill in. `updated` has the names whose
+    /// addresses the handlers write.
     fn warnings(&self, updated: &[&str]) -> Vec<String> {
         let is_proxied = self.answer.as_ref().is_some_and(|answer| answer.is_proxied);
         let mut found = Vec::new();
@@ -70,7 +75,7 @@ impl Record {
         if updated.contains(&&*self.name) && !is_proxied {
             found.extend(self.of_other_family());
         }
-        if let Some(hints) = self.ours(&self.others.hints) {
+        if let Some(hints) = self.server_addresses_among(&self.others.hints) {
             found.push(format!(
                 "The HTTPS record of {{name}} has {hints} as a hint, which gets no failover, so browsers may try a dead \
                  server. Remove its ipv4hint and ipv6hint."
@@ -105,11 +110,12 @@ impl Record {
 
     fn of_unlisted_name(&self, updated: &[&str]) -> Option<String> {
         if !updated.contains(&self.owner()) {
-            self.ours(&self.answer.as_ref()?.addresses)?;
+            // A name that points elsewhere needs no failover.
+            self.server_addresses_among(&self.answer.as_ref()?.addresses)?;
             return Some(format!("{{name}} points to these servers too, but has no failover. {HOW_TO_ADD}"));
         }
         let text = "{name} fails over too because of a CNAME, but the daemon does not watch its certificate.";
-        (!self.name.starts_with('*')).then(|| format!("{text} {HOW_TO_ADD}"))
+        if self.name.starts_with('*') { None } else { Some(format!("{text} {HOW_TO_ADD}")) }
     }
 
     fn of_other_family(&self) -> Option<String> {
@@ -129,10 +135,11 @@ impl Record {
                  all of them take mail, give the mail server a name of its own."
             ));
         }
-        let shared = self.ours(addresses)?;
+        let shared = self.server_addresses_among(addresses)?;
         Some(format!("The MX record of {{name}} points to {host} at {shared}, which gets no failover."))
     }
 
+    /// Warns if the SPF record lists some of the servers, but not all.
     fn of_spf(&self) -> Option<String> {
         let spf = self.others.spf.to_ascii_lowercase();
         let mut networks = Vec::new();
@@ -151,17 +158,19 @@ impl Record {
         ))
     }
 
-    fn ours(&self, addresses: &[String]) -> Option<String> {
+    /// Lists those of the `addresses` that belong to the file's servers. `None` if there are none.
+    fn server_addresses_among(&self, addresses: &[String]) -> Option<String> {
         listed(addresses.iter().filter(|addr| self.servers.contains(addr)))
     }
 }
 
-/// Unlike in our own file, the address may have bits beyond the prefix.
+/// Parses a network of an SPF record. Unlike in our own file, the address may have bits beyond the prefix.
 fn spf_network(text: &str) -> Option<Cidr> {
     let (addr, prefix) = text.split_once('/').unwrap_or((text, "128"));
     Some(Cidr { addr: addr.parse().ok()?, prefix: prefix.parse().ok()? })
 }
 
+/// The addresses, sorted and separated by commas. `None` if there are none.
 fn listed<'a>(addresses: impl Iterator<Item = &'a String>) -> Option<String> {
     Some(sorted_set(addresses.cloned().collect()).join(", ")).filter(|text| !text.is_empty())
 }

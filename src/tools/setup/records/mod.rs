@@ -44,7 +44,8 @@ pub fn look_up(config: &Config) -> Vec<Record> {
     records
 }
 
-/// The domains above the managed names, their `www` and their wildcards, that no handler has.
+/// The names that visitors may try and that no handler has: the domains above the managed names, with their `www` names
+/// and wildcards.
 fn related_names<'a>(managed: &[Managed<'a>]) -> Vec<Managed<'a>> {
     let mut related = Vec::new();
     for own in managed {
