@@ -166,6 +166,7 @@ impl<'a> Connection<'a> {
     /// may be restarting.
     pub fn begin(socket: &'a Path, request: &Request) -> Result<(Self, Reply), Failure> {
         let start = std::time::Instant::now();
+        // The first failure by a closed connection. After it, a missing socket is retried too.
         let mut gone = None;
         loop {
             let begun = Self::ask(socket, request).and_then(|mut connection| {

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use crate::check::{AppState, Strain};
-use crate::control::{App, Handler, NOT_SERVED, Status};
+use crate::control::{App, Handler, Instance, LastRun, NOT_SERVED, Status};
 use crate::delivery::Where;
 use crate::encoding::json;
 use crate::history::archive::report::{Figures, Report};
@@ -70,20 +70,20 @@ impl Metrics {
                 served.map(|app| (vec![&*app.name], Some(value(app).into()))).collect(),
             );
         };
-        let own =
-            |app: &App| app.instances.iter().find(|it| it.node == status.node).cloned().unwrap_or_default();
         add("app_up", "Whether the app is up here.", &|app| (app.state == AppState::Up).into());
         add("app_maintenance", "Whether the app is in maintenance here.", &|app| {
-            (app.state == AppState::Maint || own(app).withdrawn_by.is_some()).into()
+            (app.state == AppState::Maint || own_instance(status, app).withdrawn_by.is_some()).into()
         });
-        add("app_wanted", "Whether this server should be published.", &|app| own(app).published.into());
+        add("app_wanted", "Whether this server should be published.", &|app| {
+            own_instance(status, app).published.into()
+        });
         let days =
             status.apps.iter().map(|app| (vec![&*app.name], app.certificate_days.map(Into::into))).collect();
         self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
         let ages = status
             .apps
             .iter()
-            .map(|app| (vec![&*app.name], own(app).copy_age_secs.map(Into::into)))
+            .map(|app| (vec![&*app.name], own_instance(status, app).copy_age_secs.map(Into::into)))
             .collect();
         self.add("app_copy_age_seconds", "The age of this standby's copy of the data.", &["app"], ages);
     }
@@ -127,13 +127,19 @@ impl Metrics {
             });
             self.add(name, help, &["handler", "app"], samples.collect());
         };
-        let is_runner = |it: &Handler| it.place != Where::One || it.runner.as_ref() == Some(&status.node);
-        let last = |it: &Handler| it.last_run.clone().filter(|run| is_runner(it) && run.exit.is_some());
-        add("handler_runner", "Whether this node runs the handler.", &|it| Some(is_runner(it).into()));
-        add("handler_failures", "Failed runs in a row here.", &|it| Some(it.failures_in_a_row.into()));
-        add("handler_gave_up", "Whether the handler gave up here.", &|it| Some(it.gave_up.into()));
-        add("handler_last_run_ok", "Whether the last run succeeded.", &|it| Some(last(it)?.ok.into()));
-        add("handler_last_run_timestamp_seconds", "When the last run began.", &|it| Some(last(it)?.started));
+        add("handler_runner", "Whether this node runs the handler.", &|handler| {
+            Some(is_runner(status, handler).into())
+        });
+        add("handler_failures", "Failed runs in a row here.", &|handler| {
+            Some(handler.failures_in_a_row.into())
+        });
+        add("handler_gave_up", "Whether the handler gave up here.", &|handler| Some(handler.gave_up.into()));
+        add("handler_last_run_ok", "Whether the last run succeeded.", &|handler| {
+            Some(last_run(status, handler)?.ok.into())
+        });
+        add("handler_last_run_timestamp_seconds", "When the last run began.", &|handler| {
+            Some(last_run(status, handler)?.started)
+        });
     }
 
     fn uptime(&mut self, report: &Report<'_>) {
@@ -173,6 +179,24 @@ impl Metrics {
                 &format!("{}picored_{name}{pairs} {}\n", core::mem::take(&mut head), json::text(&number));
         }
     }
+}
+
+/// This node's instance of the app, or an empty one if it has none.
+fn own_instance(status: &Status, app: &App) -> Instance {
+    app.instances.iter().find(|instance| instance.node == status.node).cloned().unwrap_or_default()
+}
+
+/// Whether this node runs the handler.
+fn is_runner(status: &Status, handler: &Handler) -> bool {
+    handler.place != Where::One || handler.runner.as_ref() == Some(&status.node)
+}
+
+/// The handler's last run, if that has ended and this node is the runner.
+fn last_run<'a>(status: &Status, handler: &'a Handler) -> Option<&'a LastRun> {
+    if !is_runner(status, handler) {
+        return None;
+    }
+    handler.last_run.as_ref().filter(|run| run.exit.is_some())
 }
 
 #[cfg(test)]

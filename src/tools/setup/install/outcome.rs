@@ -76,14 +76,14 @@ pub fn be_admitted() -> Result<(), String> {
 /// daemon keeps comparing.
 pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
-    if !wait_for(&has_settled)? {
+    if wait_for(&has_settled)? == WaitEnd::PeerIsDown {
         return Ok(());
     }
     // A reload alone does not run a handler whose settings have changed.
     if server.facts.status.is_some() {
         let _ = server.shell.call(&["ask", "sync"]);
     }
-    if !wait_for(&|| verify::handlers(expected).faults.into_iter().next().map_or(Ok(()), Err))? {
+    if wait_for(&|| handlers_are_done(expected))? == WaitEnd::PeerIsDown {
         return Ok(());
     }
 
@@ -97,13 +97,30 @@ pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
     Ok(())
 }
 
-/// Repeats `test` until it passes, and then returns true. Returns false if it takes long while another server is down,
-/// because that is not the fault of this install.
-fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<bool, String> {
+/// Fails with the first thing that this server's handlers still have to do.
+fn handlers_are_done(expected: &Expected) -> Result<(), String> {
+    match verify::handlers(expected).faults.into_iter().next() {
+        Some(fault) => Err(fault),
+        None => Ok(()),
+    }
+}
+
+/// How a wait has ended without an error.
+#[derive(PartialEq)]
+enum WaitEnd {
+    Passed,
+    /// The test still fails, but another server is down, which is not the fault of this install.
+    PeerIsDown,
+}
+
+/// Repeats `test` until it passes. It gives up early if another server is down.
+fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<WaitEnd, String> {
     let began = Instant::now();
     retry(PATIENCE, || match test() {
-        Err(_) if began.elapsed() > SHORT_PATIENCE && !daemon::peers().iter().all(is_running) => Ok(false),
-        result => result.map(|()| true),
+        Err(_) if began.elapsed() > SHORT_PATIENCE && !daemon::peers().iter().all(is_running) => {
+            Ok(WaitEnd::PeerIsDown)
+        }
+        result => result.map(|()| WaitEnd::Passed),
     })
 }
 

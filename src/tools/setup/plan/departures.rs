@@ -35,6 +35,7 @@ pub fn find(
     let mut known = staying.clone();
     let mut found = Departures::default();
 
+    // First come the runs that an interrupted change has left to do.
     for server in request.surveyed() {
         let mut runs = server.facts.last_runs.clone();
         runs.retain(|run| names::find(&staying, &run.name.to_string()).is_none());
@@ -46,6 +47,7 @@ pub fn find(
         found.runs.push(runs);
     }
 
+    // Each name that leaves now is planned on the first server whose old file has it.
     for ((server, old), runs) in request.surveyed().zip(old).zip(&mut found.runs) {
         let facts = &server.facts;
         for name in old.iter().flat_map(names::managed) {
@@ -71,6 +73,8 @@ pub fn find(
 
             let run = last_run(name, facts, &gone)?;
             found.lines.push(run.to_string());
+            // A former server that still runs may change the name before it stops, so the run is needed even if it removes
+            // nothing now.
             let is_contested = !running.is_empty() && run.kept.keys().any(|kept| addresses.contains(kept));
             if !run.removed.is_empty() || is_contested {
                 runs.push(run);

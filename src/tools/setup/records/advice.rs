@@ -40,6 +40,7 @@ pub fn add(records: &mut [Record]) {
     let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&updated)));
 
     for (index, own) in warnings.iter().enumerate() {
+        // A warning goes to the first name that has it, and lists the later ones.
         let (earlier, later) = (&warnings[..index], index + 1..warnings.len());
         for text in own.iter().filter(|text| !earlier.iter().any(|other| other.contains(text))) {
             let alike = later.clone().filter(|&other| warnings[other].contains(text));
