@@ -69,10 +69,10 @@ pub struct Config {
     pub publish: Vec<IpAddr>,
     /// The operator's own tags.
     pub tags: Vec<(Box<str>, Box<str>)>,
-    /// `None` if the gossip keys are in the configuration itself, or if there are none.
+    /// The file that holds the gossip keys. `None` if they are in the configuration itself, or if there are none.
     pub keys_file: Option<Box<str>>,
     pub status_page: Option<Page>,
-    /// What the other servers must share. `None` if the file has no `nodes`.
+    /// A summary of the settings that must be the same on all servers. `None` if the file has no `nodes`.
     pub setup: Option<Setup>,
 }
 
@@ -80,7 +80,7 @@ pub struct Config {
 pub struct AppConfig {
     pub check: check::Config,
     pub policy: safety::AppPolicy,
-    /// Overrides the node's `publish` unless it is empty.
+    /// The addresses to publish for this app. If empty, the node's `publish` is used.
     pub publish: Vec<IpAddr>,
 }
 
@@ -141,7 +141,7 @@ pub struct Agent {
     apps: Vec<OwnApp>,
     /// Apps that a reload removed. They stay here until their check programs have exited.
     removed_apps: Vec<OwnApp>,
-    /// The last [`OwnApp::number`].
+    /// The highest [`OwnApp::number`] that was given out so far.
     last_app_number: usize,
     delivery: Delivery,
     attempts: Attempts,
@@ -150,15 +150,15 @@ pub struct Agent {
     /// The decisions of the last pass, in the order of `apps`.
     decisions: Vec<AppDecision>,
     rules: NodeRules,
-    /// Something changed that apps or handlers may depend on.
+    /// Set when something has changed that apps or handlers may depend on, so that a pass is due.
     dirty: bool,
-    /// Frequent inputs cause no pass before this.
+    /// The end of the pause after the last pass. Until then, frequent inputs such as packets start no new pass.
     rests_until: Instant,
     /// The metadata that this node last announced.
     meta: Vec<u8>,
     transitions: Transitions,
     shutdown: Shutdown,
-    store: state::Store,
+    store: state::StateFile,
     history: history::HistoryState,
     hand_over: HandOver,
     setup_alarm: SetupAlarm,
@@ -206,12 +206,16 @@ impl Agent {
         mut saved: Option<Saved>,
     ) -> Self {
         let is_newcomer = saved.as_ref().is_some_and(|saved| saved.is_newcomer);
-        saved = saved.filter(|saved| !saved.is_only_a_mark());
-        let foreign = saved.take_if(|saved| saved.is_of_another_cluster(&config.membership));
+        saved = saved.filter(|saved| !saved.is_placeholder());
+        let is_foreign = saved.as_ref().is_some_and(|saved| saved.is_of_another_cluster(&config.membership));
+        if is_foreign {
+            saved = None;
+        }
+
         let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut(), is_newcomer);
-        agent.store = state::Store::new(now);
+        agent.store = state::StateFile::new(now);
         agent.wall.set(now, unix);
-        if foreign.is_some() {
+        if is_foreign {
             agent.emit(event_text::state_of_another_cluster(now));
         }
         agent.start(now, saved)
@@ -273,8 +277,8 @@ impl Agent {
             rests_until: now,
             meta,
             transitions: Transitions::default(),
-            shutdown: Shutdown::Not,
-            store: state::Store::default(),
+            shutdown: Shutdown::NotRequested,
+            store: state::StateFile::default(),
             history: history::HistoryState::new(config.status_page, now, unix),
             hand_over: HandOver::new(now),
             setup_alarm: SetupAlarm::default(),
@@ -319,8 +323,9 @@ impl Agent {
         if self.wall.unix(now).is_some_and(|known| known.abs_diff(unix).as_secs() > 0) {
             self.history.clock_set_at = now;
         }
+        let has_jumped = self.wall.set(now, unix);
         // The dates in the state file or its own timestamp have changed.
-        if self.wall.set(now, unix) || before != Some(stamp(unix)) {
+        if has_jumped || before != Some(stamp(unix)) {
             self.store.note_change();
         }
     }
@@ -344,7 +349,7 @@ impl Agent {
         self.finish_frequent(now);
         id
     }
-    /// A connection came in for which the driver has no room.
+    /// Reports an incoming connection that the driver has refused because it has no room for it.
     pub fn refuse_stream(&mut self, now: Instant, from: SocketAddr) {
         self.begin(now);
         self.membership.refuse_stream(from);
@@ -390,14 +395,14 @@ impl Agent {
         self.dirty = true;
         self.finish_frequent(now);
     }
-    /// Takes the output of [`Action::Audit`], which is empty if that has failed.
+    /// Takes the output of [`Action::Audit`], which is empty if the child has failed.
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.begin(now);
         self.delivery.handle_audit(now, output);
         self.dirty = true;
         self.finish_frequent(now);
     }
-    /// Takes the output of [`Action::HandOver`], or `None` if that has failed.
+    /// Takes the output of [`Action::HandOver`], or `None` if the child has failed.
     pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
         self.begin(now);
         self.hand_over.handle_end(now, job, output, &mut self.apps);
@@ -521,7 +526,8 @@ impl Agent {
     pub fn next_deadline(&self) -> Option<Instant> {
         let apps = self.apps.iter().chain(&self.removed_apps);
         let checks = earliest(apps.map(|own| own.app.next_deadline()));
-        let pass = earliest([self.dirty.then_some(self.lateness.last_input), self.next_pass()]);
+        let overdue_pass = if self.dirty { Some(self.lateness.last_input) } else { None };
+        let pass = earliest([overdue_pass, self.next_pass()]);
         let deadline = earliest([
             self.membership.next_deadline(),
             checks,
@@ -555,7 +561,7 @@ impl Agent {
     }
 }
 
-/// A web server that has just started does not get the checks of all its sites at once.
+/// The gap between the apps' early checks, so that a web server that has just started does not get them all at once.
 const EARLY_CHECKS_APART: Duration = Duration::from_millis(15);
 /// Stands in for the peer in log messages when its address is unknown.
 const UNKNOWN_SOURCE: SocketAddr = SocketAddr::new(IpAddr::V4(core::net::Ipv4Addr::UNSPECIFIED), 0);

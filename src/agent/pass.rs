@@ -19,10 +19,13 @@ use crate::tags::Name;
 use crate::text;
 use crate::time::Instant;
 
-/// Up to this size, a pass follows every change at once.
+/// The size up to which a pass follows every change at once. It applies both to the number of members and to the
+/// estimated cost of a pass.
 const SMALL_MAX: usize = 64;
+/// The longest pause between two passes, unless [`STANDBY_REST_MAX`] applies.
 const REST_MAX: Duration = Duration::from_millis(200);
-/// Nobody waits for most nodes of a large cluster.
+/// The longest pause between two passes on a node of a large cluster that runs no job and watches no suspect. Nothing
+/// urgent depends on such a node.
 const STANDBY_REST_MAX: Duration = Duration::from_secs(2);
 
 impl Agent {
@@ -52,7 +55,8 @@ impl Agent {
         self.finish_frequent(now);
     }
 
-    /// The same for inputs that can come by the hundred. In a large setup, one pass serves all of a moment.
+    /// Runs after an input that can come by the hundred, such as a packet. Unlike [`Agent::finish`] it keeps the pause
+    /// between passes, so that in a large setup one pass handles many inputs.
     pub(super) fn finish_frequent(&mut self, now: Instant) {
         self.drain_membership(now);
         self.advance_pings(now);
@@ -71,17 +75,23 @@ impl Agent {
 
     /// The pause after a pass, which is several times as long as the pass itself.
     fn rest(&self) -> Duration {
-        let members = self.membership.members().len();
-        // An app costs about as much as eight members of it.
-        let size = (self.apps.len() * (members + 8)).saturating_sub(SMALL_MAX);
-        let is_runner = || self.delivery.jobs().any(|(_, job)| job.runs_here());
-        match members.saturating_sub(SMALL_MAX) {
-            _ if !matches!(self.shutdown, Shutdown::Not) => Duration::ZERO,
-            more @ 1.. if self.membership.watches().next().is_none() && !is_runner() => {
-                Duration::from_millis(10 * more as u64).min(STANDBY_REST_MAX)
-            }
-            _ => Duration::from_micros(150 * size as u64).min(REST_MAX),
+        if !matches!(self.shutdown, Shutdown::NotRequested) {
+            return Duration::ZERO;
         }
+
+        let members = self.membership.members().len();
+        if members > SMALL_MAX && !self.has_urgent_duties() {
+            return Duration::from_millis(10 * (members - SMALL_MAX) as u64).min(STANDBY_REST_MAX);
+        }
+
+        // Each app costs one unit per member, and about eight units by itself.
+        let cost = self.apps.len() * (members + 8);
+        Duration::from_micros(150 * cost.saturating_sub(SMALL_MAX) as u64).min(REST_MAX)
+    }
+
+    /// Whether this node watches a suspect or is the runner of a job.
+    fn has_urgent_duties(&self) -> bool {
+        self.membership.watches().next().is_some() || self.delivery.jobs().any(|(_, job)| job.runs_here())
     }
 
     /// One pass from the members' tags to the handlers' runs. If it changes a fact itself, the next pass is due at once.
@@ -95,8 +105,8 @@ impl Agent {
         decisions.clear();
         decisions.reserve_exact(apps.len());
         decisions.extend(apps.iter_mut().map(|own| inputs.decide(own)));
-        self.dirty |= conclude(evidence, apps, decisions);
-        let events = report(evidence, apps, decisions, delivery);
+        self.dirty |= apply_decisions(evidence, apps, decisions);
+        let events = report_decisions(evidence, apps, decisions, delivery);
 
         self.act(now, events);
     }
@@ -123,7 +133,8 @@ impl Agent {
         self.read_reports();
     }
 
-    /// The primary of the first published app that has one. Another version may not know of primaries.
+    /// The primary of the first published app that has one. It is `None` while a member runs another version, because
+    /// that version may not know about primaries.
     fn agreed_primary(&self) -> Option<Rc<str>> {
         let primary = self.decisions.iter().filter(|app| app.has_jobs).find_map(|app| app.primary.clone())?;
         let mut versions = self.membership.members().filter_map(|member| member.tags().get(Name::Version));
@@ -132,7 +143,9 @@ impl Agent {
 
     /// Turns the decisions into log lines, probes, history, runs and tags.
     fn act(&mut self, now: Instant, events: Vec<Event>) {
-        events.into_iter().for_each(|event| self.emit(event));
+        for event in events {
+            self.emit(event);
+        }
         self.report_reachability(now);
         self.report_names(now);
         self.report_hand_over(now);
@@ -140,7 +153,7 @@ impl Agent {
         self.report_setup(now);
         self.report_renewals(now);
         self.note_servers_out(now);
-        self.release_places();
+        self.release_reservations();
         self.keep_published_members();
 
         let mut wanted = self.review_own_addresses();
@@ -167,7 +180,9 @@ impl Agent {
                 }
             }
         }
-        events.into_iter().for_each(|event| self.emit(event));
+        for event in events {
+            self.emit(event);
+        }
     }
 
     fn report_renewals(&mut self, now: Instant) {
@@ -203,10 +218,13 @@ impl Agent {
         let has_roles = apps.iter().any(OwnApp::has_role);
         let mut starting = apps.iter().filter(|own| own.awaits_checks()).peekable();
         let fails_to_start = starting.peek().is_some() && starting.all(|own| own.app.has_just_failed());
-        let must_refuse = apps.iter().any(|own| !matches!(own.role.stage, Stage::Ready | Stage::New));
-        if (rules.has_settled || fails_to_start || must_refuse || (has_roles && hand_over.has_written()))
-            && let Some(input) = hand_over.poll_marks(now, &identity.node, apps, decisions)
-        {
+        let must_refuse_writes = apps.iter().any(|own| !matches!(own.role.stage, Stage::Ready | Stage::New));
+        let may_write_marks = rules.has_settled
+            || fails_to_start
+            || must_refuse_writes
+            || (has_roles && hand_over.has_written());
+
+        if may_write_marks && let Some(input) = hand_over.poll_marks(now, &identity.node, apps, decisions) {
             actions.push_back(Action::HandOver { job: HandOverJob::Mark, input });
         }
         if hand_over.poll_test(now) {
@@ -294,8 +312,8 @@ impl Agent {
     }
 }
 
-/// Returns whether a fact has changed.
-fn conclude(evidence: Evidence<'_>, apps: &mut [OwnApp], decisions: &[AppDecision]) -> bool {
+/// Updates this server's own state from the decisions. Returns whether a fact has changed, so that another pass is due.
+fn apply_decisions(evidence: Evidence<'_>, apps: &mut [OwnApp], decisions: &[AppDecision]) -> bool {
     copies::track_absence(evidence, apps);
 
     let mut has_changed = false;
@@ -305,7 +323,8 @@ fn conclude(evidence: Evidence<'_>, apps: &mut [OwnApp], decisions: &[AppDecisio
     has_changed
 }
 
-fn report(
+/// Updates the alarms about this server's copies, and returns the events to log about the decisions.
+fn report_decisions(
     evidence: Evidence<'_>,
     apps: &mut [OwnApp],
     decisions: &[AppDecision],

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-/// Clocks that differ by no more seconds than this agree. It allows for the time that an answer travels.
+/// The most seconds by which two clocks may differ and still agree. It allows for the time that an answer travels.
 pub const TOLERANCE: u64 = 3;
-/// Two servers that follow the same clock can differ by this many seconds.
+/// The most seconds by which two servers that follow the same clock can differ.
 pub const SKEW_MAX: u32 = 2 * TOLERANCE as u32;
-/// With this server's own clock, these make a majority against a wrong one.
+/// The number of peers whose clocks are compared. With this server's own, they can outvote one wrong clock.
 pub const PEERS: usize = 2;
 
 #[derive(Default)]
@@ -14,27 +14,27 @@ pub struct Clock {
     /// The cluster's time minus this process's, in seconds.
     pub offset: i64,
     /// The last readings of different peers.
-    pub peers: Vec<(Rc<str>, Reading)>,
+    pub peers: Vec<(Rc<str>, ClockReading)>,
 }
 
 /// What a machine's clock says.
 #[derive(Clone, Copy)]
-pub struct Reading {
-    /// See [`Clock::offset`].
+pub struct ClockReading {
+    /// The machine's time minus this process's, in seconds.
     pub offset: i64,
-    /// When its picored started, or the clock was last set. This is the process's time.
+    /// When the machine's picored started or its clock was last set, by this process's time.
     pub steady_since: i64,
 }
 
 impl Clock {
-    pub fn handle_reading(&mut self, node: Rc<str>, reading: Reading) {
+    pub fn handle_reading(&mut self, node: Rc<str>, reading: ClockReading) {
         self.peers.retain(|(known, _)| *known != node);
         self.peers.insert(0, (node, reading));
         self.peers.truncate(PEERS);
     }
 
     /// Follows the clock that most agree with, or else the one that has been steady for longest.
-    pub fn vote(&mut self, own: Reading) {
+    pub fn vote(&mut self, own: ClockReading) {
         let readings = self.peers.iter().map(|(_, reading)| *reading).chain([own]);
         let best = readings.clone().max_by_key(|candidate| {
             let votes = readings.clone().filter(|reading| reading.agrees_with(*candidate)).count();
@@ -49,7 +49,7 @@ impl Clock {
     }
 }
 
-impl Reading {
+impl ClockReading {
     fn agrees_with(self, other: Self) -> bool {
         self.offset.abs_diff(other.offset) <= TOLERANCE
     }

@@ -11,9 +11,10 @@ use super::span::{ALL_FAILED, Authority, Observation, Span, State};
 use crate::encoding::hash::Fnv;
 use crate::limits::NAME_MAX;
 
-/// The text has the positions in these two lists. Add new entries at the end.
+/// The authorities by their number in the text. Add new entries at the end.
 const AUTHORITIES: [Authority; Authority::ALL.len()] =
     [Authority::Alone, Authority::Witnessed, Authority::Majority, Authority::Inferred];
+/// The states by their number in the text. Add new entries at the end.
 const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
     State::Up,
     State::Left,
@@ -28,8 +29,8 @@ const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
     State::Flaky,
 ];
 
-/// Versions up to 0.7 drop a row with an unknown state. So these are all written as `Up`, with their position in place of the
-/// TTL. Nothing that is up and unpublished has a TTL.
+/// The states that are all written as `Up`, because versions up to 0.7 drop a row with an unknown state. The position
+/// in this list is written in place of the TTL, which a row that is up and unpublished never has.
 const KINDS_OF_UP: [State; 3] = [State::Up, State::OnStandby, State::ReadOnly];
 
 /// The seventh number of a server that is down and hands over. Version 0.5 keeps and merges it, but counts a loss.
@@ -56,7 +57,8 @@ impl Row {
         Some(row)
     }
 
-    /// It does not change while only the last span grows, so the servers of an idle cluster exchange nothing.
+    /// The hash by which servers compare their rows. It does not change while only the last span grows, so the servers
+    /// of an idle cluster exchange nothing.
     pub(super) fn hash(&self, now: u32) -> u32 {
         let mut hash = Fnv::start();
         hash.field(self.app.as_bytes()).field(self.node.as_bytes());
@@ -110,7 +112,8 @@ pub(super) fn weight(observation: Observation) -> u32 {
     64 + 16 * code(&AUTHORITIES, basic.authority) + code(&STATES, basic.state) + u32::from(is_measured)
 }
 
-/// It is never greater than the original, so it overrules nothing when an old peer sends it back.
+/// The observation as version 0.4 understands it, or `None` if it has no such form. That form is never greater than the
+/// original, so it overrules nothing when an old peer sends it back.
 fn basic_form(observation: Observation) -> Option<Observation> {
     if observation.authority == Authority::Inferred {
         return None;

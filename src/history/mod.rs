@@ -18,7 +18,7 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Pending requires file {
         pub file: String,
-        /// By the cluster's clock.
+        /// The current time by the cluster's clock.
         pub now: u32,
         /// Lines of rows with one span each, oldest first. A later one corrects an earlier one.
         pub spans: String,
@@ -31,6 +31,7 @@ objects! {
         pub page: Option<Page>,
     }
 
+    /// A boot of this node's machine, which the history has yet to record.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Reboot {
         pub node: String,

@@ -8,12 +8,13 @@ pub const DAY: u32 = 24 * HOUR;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Row {
     pub app: String,
-    /// Empty in the row of the site itself.
+    /// The server's name. Empty in the row of the site itself.
     pub node: String,
-    /// The sums cover the time before this, and the spans the time after it.
+    /// The time at which the sums end and the spans begin.
     pub summed: u32,
     pub sums: Vec<Sum>,
-    /// In order, and without overlap. A few single seconds before `summed` stay, to tell what DNS caches may still hold.
+    /// The spans, in order and without overlap. A few single seconds before `summed` are kept, to tell what DNS caches
+    /// may still hold.
     pub spans: Vec<Span>,
 }
 
@@ -21,10 +22,12 @@ pub struct Row {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sum {
     pub start: u32,
-    /// It is greater if the sum was made from more observations, or from more reliable ones.
+    /// Decides which of two sums wins a merge. It is greater for a sum of more observations, or of more reliable ones.
     pub weight: u32,
+    /// The visitors' loss, as the time for which the whole site would have been down.
     pub lost_ms: u32,
     pub down: u32,
+    /// The seconds in maintenance, or after leaving the cluster.
     pub planned: u32,
     pub up: u32,
 }
@@ -87,6 +90,7 @@ impl Sum {
         self.up = self.up.saturating_add(other.up);
     }
 
+    /// The seconds for which there is an observation.
     pub(super) fn seen(self) -> u64 {
         u64::from(self.up) + u64::from(self.down) + u64::from(self.planned)
     }
@@ -105,7 +109,7 @@ pub(super) fn period(at: u32, now: u32) -> (u32, u32) {
     }
 }
 
-/// Extends the last span instead, if `span` continues it.
+/// Appends `span`, or extends the last span if `span` continues it.
 fn append(spans: &mut Vec<Span>, span: Option<Span>) {
     let Some(span) = span else { return };
     match spans.last_mut() {

@@ -4,10 +4,10 @@ use crate::encoding::names::names;
 
 /// [`Observation::failed_permille`] if every request fails.
 pub const ALL_FAILED: u16 = 1000;
-/// See [`rounded_count`].
+/// The greatest number of published servers that [`rounded_count`] leaves as it is.
 const EXACT_COUNT_MAX: u16 = 8;
 
-/// Times are seconds since 1970. `to` is not included.
+/// A time with one observation. Times are seconds since 1970, and `to` is not included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     pub from: u32,
@@ -15,14 +15,15 @@ pub struct Span {
     pub observation: Observation,
 }
 
-/// Of two observations of the same second, the greater one counts. So the order of the fields is the merge rule.
+/// What a node knows about one app on one server, or about a site. Of two observations of the same second, the greater
+/// one counts, so the order of the fields is the merge rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Observation {
     pub authority: Authority,
     pub state: State,
     /// The share of requests that failed while the server still answered others. Only its own node measures that.
     pub failed_permille: u16,
-    /// The app is down, and its web server passes the visitors on. Only its own node knows that.
+    /// Set if the app is down and its web server passes the visitors on. Only its own node knows that.
     pub is_handed_over: bool,
     /// The number of published servers if this is one of them, and otherwise 0. It is `None` if that was not recorded.
     ///
@@ -36,7 +37,7 @@ names! {
     /// How reliable an observation is.
     #[derive(PartialOrd, Ord)]
     pub enum Authority {
-        /// No node was running. It was concluded after a reboot.
+        /// No node was running. The observation was concluded after a reboot.
         Inferred = "inferred",
         /// The node had no majority, so it may have been cut off.
         Alone = "alone",
@@ -47,12 +48,13 @@ names! {
 }
 
 names! {
-    /// A later variant overrules an earlier one.
+    /// The state of a server or a site. In a merge, a later variant overrules an earlier one.
     #[derive(PartialOrd, Ord)]
     pub enum State {
         Up = "up",
-        /// Only a site has these two states: a standby serves in place of the primary, and may refuse writes.
+        /// A standby serves in place of the primary. Only a site has this state.
         OnStandby = "on its standby",
+        /// A standby serves in place of the primary, and refuses writes. Only a site has this state.
         ReadOnly = "read-only",
         Left = "left",
         Maintenance = "maintenance",
@@ -83,7 +85,7 @@ impl Span {
         (part.from < part.to).then_some(part)
     }
 
-    /// Its length, multiplied by the share of requests that failed.
+    /// The span's length in milliseconds, multiplied by the share of requests that failed.
     pub(super) fn failed_ms(self) -> u64 {
         let Observation { state, failed_permille, .. } = self.observation;
         let permille = if state.fails() { ALL_FAILED } else { failed_permille };

@@ -1,4 +1,4 @@
-//! Draws this server's conclusions from an app's decision.
+//! Updates this server's own state after an app's decision.
 
 use crate::agent::OwnApp;
 use crate::agent::inputs::evidence::Evidence;
@@ -7,11 +7,11 @@ use crate::delivery::AppDecision;
 use crate::safety::ranking::OutageSigns;
 use crate::safety::ranking::standing::Situation;
 
-/// Returns whether that changes the facts, so that the decision is out of date.
+/// Updates `own` from the decision `app`. Returns whether a fact has changed, so that the decision is out of date.
 pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> bool {
     let Evidence { now, me, rules, .. } = evidence;
     let may_act = rules.may_act.is_ok();
-    let mut has_changed = failures::number(evidence, own, app);
+    let mut has_changed = failures::update_last_failure(evidence, own, app);
 
     if may_act && app.overall.desired.is_some() {
         // Without a handler, a new set now counts as published.
@@ -22,7 +22,7 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
 
     let is_unpublished =
         app.published.as_ref().zip(app.instance(me)).is_some_and(|(set, local)| !local.is_in(set));
-    own.left_dns_at = is_unpublished.then(|| own.left_dns_at.unwrap_or(now));
+    own.left_dns_at = if is_unpublished { own.left_dns_at.or(Some(now)) } else { None };
 
     let situation = Situation {
         need: app.need,
@@ -31,5 +31,6 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> boo
         is_unpublished,
         is_desired: app.overall.desires(me),
     };
-    own.review(now, situation) || has_changed
+    has_changed |= own.review(now, situation);
+    has_changed
 }

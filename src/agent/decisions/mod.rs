@@ -12,7 +12,7 @@ use super::inputs::evidence::Evidence;
 use super::operator::overrides::Overrides;
 use crate::delivery::Delivery;
 
-/// All that the decisions of a pass may read, beside each app's own state.
+/// Everything that the decisions of a pass may read, apart from each app's own state.
 pub struct Inputs<'a> {
     pub evidence: Evidence<'a>,
     pub identity: &'a Identity,

@@ -2,15 +2,16 @@
 
 use core::time::Duration;
 
-use crate::agent::Agent;
+use super::witness::WitnessChange;
 use crate::agent::decisions::rule_state::WITNESS_EVERY_IDLE;
 use crate::agent::logging::event_text;
+use crate::agent::{Agent, OwnApp};
 use crate::control::target_text;
 use crate::delivery::EventKind;
 use crate::membership::{self, JoinEntry, Member, Membership, State};
 use crate::safety::quorum::{ProbeResults, may_withdraw};
 use crate::safety::ranking::Probe;
-use crate::safety::verify::{Key, Purpose};
+use crate::safety::verify::{EndpointProbes, Key, Purpose};
 use crate::safety::voters::{View, Voter};
 use crate::safety::{OnNoQuorum, Reason};
 use crate::time::Instant;
@@ -23,32 +24,37 @@ impl Agent {
     pub(crate) fn apply_node_rules(&mut self, now: Instant) {
         self.update_self_check(now);
         self.count_votes(now);
+
         // A seed node has no `join` targets, so it counts as joined before it knows any peer.
         let joined = self.membership.is_joined() && self.membership.knows_somebody();
         let has_majority = !self.rules.config.quorum || self.rules.votes.has_majority();
         self.rules.settle.update(now, joined, has_majority);
         let quorum = self.check_quorum(now).and_then(|()| self.check_reached());
+
         // Once this wait is over, an app without a check result blocks only its own jobs.
         self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
-        let silent = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
-        let settled = self.rules.settle.check(silent.map(|own| own.name()));
-        let first = settled.is_ok() && !self.rules.has_settled;
-        self.rules.has_settled |= first;
-        let node = settled.and_then(|()| self.rules.self_check.check());
+        let unchecked_app = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
+        let settled = self.rules.settle.check(unchecked_app.map(|own| own.name()));
+        let has_just_settled = settled.is_ok() && !self.rules.has_settled;
+        self.rules.has_settled |= has_just_settled;
+
+        let fitness = settled.and_then(|()| self.rules.self_check.check());
         let withdraws = self.rules.config.on_no_quorum == OnNoQuorum::WithdrawSelf;
-        self.rules.may_withdraw = node.is_ok() && withdraws && may_withdraw(&quorum, &self.rules.votes);
+        self.rules.may_withdraw = fitness.is_ok() && withdraws && may_withdraw(&quorum, &self.rules.votes);
         self.report_quorum(now, &quorum);
         self.report_witnesses(now);
-        let may_act = node.and(quorum);
+
+        let may_act = fitness.and(quorum);
         match (&self.rules.may_act, &may_act) {
             // Suspicions are brief and have their own events.
-            (Err(Reason::Suspecting { .. }), Ok(())) if !first => {}
-            (Err(_), Ok(())) => self.emit(event_text::may_act(now, joined, first)),
-            (before, Err(reason)) if self.should_report(before, reason, first) => {
+            (Err(Reason::Suspecting { .. }), Ok(())) if !has_just_settled => {}
+            (Err(_), Ok(())) => self.emit(event_text::may_act(now, joined, has_just_settled)),
+            (before, Err(reason)) if self.should_report(before, reason, has_just_settled) => {
                 self.emit(event_text::may_not_act(now, reason));
             }
             _ => {}
         }
+
         self.rules.acts_since = match &may_act {
             Ok(()) => self.rules.acts_since.or(Some(now)),
             Err(reason) if reason.is_no_quorum() || self.rules.self_check.check().is_err() => None,
@@ -61,17 +67,18 @@ impl Agent {
         self.rules.awaits_ping = self.membership.awaits_ping();
     }
 
-    /// A node that has lost the right to act stays without it, for the same reason, until a peer pings it. It may have
-    /// come back with another address. Then it sees its peers several probes before its self-check fails.
+    /// Keeps a node that has lost the right to act from acting, for the same reason as before, until a peer pings it.
+    /// The node may have come back with another address, and would then see its peers for several probes before its
+    /// self-check fails.
     fn check_reached(&self) -> Result<(), Reason> {
         if self.membership.awaits_ping() { self.rules.may_act.clone() } else { Ok(()) }
     }
 
     /// Whether to log that `reason` blocks this node. `report_quorum` logs the loss of quorum.
-    fn should_report(&self, before: &Result<(), Reason>, reason: &Reason, first: bool) -> bool {
-        let is_other = before.as_ref().err().is_none_or(|before| first || !before.is_like(reason));
-        let is_passing = matches!(reason, Reason::Suspecting { .. });
-        is_other && self.rules.has_settled && !reason.is_no_quorum() && !is_passing
+    fn should_report(&self, before: &Result<(), Reason>, reason: &Reason, has_just_settled: bool) -> bool {
+        let is_new = has_just_settled || before.as_ref().err().is_none_or(|before| !before.is_like(reason));
+        let is_brief = matches!(reason, Reason::Suspecting { .. });
+        is_new && self.rules.has_settled && !reason.is_no_quorum() && !is_brief
     }
 
     /// Feeds the self-check. Its result can change without any membership event.
@@ -120,18 +127,7 @@ impl Agent {
         let untried = rules.probes.witnesses_untried();
         let probes = &rules.probes;
         let witnesses = |since: Instant| probes.witnesses_since(since.max(now - WITNESS_AGE_MAX));
-        let apps = &self.apps;
-        let tried = |node: &str| {
-            // A node that has moved fails its self-check, so it does not act even if it still serves.
-            if apps.iter().any(|own| probes.has_moved(own.name(), &node.into())) {
-                return Probe::Failed;
-            }
-
-            let keys = apps.iter().map(|own| Key::node(own.name(), &node.into(), Purpose::Failed));
-            // One answering app is enough. The node counts as silent only after all its apps were probed.
-            let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
-            results.min().unwrap_or(Probe::Failed)
-        };
+        let tried = |node: &str| probe_of_node(&self.apps, probes, node);
         let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried, partner };
         let found = rules.quorum.check(now, &rules.config, &rules.votes, &results);
         let shown = match rules.quorum.lost_since() {
@@ -144,16 +140,17 @@ impl Agent {
 
     /// Emits `quorum` and `no-quorum` once this node has settled. An undecided quorum is not reported.
     fn report_quorum(&mut self, now: Instant, quorum: &Result<(), Reason>) {
-        let has = match quorum {
+        let has_quorum = match quorum {
             Ok(()) => true,
             Err(reason) if reason.is_no_quorum() => false,
             Err(_) => return,
         };
-        if !self.rules.has_settled || self.rules.reported_quorum == Some(has) {
+        if !self.rules.has_settled || self.rules.reported_quorum == Some(has_quorum) {
             return;
         }
-        let first = self.rules.reported_quorum.replace(has).is_none();
-        if !(first && has) {
+        let has_quorum_from_start = has_quorum && self.rules.reported_quorum.is_none();
+        self.rules.reported_quorum = Some(has_quorum);
+        if !has_quorum_from_start {
             self.emit(event_text::of_quorum(now, quorum));
         }
         match quorum {
@@ -170,14 +167,29 @@ impl Agent {
         if self.rules.witnesses.are_fine() {
             self.delivery.handle_own_state(EventKind::WitnessRecovered, None, "");
         }
-        let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
+        let Some(change) = self.rules.witnesses.poll_change(now) else { return };
         self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem().map(|it| it.to_string())));
-        if let Some(problem) = self.rules.witnesses.problem().filter(|_| fail) {
+        if change == WitnessChange::Failing
+            && let Some(problem) = self.rules.witnesses.problem()
+        {
             self.delivery.handle_own_state(EventKind::WitnessFailing, None, &format!("{problem:#}"));
         } else {
             self.delivery.handle_own_state(EventKind::WitnessRecovered, None, "");
         }
     }
+}
+
+/// The combined result of probing all apps of the missing `node`. One answering app is enough, and the node counts as
+/// silent only after all its apps were probed.
+fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str) -> Probe {
+    // A node that has moved fails its self-check, so it does not act even if it still serves.
+    if apps.iter().any(|own| probes.has_moved(own.name(), &node.into())) {
+        return Probe::Failed;
+    }
+
+    let keys = apps.iter().map(|own| Key::node(own.name(), &node.into(), Purpose::Failed));
+    let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
+    results.min().unwrap_or(Probe::Failed)
 }
 
 /// Describes every member for [`Voters`].

@@ -10,10 +10,11 @@ use crate::membership::{Knowledge, Member};
 use crate::tags::Name;
 
 impl Inputs<'_> {
-    /// A running member whose file should have the app, and has not: either one file is meant for all servers, or the
-    /// member writes the app's DNS names with another handler.
+    /// Finds a running member whose configuration lacks the app although it should have it. It should if one file is
+    /// meant for all servers, or if the member writes the app's DNS names with another handler.
     pub(super) fn member_with_other_file(&self, own: &OwnApp) -> Option<Rc<str>> {
         let app = own.name();
+        // Only an app with a shared job is affected.
         own.shared_record(self.delivery)?;
 
         for member in self.evidence.membership.members() {
@@ -31,8 +32,8 @@ impl Inputs<'_> {
     }
 }
 
-/// Whether the member is a picored that has neither the app nor a handler for it. One that keeps the handler, as with
-/// `"apps"` in `nodes`, knows the app and does not serve it.
+/// Whether the member is a picored that has neither the app nor a handler for it. A member that has only the handler,
+/// as with `"apps"` in `nodes`, knows the app and just does not serve it.
 pub(super) fn lacks_app(member: &Member, app: &str) -> bool {
     !member.tags().has(Name::App(app))
         && member.tags().has(Name::Version)

@@ -19,22 +19,22 @@ use crate::time::{Instant, earliest};
 
 /// The interval between probes of a witness while there is no majority.
 pub const WITNESS_EVERY: Duration = Duration::from_secs(10);
-/// The same interval while there is a majority.
+/// The interval between probes of a witness while there is a majority.
 pub const WITNESS_EVERY_IDLE: Duration = Duration::from_secs(60);
 /// How long after `settle` the node still waits for the first check results of its own apps.
 const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 
 /// The state of the node-wide safety rules.
 pub struct NodeRules {
-    /// Their result in the last pass.
+    /// Whether the rules allowed this node to act in the last pass, or else the reason why not.
     pub may_act: Result<(), Reason>,
-    /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no
-    /// loss.
+    /// Since when this node may act; see [`World::acts_since`]. It is `None` while the node has no quorum or fails its
+    /// self-check, and until it may act again. Merely waiting for a probe or a delay does not reset it.
     pub acts_since: Option<Instant>,
-    /// For the deadtime rule.
+    /// The primary that the deadtime rule assumes. See `Agent::agreed_primary`.
     pub primary: Option<Rc<str>>,
     pub config: Config,
-    /// `members` of the configuration.
+    /// The names in the setting `members`.
     pub expected: Vec<Box<str>>,
     pub started: Instant,
     pub settle: Settle,
@@ -44,14 +44,15 @@ pub struct NodeRules {
     pub quorum: Quorum,
     pub probes: EndpointProbes,
     pub(super) witnesses: Witnesses,
-    /// The event loop has stalled since the last self-check.
+    /// Set if the event loop has stalled since the last self-check.
     pub(super) has_stalled: bool,
-    /// The settle rule has passed at least once.
+    /// Set once the settle rule has passed.
     pub has_settled: bool,
-    /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
+    /// Set while the settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     pub(super) awaits_checks: bool,
     /// What `Membership::awaits_ping` said in the last pass.
     pub awaits_ping: bool,
+    /// Set if this node has no quorum, and `on_no_quorum` lets it withdraw its own addresses.
     pub may_withdraw: bool,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,
@@ -85,7 +86,7 @@ impl NodeRules {
     pub fn next_deadline(&self) -> Option<Instant> {
         earliest([
             self.settle.next_deadline(),
-            Some(self.checks_deadline()).filter(|_| self.awaits_checks),
+            if self.awaits_checks { Some(self.checks_deadline()) } else { None },
             self.self_check.next_deadline(),
             self.voters.next_deadline(),
             self.quorum.next_deadline(),
@@ -93,7 +94,8 @@ impl NodeRules {
         ])
     }
 
-    /// The wait for first results needs a limit, because a check that passes and fails in turn never has one.
+    /// When the node stops waiting for the first check results. A limit is needed because a check that alternates
+    /// between passing and failing never gives a result.
     pub(super) fn checks_deadline(&self) -> Instant {
         self.started + self.config.settle + FIRST_CHECKS_MAX
     }
@@ -103,7 +105,7 @@ impl NodeRules {
         self.has_stalled = true;
         self.voters.reset_stability(now);
     }
-    /// Peers were reached since the start, or `settle` is over.
+    /// Whether peers were reached since the start, or the `settle` time is over.
     pub fn is_past_settle(&self) -> bool {
         !self.settle.is_first()
     }
@@ -117,7 +119,7 @@ impl NodeRules {
         };
         self.config.quorum.then(quorum)
     }
-    /// The missing servers, if none of them has ever joined.
+    /// The names of the missing servers as a text, if none of them has ever joined.
     pub fn awaited(&self) -> Option<Box<str>> {
         self.votes.awaits_new_servers().then(|| self.votes.missing_text())
     }
@@ -125,6 +127,7 @@ impl NodeRules {
         &self.witnesses
     }
 
+    /// A probe for each witness. `key` makes the probe's key from the witness's index.
     pub fn witness_probes(&self, key: fn(usize) -> Key, since: Instant, every: Duration) -> Vec<Wanted> {
         let wanted = |(index, target): (usize, &Target)| {
             let (targets, healthy_peers) = (vec![target.clone()].into(), Vec::new().into());

@@ -62,7 +62,8 @@ impl Inputs<'_> {
         }
     }
 
-    /// Why servers that have returned are not published yet, by this node's rules or else by the runner's.
+    /// The reason for each healthy server that is not published yet after its return. It comes from this node's own
+    /// rules, or else from the runner's tags.
     fn holds(&self, own: &OwnApp, Ranked { servers, overall, .. }: &Ranked) -> Vec<(Rc<str>, HeldOut)> {
         let published = own.shared_record(self.delivery).map(Record::addresses);
         let mut announced = None;
@@ -78,7 +79,9 @@ impl Inputs<'_> {
                 }
                 None => None,
             };
-            holds.extend(hold.map(|hold| (server.node.clone(), hold)));
+            if let Some(hold) = hold {
+                holds.push((server.node.clone(), hold));
+            }
         }
         holds
     }

@@ -12,18 +12,26 @@ const REPORT_AFTER: Duration = Duration::from_secs(600);
 /// The witnesses' health, for `status` and the log.
 #[derive(Default)]
 pub struct Witnesses {
-    /// `2/3`; empty without witnesses.
-    answering: String,
-    /// The first of those two numbers.
+    /// How many of the witnesses answer, as a text such as `2/3`. `None` if there are no witnesses.
+    answering: Option<String>,
+    /// The number of witnesses that have answered recently. `None` if there are no witnesses.
     pub answered: Option<u64>,
+    /// The number of witnesses that must answer (`witness_min`).
     needed: usize,
-    /// Fewer than `needed` answer.
+    /// Set if fewer than `needed` witnesses answer, even if all that were not probed yet did.
     too_few: bool,
     /// When `too_few` last changed.
     since: Instant,
+    /// Set from the report of a failure until the report of the recovery.
     was_reported: bool,
-    /// Enough have answered. A witness that was not probed yet does not count.
+    /// Set if enough witnesses have answered. One that was not probed yet does not count.
     enough_answer: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum WitnessChange {
+    Failing,
+    Recovered,
 }
 
 impl Witnesses {
@@ -37,39 +45,43 @@ impl Witnesses {
             (self.too_few, self.since) = (too_few, now);
         }
         self.answered = (all > 0).then_some(answered as u64);
-        self.answering = if all == 0 { String::new() } else { format!("{answered}/{all}") };
+        self.answering = if all == 0 { None } else { Some(format!("{answered}/{all}")) };
     }
 
     pub fn reset_timer(&mut self, now: Instant) {
         self.since = now;
     }
 
-    /// `2/3`; `None` without witnesses.
+    /// How many of the witnesses answer, as a text such as `2/3`. `None` if there are no witnesses.
     pub fn answering(&self) -> Option<&str> {
-        Some(&*self.answering).filter(|answering| !answering.is_empty())
+        self.answering.as_deref()
     }
 
-    /// Whether an alarm of the previous process is over.
+    /// Whether enough witnesses answer and this process has reported no failure. An alarm that the previous process has
+    /// raised is then over.
     pub fn are_fine(&self) -> bool {
         self.enough_answer && !self.was_reported
     }
 
-    /// `{:#}` prints it without the advice.
+    /// The message for the operator while too few witnesses answer. `{:#}` prints it without the advice.
     pub fn problem(&self) -> Option<impl fmt::Display> {
         self.too_few.then_some(self)
     }
 
-    /// Returns a change that is due to be reported: true for a failure, false for a recovery.
-    pub fn poll_change(&mut self, now: Instant) -> Option<bool> {
-        let should_report = self.too_few != self.was_reported && now.since(self.since) >= REPORT_AFTER;
-        self.was_reported ^= should_report;
-        should_report.then_some(self.too_few)
+    /// Returns a failure or a recovery once, after it has lasted for [`REPORT_AFTER`].
+    pub fn poll_change(&mut self, now: Instant) -> Option<WitnessChange> {
+        if self.too_few == self.was_reported || now.since(self.since) < REPORT_AFTER {
+            return None;
+        }
+        self.was_reported = self.too_few;
+        Some(if self.too_few { WitnessChange::Failing } else { WitnessChange::Recovered })
     }
 }
 
 impl fmt::Display for Witnesses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { answering, needed, .. } = self;
+        let answering = self.answering().unwrap_or_default();
+        let needed = self.needed;
         write!(
             f,
             "{answering} witnesses answer, but {needed} must, or this node can change nothing when half of the \

@@ -8,12 +8,12 @@ use crate::check::App;
 use crate::history::span::State;
 use crate::time::Instant;
 
-/// Failed checks in a row wait for their verdict until they add up to this.
+/// The most failed time from checks in a row that is held back from the sampler while the app may still go down.
 const STREAK_MAX: Duration = Duration::from_secs(180);
 
 #[derive(Default)]
 pub struct AppHistory {
-    /// Sorted by node.
+    /// The open span of each row, sorted by node.
     pub(super) spans: Vec<OpenSpan>,
     pub(super) sampler: Sampler,
     /// When a check's socket was last seen, if its closing was the first sign of a failure.
@@ -45,7 +45,8 @@ impl AppHistory {
         find(&self.spans, node).and_then(|own| self.sampler.line(app, own, time)).unwrap_or_default()
     }
 
-    /// Returns the lines for the journal. This node's span is cut here, so that it never overwrites the sample.
+    /// Closes the open sample, and returns the lines for the journal. It cuts this node's span here too, so that the
+    /// span never overwrites the sample.
     pub(super) fn close_sample(&mut self, app: &str, node: &str, time: u32) -> String {
         let sample = self.sample_line(app, node, time);
         self.sampler.close(time);

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::{HistoryJob, child_input};
 use crate::agent::logging::events::Event;
 use crate::agent::{Action, Agent, LogEvent};
-use crate::history::clock::{self, Reading};
+use crate::history::clock::{self, ClockReading};
 use crate::membership::{Member, StreamId};
 use crate::tags::Name;
 use crate::time::Instant;
@@ -14,9 +14,9 @@ use crate::time::Instant;
 /// The start of a request. The hashes of the rows follow.
 const REQUEST: &str = "history ";
 
-/// A peer's answer. Its first line has the three numbers.
+/// A peer's answer in a round. The first line has the three numbers, and the rows follow.
 #[derive(Clone, Copy)]
-struct Answer<'a> {
+struct PeerAnswer<'a> {
     machine_time: u32,
     /// The seconds since the peer started, or since its clock was set.
     steady_secs: u32,
@@ -25,7 +25,7 @@ struct Answer<'a> {
 }
 
 impl Agent {
-    /// Runs after every input.
+    /// Asks the next peer for its rows if a round is due. Runs after every input.
     pub(crate) fn begin_round_when_due(&mut self, now: Instant) {
         if self.history_deadline().is_none_or(|due| due > now) {
             return;
@@ -45,7 +45,7 @@ impl Agent {
 
     /// Takes a peer's name and its answer, and writes the file if there is a reason to.
     pub(crate) fn history_received(&mut self, now: Instant, reply: Option<(Rc<str>, &[u8])>) {
-        let (peer, answer) = reply.and_then(|(peer, bytes)| Some((peer, Answer::parse(bytes)?))).unzip();
+        let (peer, answer) = reply.and_then(|(peer, bytes)| Some((peer, PeerAnswer::parse(bytes)?))).unzip();
         let members = self.membership.members().len();
         let peer_count = self.history_peers().len();
 
@@ -67,7 +67,8 @@ impl Agent {
         }
     }
 
-    /// One child answers at a time. Another peer gets nothing, and asks again in its next round.
+    /// Starts a child that answers a peer's request. Only one such child runs at a time; meanwhile, another peer gets
+    /// an empty answer and asks again in its next round.
     pub(crate) fn history_requested(&mut self, now: Instant, id: StreamId, request: &[u8]) {
         let can_answer = self.history.answering.is_none() && !self.history.file.is_empty();
 
@@ -91,21 +92,22 @@ impl Agent {
         self.finish_frequent(now);
     }
 
-    fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, Answer<'_>)>) {
+    fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, PeerAnswer<'_>)>) {
         let time = i64::from(self.history.process_time(now));
 
         if let Some((peer, answer)) = answer {
             let offset = i64::from(answer.machine_time) - time;
             let steady_since = time - i64::from(answer.steady_secs);
-            self.history.clock.handle_reading(peer, Reading { offset, steady_since });
+            self.history.clock.handle_reading(peer, ClockReading { offset, steady_since });
         }
 
         let offset = self.wall.unix_secs(now) as i64 - time;
         let steady_since = self.history.process_time(self.history.clock_set_at).into();
-        self.history.clock.vote(Reading { offset, steady_since });
+        self.history.clock.vote(ClockReading { offset, steady_since });
     }
 
-    /// Nothing is dated until enough peers have told their time, unless they keep failing to answer.
+    /// Whether writing must wait until more peers have told their time. The wait ends after a few rounds if they keep
+    /// failing to answer.
     fn awaits_clock(&self, peer_count: usize) -> bool {
         self.history.clock.peers.len() < peer_count.min(clock::PEERS)
             && self.history.schedule.rounds_begun < 2 * clock::PEERS
@@ -123,7 +125,8 @@ impl Agent {
         }
     }
 
-    /// The output has the hashes, and on further lines what has gone wrong beside the write itself.
+    /// Takes the result of a write. The first line of `output` has the hashes, and further lines describe problems that
+    /// did not stop the write.
     fn end_history_write(&mut self, now: Instant, output: Result<&str, String>) {
         let problem = match output {
             Ok(text) => {
@@ -166,7 +169,7 @@ impl Agent {
     }
 }
 
-impl<'a> Answer<'a> {
+impl<'a> PeerAnswer<'a> {
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (head, rows) = str::from_utf8(bytes).ok()?.split_once('\n')?;
         let mut numbers = head.split(' ').map_while(|number| number.parse().ok());
@@ -180,7 +183,7 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// Versions up to 0.3 keep no history.
+/// Whether the member can answer a round. Versions up to 0.3 keep no history.
 fn serves_history(member: &Member) -> bool {
     let tags = member.tags();
     member.heard && member.state.is_running() && tags.has(Name::Version) && !tags.predate(4)

@@ -15,7 +15,7 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// While the file cannot be written, old spans are dropped. The peers have them too.
+    /// Adds ended spans. While the file cannot be written, old ones are dropped; the peers have them too.
     pub(super) fn append(&mut self, lines: &str) {
         if self.waiting.len() > HISTORY_JOURNAL_MAX {
             self.waiting = String::new();
@@ -27,7 +27,7 @@ impl Journal {
         String::from_utf8(long_buffer()).unwrap_or_default() + &self.writing + &self.waiting
     }
 
-    /// `lines` begin with [`Journal::text`].
+    /// Keeps `lines` until their write has ended. They must begin with [`Journal::text`].
     pub(super) fn begin_write(&mut self, time: u32, lines: String) {
         self.writing = lines;
         self.waiting = String::new();
@@ -39,6 +39,7 @@ impl Journal {
         self.written_at = self.write_began_at;
     }
 
+    /// Puts the lines of a failed write back, ahead of the newer ones.
     pub(super) fn roll_back(&mut self) {
         let newer = core::mem::take(&mut self.waiting);
         self.waiting = core::mem::take(&mut self.writing);

@@ -23,9 +23,9 @@ use crate::membership::StreamId;
 use crate::text::printable;
 use crate::time::{Date, Instant};
 use journal::Journal;
-use schedule::Schedule;
+use schedule::RoundSchedule;
 
-/// A machine counts as off until picored starts, but for no longer than this after its boot.
+/// The longest time after its boot for which a machine counts as off while picored has not started yet.
 const BOOT_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// What a child does with the history. Its input is [`Pending`] on one line, and then the text named here.
@@ -39,7 +39,7 @@ pub enum HistoryJob {
 
 #[derive(Default)]
 pub(crate) struct HistoryState {
-    /// Empty if this agent keeps no history.
+    /// The path of the history file. Empty if this agent keeps no history.
     file: Box<str>,
     pub page: Option<Page>,
     pub problem: Option<String>,
@@ -50,11 +50,11 @@ pub(crate) struct HistoryState {
     pub clock_set_at: Instant,
 
     journal: Journal,
-    /// The machine has booted since picored last ran.
+    /// Set if the machine has booted since picored last ran.
     pub has_rebooted: bool,
     reboot: Option<Reboot>,
     had_majority: bool,
-    /// When this node has probably lost the majority, until the witnesses have had their first probe.
+    /// When this node has probably lost the majority. It is kept until the witnesses have had their first probe.
     alone_since: Option<u32>,
     /// The sockets of the checks that are listening, and when each was last seen.
     listeners: Vec<(SocketAddr, Instant)>,
@@ -63,8 +63,8 @@ pub(crate) struct HistoryState {
     /// The empty name of a site's own row, allocated once.
     site_row: Rc<str>,
 
-    schedule: Schedule,
-    /// Of the rows in the file.
+    schedule: RoundSchedule,
+    /// The hashes of the rows in the file, which a round sends to a peer.
     hashes: Box<str>,
     /// The request that a child is answering.
     answering: Option<StreamId>,
@@ -80,6 +80,7 @@ impl HistoryState {
         self.origin.unix(at).as_secs() as u32
     }
 
+    /// Unix time by the clock that the servers have agreed on.
     fn cluster_time(&self, at: Instant) -> u32 {
         (i64::from(self.process_time(at)) + self.clock.offset) as u32
     }
@@ -105,7 +106,7 @@ impl Agent {
         (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
     }
 
-    /// All that is not in the file yet.
+    /// Everything that the daemon has recorded and that is not in the file yet.
     pub(crate) fn pending_history(&self, now: Instant) -> Pending {
         let mut pending = self.shared_history(now);
         self.append_open_samples(now, &mut pending.spans);
@@ -153,7 +154,7 @@ impl Agent {
     }
 }
 
-/// See [`HistoryJob`].
+/// The input of a child, as [`HistoryJob`] describes it.
 fn child_input(pending: &Pending, text: &str) -> String {
     json::text_in(long_buffer(), pending) + "\n" + text
 }

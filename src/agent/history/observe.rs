@@ -17,7 +17,7 @@ use crate::tags::Name;
 use crate::time::Instant;
 
 /// What is known of one instance in this pass.
-struct Server<'a> {
+struct ServerFacts<'a> {
     instance: &'a Instance,
     status: ServerStatus<'a>,
     probe: Option<&'a Verified>,
@@ -45,7 +45,7 @@ impl Agent {
         }
 
         for instance in &app.instances {
-            let server = Server {
+            let server = ServerFacts {
                 instance,
                 status: app.status(instance),
                 probe: app.verified.iter().find(|probe| probe.node == instance.node),
@@ -63,7 +63,7 @@ impl Agent {
         spans
     }
 
-    /// `is_first_hand` says that the observation rests on this node's own checks.
+    /// How reliable this node's observations are now. `is_first_hand` says that one rests on this node's own checks.
     pub(super) fn authority(&self, is_first_hand: bool) -> Authority {
         let rules = &self.rules;
         let reaches_witnesses = rules.witnesses().answered >= Some(rules.config.witness_min as u64);
@@ -91,7 +91,8 @@ impl Agent {
         }
     }
 
-    /// A shared job's record is preferred. With `where: self`, no record has the whole set.
+    /// The app's published set. A shared job's record is preferred, and one with `where: self` is never used, because
+    /// it does not have the whole set.
     fn published_set(&self, app: &str) -> Option<&[Address]> {
         let jobs =
             self.delivery.jobs().filter(|(config, job)| *job.app == *app && config.place != Place::SelfOnly);
@@ -119,8 +120,8 @@ impl Agent {
         Observation { published: Some(has_no_server.into()), ..Observation::new(authority, state) }
     }
 
-    /// `None` is time that was not seen.
-    fn observe_server(&self, now: Instant, server: &Server<'_>) -> Option<Observation> {
+    /// The observation of one instance, or `None` if nothing is known about it now.
+    fn observe_server(&self, now: Instant, server: &ServerFacts<'_>) -> Option<Observation> {
         let is_own = server.instance.node == self.identity.node;
         let state = match server.state()? {
             State::Off if self.due_back_at(now, server.instance).is_some_and(|at| at <= now) => State::Failed,
@@ -133,7 +134,7 @@ impl Agent {
             Some(previous) if previous.state == State::Failed && state == State::Failed => {
                 authority = authority.min(previous.authority);
             }
-            // It is no less reliable while it waits to act with the peers that have returned.
+            // The peers have returned, but this node may not act yet. Its observation is no less reliable than before.
             Some(previous)
                 if previous.authority == Authority::Witnessed
                     && self.rules.votes.has_unsuspected_majority() =>
@@ -145,7 +146,8 @@ impl Agent {
         Some(Observation { published: server.published, ..Observation::new(authority, state) })
     }
 
-    fn silent_since(&self, server: &Server<'_>) -> Option<u32> {
+    /// When a suspected or failed server has probably given its last answer.
+    fn silent_since(&self, server: &ServerFacts<'_>) -> Option<u32> {
         if let Some(Verified { answered: true, last: Some((_, answered_at)), .. }) = server.probe {
             return Some(self.history.process_time(*answered_at));
         }
@@ -160,8 +162,8 @@ impl Agent {
     }
 }
 
-impl Server<'_> {
-    /// While the verdict on a member is open, its state stays as it was.
+impl ServerFacts<'_> {
+    /// The state to record. While the verdict on a member is open, it stays as it was.
     fn state(&self) -> Option<State> {
         let ServerStatus { verdict, contact, placement, strain, .. } = self.status;
         let previous = self.previous.map(|span| span.observation);
@@ -194,6 +196,7 @@ impl Server<'_> {
     }
 }
 
+/// Whether the web server here passes the app's visitors on to another server.
 fn hands_over(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
     let has_taker = app.instances.iter().any(|other| takes_over(other, local));
     own.hand_over.protection.works() && has_taker && !app.lacks_text()

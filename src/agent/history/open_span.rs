@@ -9,9 +9,9 @@ use crate::text::printable;
 /// The span of one row that has not ended yet. Times are by the process's clock.
 #[derive(Clone)]
 pub(super) struct OpenSpan {
-    /// Empty for the site.
+    /// The server's name. Empty in the site's own row.
     pub node: Rc<str>,
-    /// The time before this is in the journal or in the file.
+    /// The start of the part that is not in the journal or in the file yet.
     pub since: u32,
     /// When a suspected or failed server has probably given its last answer.
     pub silent_since: Option<u32>,
@@ -33,7 +33,7 @@ impl OpenSpan {
     }
 }
 
-/// `spans` are sorted by node.
+/// Finds the span of `node` in `spans`, which are sorted by node.
 pub(super) fn find<'a>(spans: &'a [OpenSpan], node: &str) -> Option<&'a OpenSpan> {
     spans.get(spans.binary_search_by(|span| (*span.node).cmp(node)).ok()?)
 }

@@ -14,7 +14,7 @@ use crate::time::Instant;
 const BACKDATE_MAX: u32 = 180;
 
 impl Agent {
-    /// Runs in every pass.
+    /// Records the changes that this pass has found. Runs in every pass.
     pub(crate) fn record_history(&mut self, now: Instant) {
         if self.history.file.is_empty() || !self.rules.has_settled {
             return;
@@ -32,7 +32,8 @@ impl Agent {
         self.history.next_pass = returns.filter(|&at| at > now).min();
     }
 
-    /// Also runs after each result of a check, because a failed check alone starts no pass.
+    /// Adds new failed checks to the apps' samples. This also runs after each result of a check, because a failed check
+    /// alone starts no pass.
     pub(crate) fn sample_failures(&mut self, now: Instant) {
         let time = self.history.process_time(now);
         let length = self.history.schedule.sample_length(now);
@@ -46,7 +47,8 @@ impl Agent {
         }
     }
 
-    /// A closed socket makes its check run at once, so that failure is younger than half the time between two checks.
+    /// Remembers when a check's socket was last seen listening, to date a failure more exactly. A closed socket makes
+    /// its check run at once, so the usual estimate of half an interval ago would be too early.
     pub(crate) fn note_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
         let listeners = &mut self.history.listeners;
         let seen_at = listeners.iter().find(|(known, _)| *known == addr).map(|(_, at)| *at);
@@ -95,7 +97,8 @@ impl Agent {
         self.history.had_majority = has_majority;
     }
 
-    /// A server under strain makes samples, which the others must fetch although they see no change.
+    /// Makes rounds more frequent while a server is under strain. That server makes samples, which the others must
+    /// fetch although they see no change.
     fn note_strain(&mut self, now: Instant) {
         let has_strain =
             self.decisions.iter().flat_map(AppDecision::statuses).any(|server| server.strain.is_some());
@@ -154,7 +157,7 @@ impl Agent {
         let earliest = self.history.process_time(now).saturating_sub(BACKDATE_MAX);
         let since = self.onset(now, own, old, new)?.max(earliest);
 
-        // Until the mark, only what the application did not take was handed over.
+        // Before the mark was set, visitors were handed over only if the application did not accept their requests.
         let was_stopped =
             own.app.checks().filter_map(|check| check.last()).any(|(_, last)| is_bad_gateway(last));
         let is_handed_over = new.observation.is_handed_over && was_stopped;
@@ -171,7 +174,7 @@ impl Agent {
         let is_own = new.node == self.identity.node;
 
         let at = match after.state {
-            // Gossip has taken a moment. That must not overrule the server's own observation.
+            // The news of a recovery arrives late. That delay must not overrule the server's own observation.
             State::Up if before.state.fails() && !is_own => now - self.membership.probe_interval(),
             _ if before.state.fails() => return None,
 

@@ -8,33 +8,34 @@ use core::time::Duration;
 use super::open_span::OpenSpan;
 use crate::history::span::{ALL_FAILED, Observation};
 
-/// A sample continues the one before it, unless the app was free of failures for this many seconds.
+/// The seconds without failures that separate two samples. After a shorter gap, a sample continues the one before it.
 const GAP_MIN: u32 = 120;
 
 #[derive(Default)]
 pub(super) struct Sampler {
-    /// The part of the app's failed time that has been dealt with.
+    /// The part of the app's total failed time that was already counted or skipped.
     counted: Duration,
-    open: Option<Sample>,
-    /// The next sample cannot begin before this.
+    open: Option<OpenSample>,
+    /// The end of the last sample or span. The next sample cannot begin before it.
     closed_until: u32,
+    /// Set if `closed_until` is the end of a sample.
     follows_sample: bool,
 }
 
 #[derive(Clone, Copy)]
-struct Sample {
+struct OpenSample {
     from: u32,
     last_failure: u32,
     failed: Duration,
 }
 
 impl Sampler {
-    /// `failed_time` is the app's total, here and below.
+    /// The part of the app's total `failed_time` that is new.
     pub(super) fn uncounted(&self, failed_time: Duration) -> Duration {
         failed_time.saturating_sub(self.counted)
     }
 
-    /// Adds the new failures to the open sample, or opens one.
+    /// Adds the new part of the app's total `failed_time` to the open sample, or opens one.
     pub(super) fn count(&mut self, time: u32, failed_time: Duration) {
         let failed = self.uncounted(failed_time);
         self.counted = failed_time;
@@ -46,12 +47,12 @@ impl Sampler {
         let continues = self.follows_sample && began - self.closed_until < GAP_MIN;
         let from = if continues { self.closed_until } else { began };
 
-        let sample = self.open.get_or_insert(Sample { from, last_failure: time, failed: Duration::ZERO });
+        let sample = self.open.get_or_insert(OpenSample { from, last_failure: time, failed: Duration::ZERO });
         sample.last_failure = time;
         sample.failed += failed;
     }
 
-    /// Leaves out the new failures.
+    /// Discards the new part of the app's total `failed_time`.
     pub(super) fn skip(&mut self, failed_time: Duration) {
         self.counted = failed_time;
     }
@@ -86,8 +87,9 @@ impl Sampler {
     }
 }
 
-impl Sample {
-    /// It ends with its last failure, or later if the failed time needs more room.
+impl OpenSample {
+    /// The end of the sample, at most `time`. It is the last failure, or later if the sample would be shorter than its
+    /// failed time.
     fn end(self, time: u32) -> u32 {
         self.from.saturating_add(whole_secs(self.failed)).max(self.last_failure).min(time)
     }

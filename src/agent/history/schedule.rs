@@ -7,28 +7,29 @@ use crate::rng::Rng;
 use crate::time::Instant;
 
 const IDLE_PAUSE: Duration = Duration::from_secs(600);
-/// After a problem, so that its repair shows in `status` soon.
+/// The longest pause after a problem, so that `status` soon shows when it is fixed.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
-/// An earlier write may not show a change: its span has no length yet, or a peer that learned of it later overrules it.
+/// The time after a change at which the file is written again. An earlier write may not show the change, because its
+/// span has no length yet, or a peer that learned of it later overrules it.
 const SETTLE: Duration = Duration::from_secs(5);
 const SAMPLE_LENGTH_MIN: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(super) struct Schedule {
-    /// `None` during a round.
+pub(super) struct RoundSchedule {
+    /// When the next round begins. `None` during a round.
     pub due: Option<Instant>,
     pub rounds_begun: usize,
-    /// A server fails some requests, so the history changes without any event.
+    /// Set while a server fails some requests, so that the history changes without any event.
     pub expects_samples: bool,
     quick_rounds_left: usize,
     changed_at: Instant,
-    /// Until then, a round writes only if the peer has sent rows.
+    /// When the next write is due. Until then, a round writes only if the peer has sent rows.
     next_write: Instant,
 }
 
-impl Schedule {
+impl RoundSchedule {
     /// Starts quick rounds: enough for one server's news to reach all. In a small cluster that is one for each peer.
     pub(super) fn handle_change(&mut self, now: Instant, members: usize, rng: &mut Rng) {
         self.changed_at = now;
@@ -48,7 +49,7 @@ impl Schedule {
         self.rounds_begun += 1;
     }
 
-    /// Every second quick round that has failed is repeated.
+    /// Counts a quick round as done. Every second one that has failed does not count, and so is repeated.
     pub(super) fn count_round(&mut self, has_failed: bool) {
         if !has_failed || self.rounds_begun.is_multiple_of(2) {
             self.quick_rounds_left = self.quick_rounds_left.saturating_sub(1);
@@ -82,13 +83,14 @@ impl Schedule {
         }
     }
 
-    /// The random part keeps the servers from asking each other at the same moment.
+    /// Plans a round after a short pause. Its random part keeps the servers from asking each other at the same moment.
     pub(super) fn plan_quick_round(&mut self, now: Instant, members: usize, rng: &mut Rng) {
         let pause = quick_pause_max(members);
         self.due = Some(now + pause - rng.duration_below(pause / 3));
     }
 
-    /// Samples grow with the time since the last change, so that hours of partial failure need few spans and writes.
+    /// How long a sample stays open. It grows with the time since the last change, so that hours of partial failure
+    /// need few spans and writes.
     pub(super) fn sample_length(&self, now: Instant) -> Duration {
         (now.since(self.changed_at) / 8).clamp(SAMPLE_LENGTH_MIN, IDLE_PAUSE)
     }

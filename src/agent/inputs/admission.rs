@@ -1,7 +1,7 @@
 //! The admission rule: a new server stays out of DNS until another server has reached its web port.
 //!
-//! The set-up marks it in the state file if it could not test that itself. The server then announces the tag `t.new`, and
-//! counts as unreachable. Once an observer of the outside rule has got an answer, it drops the mark for good.
+//! If the set-up could not test the port itself, it sets `is_newcomer` in the state file. The server then announces the tag
+//! `t.new`, and counts as unreachable. Once it has answered an observer of the outside rule, it clears the flag for good.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::tags::Name;
 #[derive(Clone, Copy, PartialEq)]
 pub enum Admission {
     Awaited,
-    /// It is not admitted, but is the visitors' only chance, because all other servers are dead.
+    /// The server is not admitted yet, but may be published because all other servers are dead.
     Needed,
     Granted,
 }
@@ -30,7 +30,7 @@ impl Agent {
             let mut tags = running.filter_map(|member| member.tags().get(Name::Observer(own.name())));
             tags.any(|tag| outside::has_answered(tag, me))
         };
-        // An app that is down is not probed, and the others have the same firewall.
+        // One reached app is enough: an app that is down is not probed, and all apps are behind the same firewall.
         let mut observed =
             self.apps.iter().filter(|own| own.policy.outside.is_some() && own.app.has_instance()).peekable();
         let instances = self.decisions.iter().flat_map(|app| &app.instances);

@@ -12,24 +12,25 @@ pub enum Owner {
     Probe(ProbeId),
 }
 
-struct Entry {
+struct RunningAttempt {
     id: AttemptId,
     owner: Owner,
-    /// The driver reports the end of a child process even after an abort. It does not for a connection.
+    /// Set for a child process, whose end the driver reports even after an abort. It does not report the end of an
+    /// aborted connection.
     is_child: bool,
 }
 
 /// The running attempts: one per check, and up to [`crate::limits::VERIFY_TRIES_MAX`] probes.
 #[derive(Default)]
 pub struct Attempts {
-    entries: Vec<Entry>,
+    entries: Vec<RunningAttempt>,
     last: AttemptId,
 }
 
 impl Attempts {
     pub fn start(&mut self, owner: Owner, is_child: bool) -> AttemptId {
         self.last = self.last.wrapping_add(1);
-        self.entries.push(Entry { id: self.last, owner, is_child });
+        self.entries.push(RunningAttempt { id: self.last, owner, is_child });
         self.last
     }
 

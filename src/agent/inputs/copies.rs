@@ -15,7 +15,7 @@ use crate::tags::Name;
 use crate::time::Instant;
 
 impl Agent {
-    /// The whole server has booted, or was suspended.
+    /// Records that the whole server was away, because it has booted or was suspended.
     pub(crate) fn note_absence(&mut self, now: Instant) {
         for own in &mut self.apps {
             super::failures::note_absence(own);
@@ -23,13 +23,15 @@ impl Agent {
         }
     }
 
+    /// Records that this node had to refute a report of its own failure, so it may have been away.
     pub(crate) fn note_refutation(&mut self, now: Instant) {
         for own in &mut self.apps {
             own.copy.handle_refutation(now);
         }
     }
 
-    /// Runs before the sets are decided, so that a runner never publishes its own old copy.
+    /// Applies the copy rule to each app that uses it. This runs before the sets are decided, so that a runner never
+    /// publishes its own old copy.
     pub(crate) fn review_copies(&mut self, now: Instant) {
         let has_releases = self.membership.members().any(|member| member.tags().has(Name::Release));
 
@@ -54,19 +56,20 @@ impl Agent {
         }
 
         let peers = peers(&self.membership, me, own.name());
-        let has_past = own.copy.is_numbered() || self.identity.release > 0;
+        let has_saved_state = own.copy.is_numbered() || self.identity.release > 0;
         match own.app.version() {
             Reading::Pending => return own.copy.pause(),
             Reading::Unused => own.copy.content = None,
             Reading::Unreadable => {}
-            // A release that is taken back must not make the content before it the newest.
+            // The release may still be taken back. The old content would then look like the newest, so wait.
             Reading::Hash(_) if self.operator.overrides.list().any(|entry| entry.is_unproven(own.name())) => {
             }
             Reading::Hash(hash) => own.copy.handle_content(hash, &peers),
         }
 
-        // A server without a past cannot know which commands it has had, so its content speaks for them.
-        if !has_past && own.copy.is_numbered() {
+        // A server without saved state cannot know which releases it has had. Once its content has a number, assume
+        // that it has had the newest.
+        if !has_saved_state && own.copy.is_numbered() {
             self.identity.release = copies::newest(&peers).release;
         }
 
@@ -86,7 +89,7 @@ impl Agent {
         own.copy.review(now, &facts);
     }
 
-    /// What to do about a server that has this `release`.
+    /// The advice for the operator about a server whose copy is in `state`, and whose last release is `release`.
     pub(crate) fn advice_for_copy(&self, state: CopyState, release: u64) -> &'static str {
         match state {
             CopyState::Current | CopyState::Differs => "",
@@ -96,7 +99,7 @@ impl Agent {
         }
     }
 
-    /// `picored caught-up`. Returns the reply.
+    /// Handles `picored caught-up`, which declares this server's copy current. Returns the reply.
     pub(crate) fn declare_caught_up(&mut self) -> Result<String, String> {
         if !self.rules.is_past_settle() {
             return Err("this node has not heard the other servers yet; try again in a minute".into());
@@ -115,14 +118,16 @@ impl Agent {
     }
 }
 
-/// Notes what the node rules say about this server's absence.
+/// Tells the copy rule when this server is cut off from the others, and when it has all their current tags again.
 pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps: &mut [OwnApp]) {
     let mut members = membership.members();
     if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) {
         // One of two servers has no quorum while the other reboots in its turn.
         let is_cut_off = rules.votes.never_seen.is_none() && !members.any(has_turn);
-        for own in apps.iter_mut().filter(|_| is_cut_off) {
-            own.copy.handle_absence(now);
+        if is_cut_off {
+            for own in apps {
+                own.copy.handle_absence(now);
+            }
         }
     } else if rules.may_act.is_ok() && members.all(has_current_tags) {
         for own in apps.iter_mut().filter(|own| own.app.version() != Reading::Pending) {
@@ -131,7 +136,7 @@ pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps
     }
 }
 
-/// Raises or ends the alarm about this server's copy. Returns the event for the log, if that is news.
+/// Raises or ends the alarm about this server's copy. Returns an event for the log if the alarm has changed.
 pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery) -> Option<Event> {
     let advice = own.copy_advice?;
     let (kind, text) = match own.copy_state().alarm() {
@@ -140,11 +145,14 @@ pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery)
     };
     delivery.handle_own_state(kind, Some(own.name()), &text);
 
-    let is_news = core::mem::replace(&mut own.logged_copy_alarm, kind.is_alarm()) != kind.is_alarm();
-    is_news.then(|| event_text::of_own_app(now, kind, own.name(), &text))
+    if own.logged_copy_alarm == kind.is_alarm() {
+        return None;
+    }
+    own.logged_copy_alarm = kind.is_alarm();
+    Some(event_text::of_own_app(now, kind, own.name(), &text))
 }
 
-/// Failed servers count, because their last tags still tell of a release.
+/// The other servers of the app. Failed ones are included, because their last tags still show which release they have.
 fn peers(membership: &Membership, me: &str, app: &str) -> Vec<Peer> {
     let others =
         membership.members().filter(|member| *member.name != *me && member.tags().has(Name::App(app)));

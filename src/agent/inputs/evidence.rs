@@ -11,6 +11,7 @@ use crate::safety::ranking::{Instance, Probe, Probed};
 use crate::safety::verify::{Key, LastProbe, Purpose};
 use crate::time::Instant;
 
+/// Read-only access to the results of pings and probes, and to the state that is needed to judge them.
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
     pub now: Instant,
@@ -21,10 +22,14 @@ pub struct Evidence<'a> {
 }
 
 impl<'a> Evidence<'a> {
-    /// What the pings and probes have found that earlier passes have asked for.
+    /// The results of the pings and probes of one instance, which earlier passes have asked for.
     pub fn probed(&self, own: &OwnApp, instance: &Instance) -> Probed {
         let probes = &self.rules.probes;
-        let key = instance.may_still_serve().then(|| Key::node(own.name(), &instance.node, Purpose::Failed));
+        let key = if instance.may_still_serve() {
+            Some(Key::node(own.name(), &instance.node, Purpose::Failed))
+        } else {
+            None
+        };
         let answered_at = key.as_ref().and_then(|key| probes.answered_at(key));
         let result = if key.is_some() { self.probe_result(own, instance) } else { Probe::Failed };
 
@@ -40,9 +45,13 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// What the rule knows about the only other voter, from all its apps that can be probed.
+    /// What the deadtime rule knows about the only other voter. It serves if any of its apps that can be probed does,
+    /// and is silent if all of them are.
     pub fn partner(&self, apps: &[OwnApp]) -> Option<Partner> {
-        let (watch, mut is_silent) = (self.partner_watch()?, None);
+        let watch = self.partner_watch()?;
+        let mut has_instance = false;
+        let mut are_all_silent = true;
+
         for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
             let instances = Instance::all(own.name(), self.membership.members());
             let found = instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none());
@@ -53,9 +62,10 @@ impl<'a> Evidence<'a> {
             if self.deadtime().has_just_served(self.endpoint(own, watch)) {
                 return Some(Partner::Serves);
             }
-            is_silent = Some(is_silent != Some(false) && self.is_silent(own, instance));
+            has_instance = true;
+            are_all_silent = are_all_silent && self.is_silent(own, instance);
         }
-        (is_silent == Some(true)).then_some(Partner::Silent)
+        if has_instance && are_all_silent { Some(Partner::Silent) } else { None }
     }
 
     /// The verify rule's result for an instance.
@@ -91,7 +101,8 @@ impl<'a> Evidence<'a> {
     }
 
     pub fn watch_of(&self, instance: &Instance) -> Option<&'a Watch> {
-        self.membership.watch_of(&instance.node).filter(|_| self.deadtime_applies(instance))
+        let watch = self.membership.watch_of(&instance.node)?;
+        if self.deadtime_applies(instance) { Some(watch) } else { None }
     }
 
     pub fn partner_watch(&self) -> Option<&'a Watch> {

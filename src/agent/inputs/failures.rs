@@ -6,15 +6,20 @@ use crate::check::AppState;
 use crate::delivery::AppDecision;
 use crate::safety::Reason;
 
-/// The whole server was away: it has booted, was suspended, or is cut off. In maintenance, that was planned.
+/// Records that the whole server was away: it has booted, was suspended, or is cut off. That counts as a failure unless
+/// the app is in maintenance.
 pub fn note_absence(own: &mut OwnApp) {
     if own.state() != AppState::Maint {
         own.last_failure.handle_failure();
     }
 }
 
-/// Returns whether the tags change.
-pub fn number(Evidence { me, rules, .. }: Evidence<'_>, own: &mut OwnApp, app: &AppDecision) -> bool {
+/// Updates the number of this server's last failure of the app. Returns whether the tags change.
+pub fn update_last_failure(
+    Evidence { me, rules, .. }: Evidence<'_>,
+    own: &mut OwnApp,
+    app: &AppDecision,
+) -> bool {
     // A node that has never had a quorum is only waiting for the others to start.
     if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) && rules.votes.never_seen.is_none() {
         note_absence(own);

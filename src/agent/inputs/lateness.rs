@@ -6,12 +6,12 @@ use core::time::Duration;
 use crate::limits::LATE;
 use crate::time::Instant;
 
-/// Gauges, for `status` and the log.
+/// How late the event loop has woken up, for `status` and the log.
 #[derive(Default)]
 pub struct Lateness {
     /// The deadline that was last returned to the driver.
     pub deadline: Cell<Option<Instant>>,
-    /// The maximum since the start.
+    /// The greatest lateness since the start.
     pub max: Duration,
     /// The maxima of the current and the previous minute.
     max_by_minute: [Duration; 2],
@@ -44,7 +44,7 @@ impl Lateness {
         Some(late)
     }
 
-    /// Of the current and the previous minute.
+    /// The greatest lateness of the current and of the previous minute.
     fn maxima(&self, now: Instant) -> [Duration; 2] {
         match minute(now).saturating_sub(self.minute) {
             0 => self.max_by_minute,

@@ -1,7 +1,7 @@
 //! Turns membership events into log events and events for handlers.
 
 use crate::agent::Agent;
-use crate::agent::inputs::transitions::Change;
+use crate::agent::inputs::transitions::TagChange;
 use crate::agent::logging::event_text;
 use crate::agent::logging::throttle::Kind;
 use crate::check::AppState;
@@ -31,14 +31,14 @@ impl Agent {
     fn log_member_event(&mut self, now: Instant, event: &membership::Event) {
         let is_sync = matches!(event, membership::Event::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
-            // The push/pulls of a claim are no news.
+            // The push/pulls of a claim are not worth logging.
             _ if is_sync && self.operator.overrides.claim.is_some() => {}
             event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
                 let event = self.log_throttle.hit(now, kind, 1, || text.clone());
                 self.log_throttled(event);
             }
-            event_text::LogAs::Target(kind, name, error, text) => {
+            event_text::LogAs::FailedTarget { kind, name, error, text } => {
                 let event = self.log_throttle.target_failed(now, kind, &name, &error, &text);
                 self.log_throttled(event);
             }
@@ -51,7 +51,7 @@ impl Agent {
         match event {
             Gossip::Joined { node, returned } => {
                 self.compare_app_tags(now, &node);
-                // A new server gets its line as it joins.
+                // The set-up adds a new server to the web server's files as it joins, so test the hand-over again.
                 if self.apps.iter().any(|own| own.hand_over.needs_watching()) {
                     self.hand_over.test_soon(now);
                 }
@@ -74,7 +74,7 @@ impl Agent {
                 self.rests_until = now
             }
             Gossip::Left { node } => {
-                // An uninstall goes on to take that server's line out.
+                // After an uninstall, that server is about to be removed from the web server's files.
                 if self.apps.iter().any(|own| own.hand_over.protection.works()) {
                     self.hand_over.test_after_pause(now);
                 }
@@ -104,18 +104,21 @@ impl Agent {
                 self.delivery.handle_records(now, &node, answer.as_deref());
                 self.dirty = true;
             }
-            // A node that others have given up must refute that, even if it has noticed nothing else.
+            // Others had declared this node failed. The refutation may be its only sign that it was away.
             Gossip::Refuted { .. } if self.rules.has_settled => self.note_refutation(now),
             Gossip::LeaveDone => self.shutdown.leave_done(),
             Gossip::Tried { id, result } => {
-                self.operator.overrides.claim.iter_mut().for_each(|claim| claim.handle_result(id, &result));
+                if let Some(claim) = &mut self.operator.overrides.claim {
+                    claim.handle_result(id, &result);
+                }
                 self.handle_ping_result(id, result);
             }
             _ => {}
         }
     }
 
-    /// Tells the event handlers that another node has joined, left or moved. Changes found before settling are old.
+    /// Tells the event handlers that another node has joined, left or moved. A departure or move that is found before
+    /// this node has settled happened earlier, and is skipped.
     fn node_news(&mut self, kind: EventKind, node: &str) {
         let is_new = kind == EventKind::NodeJoined || self.rules.has_settled;
         let Some(member) = self.membership.member(node) else { return };
@@ -133,17 +136,17 @@ impl Agent {
         for (app, value) in member.tags().each(Name::App) {
             let Some((state, forced)) = view::parse_state(value) else { continue };
             let change = self.transitions.learn(&member.name, app, state, settled);
-            if change != Change::Nothing {
+            if change != TagChange::Nothing {
                 changes.push((change, app_occurrence(member, app, state), forced));
             }
         }
         self.transitions.keep(node, |app| member.tags().has(Name::App(app)));
         for (change, occurrence, forced) in changes {
             // A check's output does not explain a state that an operator set.
-            let why =
-                self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
+            let is_by_operator = forced || occurrence.state == AppState::Maint;
+            let why = if is_by_operator { None } else { self.own_summary(now, &occurrence) };
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
-            if change == Change::FirstUp {
+            if change == TagChange::FirstUp {
                 self.delivery.handle_news(occurrence);
             }
             self.dirty = true;
@@ -152,8 +155,10 @@ impl Agent {
 
     /// Returns the summary of the checks if the instance is on this node.
     fn own_summary(&self, now: Instant, occurrence: &Occurrence) -> Option<String> {
-        let is_own = *occurrence.node == *self.identity.node;
-        let name = occurrence.app.as_deref().filter(|_| is_own)?;
+        if *occurrence.node != *self.identity.node {
+            return None;
+        }
+        let name = occurrence.app.as_deref()?;
         self.apps.iter().find(|own| own.name() == name).map(|own| own.summary(now))
     }
 }

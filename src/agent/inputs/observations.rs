@@ -6,21 +6,21 @@ use crate::membership::{Member, Membership};
 use crate::safety::outside::{self, Observation};
 use crate::tags::Name;
 
-/// Empty until the rule is turned on for the app.
+/// The outside rule's state for one app. It is empty until the rule is turned on for the app.
 #[derive(Default)]
 pub struct Observer(pub(super) Option<Box<Observations>>);
 
 #[derive(Default)]
 pub(super) struct Observations {
-    /// `None` while this node is not an observer.
+    /// The observation of each server that this node observes. `None` while this node is not an observer.
     pub servers: Option<Vec<Observation>>,
-    /// The single addresses of those servers that have several.
+    /// The observation of each single address, for the observed servers that have several.
     pub addresses: Vec<Observation>,
     /// The servers that the rule has removed, and that no observer has reached since.
     pub removed: Vec<Rc<str>>,
     /// The last warning about this node's own instance.
     pub warning: Option<String>,
-    /// `app-unreachable` was raised, and `app-reachable` not yet.
+    /// Set from the event `app-unreachable` until `app-reachable`.
     pub is_unreachable: bool,
 }
 
@@ -30,7 +30,7 @@ impl Observer {
         Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
-    /// The removed servers, except for one that has no observer left.
+    /// The servers that the rule has removed, apart from those that no other node could still observe.
     pub fn unreachable(&self, membership: &Membership, me: &str, app: &str) -> Vec<Rc<str>> {
         let Some(Observations { removed, .. }) = self.0.as_deref() else { return Vec::new() };
         let is_observed =

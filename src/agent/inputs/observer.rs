@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use std::rc::Rc;
 
 use crate::agent::inputs::observations::{Observations, observers};
-use crate::agent::inputs::probes::Prober;
+use crate::agent::inputs::probes::ProbeBuilder;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
 use crate::check::attempt::Target;
@@ -81,14 +81,14 @@ impl Agent {
                 kept.unwrap_or_else(|| Observation::new(node, now))
             };
             let (mut observations, mut addresses) = (Vec::new(), Vec::new());
-            let prober = Prober { own, app, me };
+            let builder = ProbeBuilder { own, app, me };
             for instance in outside::assigned(me, &observers, &app.instances) {
                 let observation = observation_of(instance.node.clone());
-                wanted.extend(probes(prober, &reports, instance, &observation).into_iter().flatten());
+                wanted.extend(probes(builder, &reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
                 for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
                     let observation = observation_of(outside::subject(addr));
-                    wanted.extend(address_probe(prober, &reports, addr, &observation));
+                    wanted.extend(address_probe(builder, &reports, addr, &observation));
                     addresses.push(observation);
                 }
             }
@@ -109,7 +109,8 @@ impl Agent {
             };
             let name = app.name.clone();
             let observer = self.apps[index].observer.0.get_or_insert_default();
-            let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
+            let is_new = observer.warning != warning;
+            observer.warning.clone_from(&warning);
             match (verdict, &warning) {
                 (Verdict::Reachable, _) => {
                     self.delivery.handle_own_state(EventKind::AppReachable, Some(&name), "")
@@ -124,7 +125,10 @@ impl Agent {
                 (Verdict::Warn | Verdict::Remove, false) => EventKind::AppUnreachable,
                 (Verdict::Reachable, true) => EventKind::AppReachable,
                 (_, is_unreachable) => {
-                    if let Some(text) = warning.filter(|_| is_new && !is_unreachable) {
+                    if is_new
+                        && !is_unreachable
+                        && let Some(text) = warning
+                    {
                         self.emit(event_text::not_reached(now, &name, &text));
                     }
                     continue;
@@ -143,11 +147,15 @@ impl Agent {
         let instance = app.instance(me)?;
 
         // Without any address the app is down, which is an alarm of its own.
-        if let Some(addr) = self.identity.lost_by(own).filter(|_| !self.identity.has_lost_all(own)) {
+        if let Some(addr) = self.identity.lost_by(own)
+            && !self.identity.has_lost_all(own)
+        {
             return Some((Verdict::Warn, Some(format!("it has lost one of its addresses, {addr}"))));
         }
         if own.policy.outside.is_none() {
-            return own.observer.0.as_ref()?.is_unreachable.then_some((Verdict::Reachable, None));
+            // The rule was turned off, which ends its alarm.
+            let has_alarm = own.observer.0.as_ref()?.is_unreachable;
+            return if has_alarm { Some((Verdict::Reachable, None)) } else { None };
         }
 
         let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
@@ -162,10 +170,10 @@ impl Agent {
     }
 }
 
-/// Says who cannot reach the instance, if anybody.
+/// The message that says who cannot reach the instance, or `None` if nobody has complained.
 pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &Instance) -> Option<String> {
-    let (observer, addr) = unreached(reports, instance)?;
-    let (who, advice) = match observer {
+    let Unreached { only_observer, addr } = unreached(reports, instance)?;
+    let (who, advice) = match only_observer {
         Some(observer) => (observer, "check the firewalls of both servers"),
         None => ("the others", "check the firewall, and the address that the app listens on"),
     };
@@ -176,34 +184,50 @@ pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &In
     })
 }
 
-/// The observer that alone cannot reach the instance, or `None` for all of them, and the address.
-pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<(Option<&'a str>, IpAddr)> {
-    let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
-    let is_removed = instance.fault == Some(Fault::Unreachable);
+/// An address of an instance that observers cannot reach.
+pub struct Unreached<'a> {
+    /// The one observer that cannot reach the address. `None` if the observers agree that they cannot.
+    pub only_observer: Option<&'a str>,
+    addr: IpAddr,
+}
+
+/// What the observers cannot reach of an instance that is up, if anything.
+pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<Unreached<'a>> {
+    if !instance.is_up() {
+        return None;
+    }
     let first = *instance.addrs.first()?;
+
+    let is_removed = instance.fault == Some(Fault::Unreachable);
+    if is_removed || matches!(reports.verdict(&instance.node), Verdict::Warn | Verdict::Remove) {
+        return Some(Unreached { only_observer: None, addr: first });
+    }
     Some(match reports.complaint(&instance.node) {
-        _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => (None, first),
-        Some(observer) => (Some(observer), first),
-        None => (None, reports.unreached_address(instance)?),
+        Some(observer) => Unreached { only_observer: Some(observer), addr: first },
+        None => Unreached { only_observer: None, addr: reports.unreached_address(instance)? },
     })
 }
 
 /// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable.
 fn probes(
-    prober: Prober<'_>,
+    builder: ProbeBuilder<'_>,
     reports: &Reports<'_>,
     instance: &Instance,
     observation: &Observation,
 ) -> [Option<Wanted>; 2] {
-    let Prober { own, app, me } = prober;
+    let ProbeBuilder { own, app, me } = builder;
     let (Some(outside), Some(verify)) = (&own.policy.outside, &own.policy.verify) else {
         return [None, None];
     };
-    let probe = prober.endpoint(instance, Purpose::Observed);
+    let probe = builder.endpoint(instance, Purpose::Observed);
     let first = probe.and_then(|probe| as_observed(own, reports, observation, probe));
     let every = observation.interval(outside, own.policy.hold_up);
 
-    let second = observation.failing_since.filter(|_| !reports.is_closed_by_choice()).map(|since| {
+    if reports.is_closed_by_choice() {
+        return [first, None];
+    }
+
+    let second = observation.failing_since.map(|since| {
         let others = app.instances.iter().filter(|it| *it.node != *me && it.node != instance.node);
         let reachable = others.filter(|it| it.is_good() && reports.verdict(&it.node) == Verdict::Reachable);
         let addrs = reachable.flat_map(|it| &it.addrs);
@@ -218,17 +242,17 @@ fn probes(
 }
 
 fn address_probe(
-    prober: Prober<'_>,
+    builder: ProbeBuilder<'_>,
     reports: &Reports<'_>,
     addr: IpAddr,
     observation: &Observation,
 ) -> Option<Wanted> {
-    let key = Key::node(&prober.app.name, &observation.node, Purpose::Observed);
-    let probe = prober.probe(key, observation.since, &mut core::iter::once(addr))?;
-    as_observed(prober.own, reports, observation, probe)
+    let key = Key::node(&builder.app.name, &observation.node, Purpose::Observed);
+    let probe = builder.probe(key, observation.since, &mut core::iter::once(addr))?;
+    as_observed(builder.own, reports, observation, probe)
 }
 
-/// Gives a probe of `verify` the pace and the kind of this rule.
+/// Adapts a probe of the verify rule to the outside rule, which has its own interval and may only test the port.
 fn as_observed(
     own: &OwnApp,
     reports: &Reports<'_>,

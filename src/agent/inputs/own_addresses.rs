@@ -1,11 +1,11 @@
-//! Finds published addresses that this server has lost. `membership/inbound.rs` finds that for the gossip address.
+//! Finds published addresses that this server has lost. For the gossip address, `membership/inbound.rs` does that.
 //!
 //! Any other address is lost if an interface had it, none has it now, and the app does not answer there. So an address behind
 //! NAT is never lost, nor is a floating one that another machine serves.
 
 use core::net::IpAddr;
 
-use crate::agent::inputs::probes::Prober;
+use crate::agent::inputs::probes::ProbeBuilder;
 use crate::agent::{Agent, Identity, OwnApp};
 use crate::encoding::names::names;
 use crate::safety::outside;
@@ -28,10 +28,10 @@ struct OwnAddress {
 names! {
     enum Presence {
         Present = "present",
-        /// One look-up has missed it. The interface may just be restarting.
+        /// The address was missing in one look-up. The interface may just be restarting.
         Missed = "missed",
         Absent = "absent",
-        /// It is absent, and its last probe failed.
+        /// The address is absent, and its last probe has failed.
         Lost = "lost",
     }
 }
@@ -58,7 +58,7 @@ impl OwnAddresses {
 }
 
 impl Identity {
-    /// The app's addresses in the configuration. Empty stands for the gossip address.
+    /// The app's addresses in the configuration. If there are none, the gossip address is published.
     fn configured_for<'a>(&'a self, own: &'a OwnApp) -> &'a [IpAddr] {
         if own.publish.is_empty() { &self.publish } else { &own.publish }
     }
@@ -70,16 +70,18 @@ impl Identity {
         addrs
     }
 
+    /// One of the app's addresses that this server has lost, if any.
     pub fn lost_by(&self, own: &OwnApp) -> Option<IpAddr> {
+        if !own.app.has_instance() {
+            return None;
+        }
         let configured = self.configured_for(own);
         let gossip =
             self.addresses.lost_gossip.filter(|addr| configured.is_empty() || configured.contains(addr));
-        gossip
-            .or(self.addresses.lost().find(|&addr| self.watches(own, addr)))
-            .filter(|_| own.app.has_instance())
+        gossip.or(self.addresses.lost().find(|&addr| self.watches(own, addr)))
     }
 
-    /// `picored app up` overrides this.
+    /// Whether the app has no address left on this server. It is false while an operator forces the app's state.
     pub fn has_lost_all(&self, own: &OwnApp) -> bool {
         self.lost_by(own).is_some() && self.remaining_for(own).is_empty() && !own.app.is_forced()
     }
@@ -122,7 +124,7 @@ impl Agent {
         self.finish(now);
     }
 
-    /// It can change without any membership event.
+    /// Notes whether the gossip address is lost, which can change without any membership event.
     pub(crate) fn review_gossip_address(&mut self) {
         let lost = self.membership.abandoned_address().map(|addr| addr.ip().to_canonical());
         self.dirty |= lost != self.identity.addresses.lost_gossip;
@@ -152,7 +154,8 @@ impl Agent {
         wanted
     }
 
-    /// Returns `None` for a floating address that another server publishes too.
+    /// The probe of an address that no interface has. It is `None` for a floating address that another server publishes
+    /// too.
     fn probe_of_absent(&self, addr: IpAddr) -> Option<Wanted> {
         let me = &*self.identity.node;
         let (own, app) =
@@ -162,10 +165,11 @@ impl Agent {
         }
 
         let key = Key::node(&app.name, &outside::subject(addr), Purpose::AbsentAddress);
-        Prober { own, app, me }.probe(key, self.started, &mut core::iter::once(addr))
+        ProbeBuilder { own, app, me }.probe(key, self.started, &mut core::iter::once(addr))
     }
 
-    /// The route may have gone with the address, so a probe that cannot be sent has failed.
+    /// What the last probe says about an absent address. A probe that cannot be sent counts as failed, because the
+    /// route may have gone with the address.
     fn presence_by(&self, probe: &Key) -> Option<Presence> {
         let probes = &self.rules.probes;
         let answers = probes.unsendable_at(probe).is_none() && probes.last(probe)?.answered;

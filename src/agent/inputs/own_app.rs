@@ -5,7 +5,7 @@ use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
 use crate::agent::inputs::own_copy::OwnDataCopy;
 use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
-use crate::agent::inputs::vacancy::Vacancy;
+use crate::agent::inputs::vacancy::VacancyAlarm;
 use crate::agent::logging::decisions::Logged;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::Overrides;
@@ -25,6 +25,7 @@ use crate::safety::{self};
 use crate::time::Instant;
 use core::net::IpAddr;
 
+/// One app of this node's configuration, with everything that the agent remembers about it.
 pub struct OwnApp {
     pub app: App,
     /// Identifies the app in attempts. It is never reused, even after a reload.
@@ -35,23 +36,25 @@ pub struct OwnApp {
     announced: Announced,
     pub memory: Memory,
     pub standing: Standing,
-    /// Why it is out although its checks pass, or what is wrong although it is in.
+    /// Why the instance is out although its checks pass, or what is wrong with it although it stays in.
     standing_cause: Option<Box<str>>,
-    /// The trend that this cause describes.
+    /// The trend of the checks at the last review. `standing_cause` is worded again when it changes.
     trend: Trend,
-    /// [`OwnApp::state`] at the last review, and since when.
-    reviewed: (AppState, Instant),
+    /// The value of [`OwnApp::state`] at the last review.
+    reviewed_state: AppState,
+    /// When `reviewed_state` last changed.
+    state_since: Instant,
     /// The last desired set of a pass in which this node could act.
     pub last_desired: Option<safety::Addresses>,
     /// Since when this server is known to be unpublished.
     pub left_dns_at: Option<Instant>,
     pub logged: Logged,
-    /// The tests of its names, as the log last reported them.
+    /// The result of testing the app's DNS names, as the log last reported it.
     logged_names: names::Verdict,
     pub observer: Observer,
     pub last_failure: LastFailure,
     pub copy: OwnCopy,
-    /// `None` unless the copy rule is in use.
+    /// What the operator should do about this server's copy. `None` unless the copy rule is in use.
     pub copy_advice: Option<&'static str>,
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
@@ -59,7 +62,7 @@ pub struct OwnApp {
     pub standby: OwnStandby,
     pub role: Role,
     pub data_copy: OwnDataCopy,
-    pub vacancy: Vacancy,
+    pub vacancy: VacancyAlarm,
 }
 
 impl OwnApp {
@@ -70,7 +73,8 @@ impl OwnApp {
             standing: Standing::default(),
             standing_cause: None,
             trend: Trend::default(),
-            reviewed: (app.state(), now),
+            reviewed_state: app.state(),
+            state_since: now,
             last_desired: None,
             left_dns_at: None,
             copy_advice: None,
@@ -91,7 +95,7 @@ impl OwnApp {
             standby: OwnStandby::default(),
             role: Role::default(),
             data_copy: OwnDataCopy::default(),
-            vacancy: Vacancy::default(),
+            vacancy: VacancyAlarm::default(),
         }
     }
 
@@ -101,22 +105,23 @@ impl OwnApp {
 
     /// Applies the ranking to the latest findings. Returns whether the tags change.
     pub fn review(&mut self, now: Instant, situation: Situation) -> bool {
-        let before = (self.state(), self.report());
+        let (state_before, report_before) = (self.state(), self.report());
         self.standing.situation = situation;
         self.standing.review(now, &mut self.app, self.copy.state.has_missed_release());
 
-        // The share of failures keeps changing, and a tag should not.
+        // The text has the share of failures, which keeps changing. Keep the old text, so that the tag stays the same.
         let trend = self.app.findings().trend;
-        let stays_kept = before.1.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
+        let stays_kept = report_before.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
         if !stays_kept || trend != self.trend || self.standing_cause.is_none() {
             self.standing_cause = self.standing_text(now).map(Into::into);
         }
         self.trend = trend;
 
-        if self.reviewed.0 != self.state() {
-            self.reviewed = (self.state(), now);
+        if self.reviewed_state != self.state() {
+            self.reviewed_state = self.state();
+            self.state_since = now;
         }
-        before != (self.state(), self.report())
+        self.state() != state_before || self.report() != report_before
     }
 
     /// The value of `a.APP`.
@@ -124,8 +129,9 @@ impl OwnApp {
         self.standing.state(self.facts())
     }
 
+    /// Since when the app has had its current [`OwnApp::state`].
     pub fn since(&self) -> Instant {
-        self.reviewed.1
+        self.state_since
     }
 
     pub fn report(&self) -> SelfReport {
@@ -144,7 +150,7 @@ impl OwnApp {
         self.copy.shown(self.standing.despite_copy.is_in())
     }
 
-    /// Whether it would be up without an override and an old copy.
+    /// Whether the app would be up if no override and no old copy kept it out.
     pub fn can_serve(&self) -> bool {
         self.standing.can_serve(self.app.findings())
     }
@@ -153,7 +159,8 @@ impl OwnApp {
         self.standing_text(now).unwrap_or_else(|| self.app.summary(now))
     }
 
-    /// A failure of the checks is a more urgent cause than the copy.
+    /// Explains why the app is out because of its copy, or stays in despite failures. Failing checks are the more
+    /// urgent cause, so the copy is not mentioned while they say that the app is down.
     fn standing_text(&self, now: Instant) -> Option<String> {
         let facts = self.facts();
         if self.standing.is_out_for_copy(facts)
@@ -162,7 +169,7 @@ impl OwnApp {
         {
             return Some(format!("its copy is behind; {}", self.copy_advice?));
         }
-        self.standing.despite_failures.is_in().then(|| self.app.trouble_text(now)).flatten()
+        if self.standing.despite_failures.is_in() { self.app.trouble_text(now) } else { None }
     }
 
     fn facts(&self) -> OwnFacts<'_> {
@@ -256,11 +263,14 @@ impl Agent {
                     check::Action::Abort { check } => {
                         let aborted = self.attempts.abort(Owner::Check { app, check });
                         // The driver does not report an aborted connection, and the check does not wait for it.
-                        self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
+                        if let Some(id) = aborted {
+                            self.actions.push_back(Action::AttemptAbort { id });
+                        }
                     }
                     check::Action::Kill { check } => {
-                        let id = self.attempts.find(Owner::Check { app, check });
-                        self.actions.extend(id.map(|id| Action::AttemptKill { id }));
+                        if let Some(id) = self.attempts.find(Owner::Check { app, check }) {
+                            self.actions.push_back(Action::AttemptKill { id });
+                        }
                     }
                 }
             }
@@ -271,7 +281,7 @@ impl Agent {
         self.removed_apps.retain(|own| !own.app.is_idle());
     }
 
-    /// Logs what the tests of the names have found, and raises the events.
+    /// Logs what the tests of the apps' DNS names have found, and raises the events.
     pub(crate) fn report_names(&mut self, now: Instant) {
         for index in 0..self.apps.len() {
             let own = &mut self.apps[index];

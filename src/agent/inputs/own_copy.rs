@@ -1,4 +1,4 @@
-//! How this standby's copies of one app's data go, and when that is an alarm.
+//! Tracks whether this standby succeeds in copying one app's data from the primary, and raises an alarm if not.
 
 use core::time::Duration;
 
@@ -8,24 +8,27 @@ use crate::limits::REASON_MAX;
 use crate::text::shortened;
 use crate::time::Instant;
 
-/// So many failures in a row are an alarm.
+/// The number of failed copies in a row that raises the alarm.
 const FAILURES_MAX: u8 = 3;
-/// So is this much time without a complete copy.
+/// The time without a complete copy that raises the alarm.
 const SILENCE_MAX: Duration = Duration::from_secs(30 * 60);
-/// A promotion without a last copy may lose this much, unless the operator forces it.
+/// The most seconds of writes that a promotion without a final copy may lose, unless the operator forces it.
 const LOSS_MAX_SECS: u64 = 5 * 60;
 
-/// Only the time in which the primary takes writes counts, because its absence has an alarm of its own.
+/// The state of this standby's copy of one app's data. Failures count only while the primary takes writes, because a
+/// missing primary has its own alarm.
 #[derive(Default)]
 pub struct OwnDataCopy {
+    /// The number of failed copies in a row.
     failures: u8,
-    /// Set if the last copy has ended, but this server would still lack something as the primary.
+    /// Set if the last copy has finished, but this server still lacks something that it would need as the primary.
     has_lack: bool,
-    /// Why the last one has failed, or what is lacking.
+    /// Why the last copy has failed, or what this server lacks.
     pub cause: Box<str>,
-    /// `None` while the primary takes no writes.
+    /// Since when the next complete copy has been awaited. `None` while the primary takes no writes.
     awaited_since: Option<Instant>,
-    /// When the primary was last seen to take writes, in Unix time. After a restart, that is assumed for the start.
+    /// When the primary was last seen to take writes, in Unix time. A new process assumes that it did until the first
+    /// update.
     writes_until: u64,
     fault: Fault,
     /// Where this server has saved writes that the primary lacks. `None` until a child has looked, and empty if it has none.
@@ -39,7 +42,7 @@ impl OwnDataCopy {
         if has_writes || self.awaited_since.is_some() || self.writes_until == 0 {
             self.writes_until = unix_secs;
         }
-        self.awaited_since = has_writes.then(|| self.awaited_since.unwrap_or(now));
+        self.awaited_since = if has_writes { self.awaited_since.or(Some(now)) } else { None };
 
         if self.next_deadline().is_some_and(|at| at <= now) {
             self.failures = FAILURES_MAX;
@@ -47,7 +50,7 @@ impl OwnDataCopy {
         }
     }
 
-    /// Also for a server that is no standby.
+    /// Records a complete copy and ends the alarm. It is also called on a server that is not a standby.
     pub fn handle_success(&mut self) {
         self.failures = 0;
         self.has_lack = false;
@@ -56,7 +59,8 @@ impl OwnDataCopy {
         self.fault.set(false);
     }
 
-    /// A lack does not go away by itself, so it is an alarm at once.
+    /// Records a finished copy after which this server still lacks something. That does not go away by itself, so it
+    /// raises the alarm at once.
     pub fn handle_lack(&mut self, lack: &str) {
         self.handle_success();
         self.has_lack = true;
@@ -84,7 +88,7 @@ impl OwnDataCopy {
         self.failures >= FAILURES_MAX || self.has_lack
     }
 
-    /// For how long the primary has taken writes after the copy of that date.
+    /// For how many seconds the primary has taken writes since the copy that was made at `copied_at`.
     pub fn missing_secs(&self, copied_at: u64) -> u64 {
         self.writes_until.saturating_sub(copied_at)
     }
@@ -100,13 +104,20 @@ impl OwnDataCopy {
         )
     }
 
-    /// A change of the alarm about lost writes, and where those are.
+    /// Returns a change of the alarm about lost writes once, with the place where they are saved.
     pub fn poll_lost_writes(&mut self) -> Option<(EventKind, &str)> {
-        let place = self.lost_writes.as_deref().filter(|_| core::mem::take(&mut self.has_news_of_writes))?;
+        let place = self.lost_writes.as_deref()?;
+        if !self.has_news_of_writes {
+            return None;
+        }
+        self.has_news_of_writes = false;
         Some((if place.is_empty() { EventKind::WritesRecovered } else { EventKind::WritesLost }, place))
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.awaited_since.filter(|_| self.failures < FAILURES_MAX).map(|since| since + SILENCE_MAX)
+        if self.failures >= FAILURES_MAX {
+            return None;
+        }
+        Some(self.awaited_since? + SILENCE_MAX)
     }
 }

@@ -32,7 +32,8 @@ impl Agent {
             Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules };
         for app in &mut self.decisions {
             app.verified = app.instances.iter().filter_map(|it| verified(evidence, &app.name, it)).collect();
-            app.sites = app.instances.iter().filter_map(|it| site(evidence, &app.name, it)).collect();
+            app.sites =
+                app.instances.iter().filter_map(|it| endpoint_answer(evidence, &app.name, it)).collect();
         }
     }
 
@@ -46,14 +47,17 @@ impl Agent {
                 }
                 Step::Abort { id } => {
                     let aborted = self.attempts.abort(Owner::Probe(id));
-                    self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
+                    if let Some(id) = aborted {
+                        self.actions.push_back(Action::AttemptAbort { id });
+                    }
                 }
             }
         }
     }
 
+    /// The probes of one app that the rules verify and quorum need.
     fn endpoints(&self, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
-        let prober = Prober { own, app, me: &self.identity.node };
+        let builder = ProbeBuilder { own, app, me: &self.identity.node };
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
         let is_half = self.rules.config.quorum && self.rules.votes.is_half();
         let is_other_half =
@@ -65,56 +69,61 @@ impl Agent {
             (it.may_still_serve() && (own.memory.recalled.contains(&it.node) || may_be_published(it)))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
-        let mut wanted: Vec<Wanted> = probed.filter_map(|it| prober.endpoint(it, Purpose::Failed)).collect();
-        wanted.extend(app.instances.iter().filter_map(|instance| prober.old_address(instance)));
+        let mut wanted: Vec<Wanted> = probed.filter_map(|it| builder.endpoint(it, Purpose::Failed)).collect();
+        wanted.extend(app.instances.iter().filter_map(|instance| builder.old_address(instance)));
+        if !is_half {
+            return wanted;
+        }
+
         // A `join` entry that was never reached is probed at its host. If its name does not resolve, the result stays open.
-        for entry in self.membership.join_entries().filter(|_| is_half) {
+        for entry in self.membership.join_entries() {
             let node = target_text(entry.target);
             if self.member_at(&entry).is_none() && is_other_half(&node) {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
                 let key = Key::node(&app.name, &node.into(), Purpose::Failed);
-                wanted.extend(prober.probe(key, self.rules.started, &mut hosts));
+                wanted.extend(builder.probe(key, self.rules.started, &mut hosts));
             }
         }
         wanted
     }
 
-    /// `node-failed` does not wait for a probe, so the node that would report it probes the suspects beforehand.
+    /// The probes that no safety rule needs, but that alerts and verdicts do.
     ///
-    /// No rule asks about a backup without its picored. For its verdict, every node probes it for as long as it answers.
+    /// The event `node-failed` does not wait for a probe, so the node that would report it probes the suspects beforehand.
+    /// And every node probes a backup whose picored has failed, for as long as the backup answers.
     fn alarm_probes(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
-        let is_backup =
-            |it: &Instance| app.has_backups && it.member == State::Dead && !app.overall.desires(&it.node);
-        let has_answered = |it: &Instance| {
-            self.rules
-                .probes
-                .last(&Key::node(&app.name, &it.node, Purpose::Alarm))
-                .is_some_and(|last| last.answered)
-        };
-        let is_open = |it: &&Instance| match it.member {
-            State::Suspect => it.may_be_up(),
-            _ => {
-                it.may_still_serve()
-                    && (now.since(it.since) < VERIFY_EVERY || (is_backup(it) && has_answered(it)))
-            }
-        };
-
-        let mut open = Vec::from_iter(app.instances.iter().filter(is_open).take(WATCHES_MAX));
+        let instances = app.instances.iter().filter(|instance| self.needs_alarm_probe(now, app, instance));
+        let mut open = Vec::from_iter(instances.take(WATCHES_MAX));
         let members = || Vec::from_iter(self.membership.members());
         if !open.is_empty() && !self.delivery.would_report_failure(&self.world(now, &members())) {
-            open.retain(|it| is_backup(it));
+            open.retain(|instance| is_failed_backup(app, instance));
         }
-        let prober = Prober { own, app, me: &self.identity.node };
-        let probes = open.into_iter().filter_map(|it| prober.endpoint(it, Purpose::Alarm));
+        let builder = ProbeBuilder { own, app, me: &self.identity.node };
+        let probes = open.into_iter().filter_map(|it| builder.endpoint(it, Purpose::Alarm));
         probes.map(|probe| Wanted { since: self.rules.started, ..probe }).collect()
+    }
+
+    fn needs_alarm_probe(&self, now: Instant, app: &AppDecision, instance: &Instance) -> bool {
+        if instance.member == State::Suspect {
+            return instance.may_be_up();
+        }
+        if !instance.may_still_serve() {
+            return false;
+        }
+
+        let has_just_failed = now.since(instance.since) < VERIFY_EVERY;
+        has_just_failed || (is_failed_backup(app, instance) && self.has_answered_alarm_probe(app, instance))
+    }
+
+    fn has_answered_alarm_probe(&self, app: &AppDecision, instance: &Instance) -> bool {
+        let key = Key::node(&app.name, &instance.node, Purpose::Alarm);
+        self.rules.probes.last(&key).is_some_and(|last| last.answered)
     }
 
     fn witnesses(&self) -> Vec<Wanted> {
         let config = &self.rules.config;
-        let every = match config.quorum && !self.rules.votes.has_majority() {
-            true => WITNESS_EVERY,
-            false => WITNESS_EVERY_IDLE,
-        };
+        let lacks_majority = config.quorum && !self.rules.votes.has_majority();
+        let every = if lacks_majority { WITNESS_EVERY } else { WITNESS_EVERY_IDLE };
         // Changing `since` probes the witnesses again as soon as the majority is lost.
         let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
         self.rules.witness_probes(Key::Witness, since, every)
@@ -123,14 +132,14 @@ impl Agent {
 
 /// Builds the probes of one app.
 #[derive(Clone, Copy)]
-pub struct Prober<'a> {
+pub struct ProbeBuilder<'a> {
     pub own: &'a OwnApp,
     pub app: &'a AppDecision,
     /// This node.
     pub me: &'a str,
 }
 
-impl Prober<'_> {
+impl ProbeBuilder<'_> {
     /// The probe of an instance's public endpoint, if it has one.
     pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<Wanted> {
         let key = Key::node(&self.app.name, &instance.node, purpose);
@@ -160,24 +169,33 @@ impl Prober<'_> {
     }
 }
 
+/// Whether the instance is an undesired backup whose picored has failed.
+fn is_failed_backup(app: &AppDecision, instance: &Instance) -> bool {
+    app.has_backups && instance.member == State::Dead && !app.overall.desires(&instance.node)
+}
+
 /// Returns the instance's addresses except those of running members, which would answer in its place.
-fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<Item = IpAddr> {
-    let running = |addr| {
-        decision.instances.iter().any(|o| o.member.is_running() && o.node != i.node && o.addrs.contains(addr))
-    };
-    i.addrs.iter().filter(move |addr| !running(addr)).copied()
+fn own_addrs<'a>(decision: &'a AppDecision, instance: &'a Instance) -> impl Iterator<Item = IpAddr> {
+    instance.addrs.iter().copied().filter(move |addr| {
+        let mut others = decision.instances.iter().filter(|other| other.node != instance.node);
+        !others.any(|other| other.member.is_running() && other.addrs.contains(addr))
+    })
 }
 
 /// Returns one address of each healthy server. This node comes last, because it may answer local requests differently.
 fn healthy_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
-    let up = move |is_own: bool| {
-        decision.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)
-    };
-    up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied()
+    let healthy = decision.instances.iter().filter(|instance| instance.is_good());
+    let peers = healthy.clone().filter(move |instance| *instance.node != *me);
+    let local = healthy.filter(move |instance| *instance.node == *me);
+    peers.chain(local).filter_map(|instance| instance.addrs.first()).copied()
 }
 
+/// The state of the verify rule's probe of a failed member, if the rule probes it.
 fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Verified> {
-    let key = instance.may_still_serve().then(|| Key::node(app, &instance.node, Purpose::Failed))?;
+    if !instance.may_still_serve() {
+        return None;
+    }
+    let key = Key::node(app, &instance.node, Purpose::Failed);
     let (probes, last) = (&evidence.rules.probes, evidence.last_probe(app, instance));
     probes.is_wanted(&key).then(|| Verified {
         node: instance.node.clone(),
@@ -188,8 +206,12 @@ fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Ve
 }
 
 /// Whether the endpoint of a failed member has answered, if it was probed.
-fn site(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<(Rc<str>, bool)> {
-    let before = || evidence.rules.probes.last(&Key::node(app, &instance.node, Purpose::Alarm));
-    let last = instance.may_still_serve().then(|| evidence.last_probe(app, instance).or_else(before))??;
+fn endpoint_answer(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<(Rc<str>, bool)> {
+    if !instance.may_still_serve() {
+        return None;
+    }
+    let last = evidence
+        .last_probe(app, instance)
+        .or_else(|| evidence.rules.probes.last(&Key::node(app, &instance.node, Purpose::Alarm)))?;
     Some((instance.node.clone(), last.answered))
 }

@@ -1,4 +1,4 @@
-//! Whether all servers have the same `nodes`, checks and alerts, and when a difference is an alarm.
+//! Checks that all servers have the same `nodes`, checks and alerts, and raises an alarm if a difference lasts.
 //!
 //! The tag `t.setup` has the number of servers in the file, and a hash of each part. The file itself never travels.
 
@@ -13,15 +13,17 @@ use crate::text::alike;
 use crate::time::Instant;
 
 const PARTS: [&str; 3] = ["nodes", "checks", "alerts"];
-/// The time for installing a new file on one server after the other.
+/// How long the files may differ before the alarm. It leaves time to install a new file on one server after the other.
 const ALARM_AFTER: Duration = Duration::from_secs(600);
-/// A server relays no certificate challenges for a running one that its file lacks.
+/// How long a file may lack a running server before the alarm. That is more urgent, because no certificate challenges
+/// are relayed for such a server.
 const UNLISTED_ALARM_AFTER: Duration = Duration::from_secs(30);
 
+/// A summary of the settings that must be the same on all servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Setup {
     servers: u16,
-    /// In the order of [`PARTS`]. A part that the file lacks has 0.
+    /// The hash of each of the [`PARTS`], in that order. It is 0 for a part that the file lacks.
     hashes: [u16; 3],
 }
 
@@ -30,20 +32,27 @@ packed! {
 }
 
 /// The servers whose set-up is not that of most others.
-pub struct Difference<'a> {
-    odd: Vec<(Setup, &'a str)>,
-    usual: (Setup, &'a str),
-    /// Some file lists fewer servers than were compared.
+pub struct SetupDifference<'a> {
+    odd: Vec<ServerSetup<'a>>,
+    /// One of the servers that have the most common set-up.
+    usual: ServerSetup<'a>,
+    /// Set if some file lists fewer servers than were compared.
     lacks_a_server: bool,
-    /// The first server that has alerts.
+    /// The server that raises the alarm: the first by name that has alerts.
     reporter: Option<&'a str>,
+}
+
+#[derive(Clone, Copy)]
+struct ServerSetup<'a> {
+    node: &'a str,
+    setup: Setup,
 }
 
 #[derive(Default)]
 pub struct SetupAlarm {
     differs_since: Option<Instant>,
     due: Option<Instant>,
-    /// By this node or by another reporter. `None` until this process has decided.
+    /// Whether the alarm is raised, by this node or by another reporter. `None` until this process has decided.
     is_raised: Option<bool>,
 }
 
@@ -53,7 +62,7 @@ impl Setup {
         Self { servers: servers as u16, hashes: hashes.map(short) }
     }
 
-    /// `None` for an old version, or a file without `nodes`.
+    /// Reads the value of the tag `t.setup`. An old version has no such tag, nor has a node whose file has no `nodes`.
     pub fn parse(tag: &str) -> Option<Self> {
         let mut fields = tag.split('.').map(|field| u16::from_str_radix(field, 16).ok());
         Some(Self { servers: fields.next()??, hashes: [fields.next()??, fields.next()??, fields.next()??] })
@@ -73,42 +82,42 @@ impl Setup {
     }
 }
 
-impl<'a> Difference<'a> {
-    /// Compares the members that run. A `retired` one is meant to keep its old file.
+impl<'a> SetupDifference<'a> {
+    /// Compares the running members. It skips the `retired` ones, which are meant to keep their old file.
     pub fn among_running(members: impl Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
         Self::among(&mut members.filter(|member| member.state.is_running() && member.heard), retired)
     }
 
     fn among(members: &mut dyn Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
-        let mut all: Vec<(Setup, &str)> = Vec::new();
+        let mut all = Vec::new();
         for member in members.filter(|member| retired.iter().all(|name| **name != *member.name)) {
-            all.extend(
-                member.tags().get(Name::Setup).and_then(Setup::parse).map(|setup| (setup, &*member.name)),
-            );
+            if let Some(setup) = member.tags().get(Name::Setup).and_then(Setup::parse) {
+                all.push(ServerSetup { node: &member.name, setup });
+            }
         }
 
         // Boyer and Moore's vote finds a majority. Without one, it takes any set-up.
         let (mut usual, mut lead) = (*all.first()?, 0);
-        for &one in &all {
+        for &server in &all {
             if lead == 0 {
-                usual = one;
+                usual = server;
             }
-            lead += if one.0 == usual.0 { 1 } else { -1 };
+            lead += if server.setup == usual.setup { 1 } else { -1 };
         }
 
-        let lacks_a_server = all.iter().any(|(setup, _)| usize::from(setup.servers) < all.len());
-        let reporter = all.iter().filter(|(setup, _)| setup.has_alerts()).map(|(_, name)| *name).min();
-        all.retain(|(setup, _)| *setup != usual.0);
-        (!all.is_empty()).then_some(Self { odd: all, usual, lacks_a_server, reporter })
+        let lacks_a_server = all.iter().any(|server| usize::from(server.setup.servers) < all.len());
+        let reporter = all.iter().filter(|server| server.setup.has_alerts()).map(|server| server.node).min();
+        all.retain(|server| server.setup != usual.setup);
+        if all.is_empty() { None } else { Some(Self { odd: all, usual, lacks_a_server, reporter }) }
     }
 }
 
-impl fmt::Display for Difference<'_> {
+impl fmt::Display for SetupDifference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (usual, other) = self.usual;
-        let names = alike::few(&Vec::from_iter(self.odd.iter().map(|(_, name)| name.to_string())));
+        let ServerSetup { node: other, setup: usual } = self.usual;
+        let names = alike::few(&Vec::from_iter(self.odd.iter().map(|server| server.node.to_string())));
         let differs =
-            |part: &&str| self.odd.iter().any(|(odd, _)| odd.differences(usual).any(|one| one == *part));
+            |part: &&str| self.odd.iter().any(|odd| odd.setup.differences(usual).any(|one| one == *part));
         let parts = Vec::from_iter(PARTS.into_iter().filter(differs)).join(", ");
         write!(
             f,
@@ -127,7 +136,7 @@ impl SetupAlarm {
         retired: &[Box<str>],
     ) -> Option<(EventKind, String)> {
         self.due = None;
-        let Some(difference) = Difference::among_running(members.clone(), retired) else {
+        let Some(difference) = SetupDifference::among_running(members.clone(), retired) else {
             self.differs_since = None;
             return self.end(members, retired);
         };
@@ -141,18 +150,22 @@ impl SetupAlarm {
         if self.is_raised == Some(true) {
             return None;
         }
-        self.is_raised = difference.reporter.map(|_| true);
-        (difference.reporter == Some(me)).then(|| (EventKind::SetupDiffers, difference.to_string()))
+        let Some(reporter) = difference.reporter else {
+            self.is_raised = None;
+            return None;
+        };
+        self.is_raised = Some(true);
+        if reporter == me { Some((EventKind::SetupDiffers, difference.to_string())) } else { None }
     }
 
-    /// A server with another file that has failed still has that file.
+    /// Ends the alarm if all members agree. Failed members count here, because they still have their file.
     fn end<'a>(
         &mut self,
         members: impl Iterator<Item = &'a Member>,
         retired: &[Box<str>],
     ) -> Option<(EventKind, String)> {
         let mut staying = members.filter(|member| member.state != State::Left);
-        if self.is_raised == Some(false) || Difference::among(&mut staying, retired).is_some() {
+        if self.is_raised == Some(false) || SetupDifference::among(&mut staying, retired).is_some() {
             return None;
         }
         self.is_raised = Some(false);

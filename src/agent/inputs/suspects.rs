@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::agent::Agent;
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
-use crate::agent::inputs::probes::Prober;
+use crate::agent::inputs::probes::ProbeBuilder;
 use crate::collections::{long_buffer, sorted_set};
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
@@ -14,9 +14,10 @@ use crate::safety::ranking::Instance;
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
 
-/// Of all sites of one suspect, while they answer.
+/// The most probes per second for all sites of one suspect together, while they answer.
 const PROBES_PER_SECOND: usize = 16;
-/// With more members, only the runners of shared jobs watch. If all did, each would ask all others.
+/// The number of members up to which every node with a job watches the suspects. In a larger cluster only the runners
+/// of shared jobs do, because otherwise each node would ask all others.
 const ALL_WATCH_UP_TO: usize = 128;
 
 impl Agent {
@@ -34,16 +35,17 @@ impl Agent {
             wanted.append(&mut self.rules.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY));
         }
         for (own, app) in self.apps.iter().zip(&self.decisions) {
-            let prober = Prober { own, app, me: &self.identity.node };
+            let builder = ProbeBuilder { own, app, me: &self.identity.node };
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {
                 let Some(watch) = evidence.watch_of(instance).filter(|it| !it.answered) else { continue };
-                // A server whose picored alone has failed would get a request for every site each second.
+                // Slow down while the sites answer. Otherwise a server on which only picored has failed would get a
+                // request for every site each second.
                 let endpoint = evidence.endpoint(own, watch);
                 let serves = endpoint.answered_at.is_some() && !endpoint.has_failed;
                 let pause = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
                 let every = Duration::from_secs(PROBES.into()) * pause;
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
-                let Some(probe) = prober.endpoint(instance, Purpose::Suspect(0)) else { continue };
+                let Some(probe) = builder.endpoint(instance, Purpose::Suspect(0)) else { continue };
                 wanted.extend(begun.map(|nth| {
                     let key = Key::node(&app.name, &instance.node, Purpose::Suspect(nth));
                     Wanted { key, since: watch.since, every, ..probe.clone() }
@@ -53,20 +55,25 @@ impl Agent {
         wanted
     }
 
-    /// The instances that the rule applies to, and that one of this node's jobs would have to remove. A partner is
-    /// watched in any case, because its silence gives this node the quorum.
+    /// The instances that the deadtime rule applies to, and that one of this node's jobs would have to remove. The only
+    /// other voter is watched in any case, because its silence gives this node the quorum.
     fn suspects<'a>(&'a self, now: Instant, app: &'a AppDecision) -> impl Iterator<Item = &'a Instance> {
-        let would_remove = move |instance: &Instance, config: &Config, job: &Job| {
-            let members: Vec<&Member> = self.membership.members().collect();
-            job.record().possibly_published().is_some_and(|set| instance.is_in(&set))
-                && (config.place.is_one() || members.len() <= ALL_WATCH_UP_TO)
-                && job.would_remove(config, &self.world(now, &members))
-        };
         let evidence = self.evidence(now);
         let suspects = app.instances.iter().filter(move |instance| evidence.deadtime_applies(instance));
         suspects.filter(move |it| {
             evidence.deadtime().is_partner(&it.node)
-                || self.delivery.jobs_of(&app.name).any(|(config, job)| would_remove(it, config, job))
+                || self
+                    .delivery
+                    .jobs_of(&app.name)
+                    .any(|(config, job)| self.would_remove(now, it, config, job))
         })
+    }
+
+    /// Whether `job` may have published the instance, and this node would be the one to remove it.
+    fn would_remove(&self, now: Instant, instance: &Instance, config: &Config, job: &Job) -> bool {
+        let members: Vec<&Member> = self.membership.members().collect();
+        job.record().possibly_published().is_some_and(|set| instance.is_in(&set))
+            && (config.place.is_one() || members.len() <= ALL_WATCH_UP_TO)
+            && job.would_remove(config, &self.world(now, &members))
     }
 }

@@ -1,8 +1,8 @@
 //! Decides which changes of the `a.APP` tags are logged, and how.
 //!
 //! - A change between `up`, `down` and `maint` is a transition.
-//! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is none.
-//! - An instance's first result is one only if this node saw it as `unknown` and has settled.
+//! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is no transition.
+//! - An instance's first result is a transition only if this node saw it as `unknown` and has settled.
 
 use std::rc::Rc;
 
@@ -10,53 +10,56 @@ use crate::check::AppState;
 
 /// How a tag compares with the last known state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum TagChange {
     Nothing,
-    /// A first result.
+    /// The instance's first result, which is only logged.
     Learned,
     Transition,
-    /// An event for handlers too, although it ends no outage.
+    /// The first result of a new instance is `up`. Handlers get this event too, although it ends no outage.
     FirstUp,
 }
 
-struct Known {
+struct KnownState {
     node: Rc<str>,
     app: Rc<str>,
     state: AppState,
-    /// It is from the state file, so its `unknown` may be a restart whose `up` only the previous process saw.
+    /// Set if the state comes from the state file. An `unknown` may then belong to a restart, with an earlier `up` that
+    /// only the previous process saw.
     is_restored: bool,
 }
 
 /// The last known state of every instance, sorted by node and app.
 #[derive(Default)]
-pub struct Transitions(Vec<Known>);
+pub struct Transitions(Vec<KnownState>);
 
 impl Transitions {
     /// Records the state of `app` on `node`. `settled` is true once this node has passed the settle rule.
-    pub fn learn(&mut self, node: &Rc<str>, app: &str, state: AppState, settled: bool) -> Change {
+    pub fn learn(&mut self, node: &Rc<str>, app: &str, state: AppState, settled: bool) -> TagChange {
         let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(&**node, app)));
         let known = match place {
-            Ok(_) if state == AppState::Unknown => return Change::Nothing,
+            Ok(_) if state == AppState::Unknown => return TagChange::Nothing,
             Ok(index) => &mut self.0[index],
             Err(index) => {
                 // Share the name, because most nodes have the same few apps.
                 let same = self.0.iter().find(|known| *known.app == *app).map(|known| known.app.clone());
                 let app = same.unwrap_or_else(|| app.into());
-                self.0.insert(index, Known { node: node.clone(), app, state, is_restored: false });
-                return if state == AppState::Unknown { Change::Nothing } else { Change::Learned };
+                self.0.insert(index, KnownState { node: node.clone(), app, state, is_restored: false });
+                return if state == AppState::Unknown { TagChange::Nothing } else { TagChange::Learned };
             }
         };
         match core::mem::replace(&mut known.state, state) {
-            previous if previous == state => Change::Nothing,
-            AppState::Unknown if !settled => Change::Learned,
-            AppState::Unknown if state == AppState::Up && !known.is_restored => Change::FirstUp,
-            _ => Change::Transition,
+            previous if previous == state => TagChange::Nothing,
+            AppState::Unknown if !settled => TagChange::Learned,
+            AppState::Unknown if state == AppState::Up && !known.is_restored => TagChange::FirstUp,
+            _ => TagChange::Transition,
         }
     }
 
-    /// All that is known so far is from the state file.
+    /// Marks all states that are known so far as coming from the state file.
     pub fn mark_restored(&mut self) {
-        self.0.iter_mut().for_each(|known| known.is_restored = true);
+        for known in &mut self.0 {
+            known.is_restored = true;
+        }
     }
 
     /// Returns the last known results of `node`'s apps.
@@ -86,30 +89,33 @@ mod tests {
     use super::AppState::{Down, Maint, Unknown, Up};
     use super::*;
 
-    fn changes(settled: bool, states: &[AppState]) -> Vec<Change> {
+    fn changes(settled: bool, states: &[AppState]) -> Vec<TagChange> {
         let mut transitions = Transitions::default();
         states.iter().map(|&state| transitions.learn(&"fra1".into(), "web", state, settled)).collect()
     }
 
     #[test]
     fn the_first_result_of_a_new_instance_is_only_logged() {
-        assert_eq!(changes(true, &[Up, Up, Down]), [Change::Learned, Change::Nothing, Change::Transition]);
-        assert_eq!(changes(false, &[Down]), [Change::Learned]);
+        assert_eq!(
+            changes(true, &[Up, Up, Down]),
+            [TagChange::Learned, TagChange::Nothing, TagChange::Transition]
+        );
+        assert_eq!(changes(false, &[Down]), [TagChange::Learned]);
     }
 
     #[test]
     fn a_restart_in_between_is_no_transition() {
-        assert_eq!(changes(true, &[Up, Unknown, Up])[1..], [Change::Nothing, Change::Nothing]);
-        assert_eq!(changes(true, &[Up, Unknown, Down])[1..], [Change::Nothing, Change::Transition]);
+        assert_eq!(changes(true, &[Up, Unknown, Up])[1..], [TagChange::Nothing, TagChange::Nothing]);
+        assert_eq!(changes(true, &[Up, Unknown, Down])[1..], [TagChange::Nothing, TagChange::Transition]);
     }
 
     #[test]
     fn a_result_after_unknown_is_an_event_once_settled() {
-        assert_eq!(changes(true, &[Unknown, Up]), [Change::Nothing, Change::FirstUp]);
-        assert_eq!(changes(true, &[Unknown, Down]), [Change::Nothing, Change::Transition]);
+        assert_eq!(changes(true, &[Unknown, Up]), [TagChange::Nothing, TagChange::FirstUp]);
+        assert_eq!(changes(true, &[Unknown, Down]), [TagChange::Nothing, TagChange::Transition]);
         assert_eq!(
             changes(false, &[Unknown, Up, Maint]),
-            [Change::Nothing, Change::Learned, Change::Transition]
+            [TagChange::Nothing, TagChange::Learned, TagChange::Transition]
         );
     }
 
@@ -118,10 +124,10 @@ mod tests {
         let mut transitions = Transitions::default();
         transitions.learn(&"a".into(), "web", Up, true);
         transitions.learn(&"b".into(), "web", Up, true);
-        assert_eq!(transitions.learn(&"a".into(), "db", Down, true), Change::Learned);
+        assert_eq!(transitions.learn(&"a".into(), "db", Down, true), TagChange::Learned);
         transitions.forget("a");
-        assert_eq!(transitions.learn(&"a".into(), "web", Down, true), Change::Learned);
-        assert_eq!(transitions.learn(&"b".into(), "web", Down, true), Change::Transition);
+        assert_eq!(transitions.learn(&"a".into(), "web", Down, true), TagChange::Learned);
+        assert_eq!(transitions.learn(&"b".into(), "web", Down, true), TagChange::Transition);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The alarm that no server has the newest data and takes writes.
+//! The alarm that an app has no primary, that is, no server that has the newest data and takes writes.
 
 use core::time::Duration;
 
@@ -6,20 +6,20 @@ use super::own_hand_over::{Fault, Finding};
 use crate::delivery::{AppDecision, EventKind};
 use crate::time::Instant;
 
-/// In a promotion, no server is the primary for a moment.
+/// How long an app may be without a primary before the alarm. A promotion leaves it without one for a moment.
 const VACANCY_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
-pub struct Vacancy {
+pub struct VacancyAlarm {
     alarm_at: Option<Instant>,
     fault: Fault,
 }
 
-impl Vacancy {
-    /// One server raises it, so that there is one message.
+impl VacancyAlarm {
+    /// Raises or ends the alarm. Only the vacancy's reporter raises it, so that the operator gets one message.
     pub fn update(&mut self, now: Instant, me: &str, app: &AppDecision) {
-        let is_mine = app.vacancy().is_some_and(|vacancy| vacancy.reporter == me);
-        self.alarm_at = is_mine.then(|| self.alarm_at.unwrap_or(now + VACANCY_MAX));
+        let is_reporter = app.vacancy().is_some_and(|vacancy| vacancy.reporter == me);
+        self.alarm_at = if is_reporter { self.alarm_at.or(Some(now + VACANCY_MAX)) } else { None };
         match self.alarm_at {
             None => self.fault.set(false),
             Some(at) if at <= now => self.fault.set(true),
@@ -33,6 +33,6 @@ impl Vacancy {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.alarm_at.filter(|_| !self.fault.is_alarm())
+        if self.fault.is_alarm() { None } else { self.alarm_at }
     }
 }

@@ -3,19 +3,19 @@
 use std::rc::Rc;
 
 use super::events::Event;
+use super::site_text::SiteCondition;
 use super::{event_text, site_text};
 use crate::delivery::AppDecision;
 use crate::membership::Membership;
-use crate::safety::ranking::site::SiteState;
 use crate::safety::{Addresses, Reason};
 use crate::time::Instant;
 
-/// What the log has last said.
+/// What the log has last said about one app.
 #[derive(Default)]
 pub struct Logged {
     guard: Option<Reason>,
     desired: Option<Addresses>,
-    site: (SiteState, bool),
+    site: SiteCondition,
     faulty: Vec<Rc<str>>,
     still_serving: Vec<Rc<str>>,
 }
@@ -52,21 +52,29 @@ impl Logged {
         events
     }
 
+    /// Returns the events for a change of the desired set, or of the rule that restricts it.
     pub fn of_set(&mut self, now: Instant, app: &AppDecision) -> Vec<Event> {
-        let (mut events, new) = (Vec::new(), &app.overall);
-        if core::mem::replace(&mut self.guard, new.guard.clone()) != new.guard {
-            events.push(event_text::of_guard(now, &app.name, new.guard.as_ref()));
+        let overall = &app.overall;
+        let mut events = Vec::new();
+
+        if self.guard != overall.guard {
+            events.push(event_text::of_guard(now, &app.name, overall.guard.as_ref()));
         }
-        if let Some(desired) = &new.desired
-            && self.desired.replace(desired.clone()) != new.desired
-        {
-            events.push(event_text::published(now, &app.name, desired));
+        self.guard.clone_from(&overall.guard);
+
+        if let Some(desired) = &overall.desired {
+            if self.desired != overall.desired {
+                events.push(event_text::published(now, &app.name, desired));
+            }
+            // An equal set is taken too, so that the older copy is freed.
+            self.desired = Some(desired.clone());
         }
         events
     }
 
     pub fn of_site(&mut self, now: Instant, app: &AppDecision) -> Option<Event> {
         let has_maintenance = app.instances.iter().any(|server| server.in_maintenance());
-        site_text::of_change(now, &app.name, &mut self.site, (app.site, app.lacks_text()), has_maintenance)
+        let current = SiteCondition { state: app.site, lacks_text: app.lacks_text() };
+        site_text::of_change(now, &app.name, &mut self.site, current, has_maintenance)
     }
 }

@@ -3,7 +3,7 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::agent::inputs::transitions::Change;
+use crate::agent::inputs::transitions::TagChange;
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::{EventName, LogEvent};
 use crate::agent::logging::throttle::Kind;
@@ -20,15 +20,20 @@ use crate::text::duration;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
-/// What the deadtime rule has found.
+/// The wording for a server that the deadtime rule has found silent.
 pub const SILENT: &str = "the server answers no pings, and nothing answers at its public address";
 
 /// How a membership event is logged.
 pub enum LogAs {
     Event(Event),
     Throttled(Kind, String),
-    /// An unreachable `join` target: its name, the error and the message.
-    Target(Kind, String, Box<str>, String),
+    /// A `join` target that could not be reached. Only its first failure and a different `error` are logged.
+    FailedTarget {
+        kind: Kind,
+        name: String,
+        error: Box<str>,
+        text: String,
+    },
     Nothing,
 }
 
@@ -136,7 +141,7 @@ fn throttled(event: &membership::Event) -> LogAs {
         let text = format!(
             "{name} could not be {what}: {error}; picored keeps trying, without logging each attempt"
         );
-        LogAs::Target(kind, name, error.into(), text)
+        LogAs::FailedTarget { kind, name, error: error.into(), text }
     };
     let (kind, text) = match event {
         Gossip::Synced { addr, join: true, error: Some(error) } => {
@@ -165,13 +170,14 @@ fn throttled(event: &membership::Event) -> LogAs {
     LogAs::Throttled(kind, text)
 }
 
-/// The message allows for a server that has only moved, which takes a few seconds to confirm.
+/// The message about two servers with one name. It allows for a server that has only moved, which takes a few seconds
+/// to confirm.
 pub fn conflict(node: &str, addr: SocketAddr) -> String {
     format!("{addr} claims the name {node} too; unless that server has moved there, rename one of the two")
 }
 
 /// An instance changed its state or has its first check result.
-pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, why: Option<&str>) -> Event {
+pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: TagChange, why: Option<&str>) -> Event {
     let app = event.app.as_deref().unwrap_or_default();
     let state = if event.state == AppState::Maint { "in maintenance" } else { event.state.as_str() };
     let mut text = format!("{app} is {state} at {}", event.node);
@@ -181,7 +187,7 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
     if let Some(why) = why {
         text = format!("{text}: {why}");
     }
-    if change == Change::Learned {
+    if change == TagChange::Learned {
         text.push_str(" (first result)");
     }
     let level = if event.state == AppState::Down { Level::Warn } else { Level::Info };
@@ -209,7 +215,7 @@ pub fn not_reached(now: Instant, app: &str, text: &str) -> Event {
     Event::warn(now, LogEvent::OutsideFailed, format!("{app}: {text}")).with("app", app)
 }
 
-/// One of the app's DNS names has no good certificate here, or all have one again.
+/// An alarm about one of this node's apps, or its end.
 pub fn of_own_app(now: Instant, kind: EventKind, app: &str, text: &str) -> Event {
     let text = format!("{app}: {text}");
     let event = if kind.is_alarm() { Event::warn(now, kind, text) } else { Event::info(now, kind, text) };
@@ -257,7 +263,8 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
         .with("keys", &keys.to_string())
 }
 
-/// `joined` is false if `settle` expired before all peers were reached. `first` is true once per process.
+/// This node may make changes. `joined` is false if `settle` expired before all peers were reached. `first` is true
+/// once per process.
 pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
         (true, true) => "peers reached and local checks done; this node may run handlers",
@@ -333,7 +340,7 @@ pub fn leaving(now: Instant) -> Event {
     Event::info(now, LogEvent::Leaving, "withdrawing this node's apps and leaving the cluster")
 }
 
-/// `is_clean` is false if the operator must remove addresses by hand.
+/// The last event of the process. `is_clean` is false if the operator must remove addresses by hand.
 pub fn ended(now: Instant, how: &str, is_clean: bool) -> Event {
     Event::new(now, if is_clean { Level::Info } else { Level::Warn }, LogEvent::Ended, how)
 }
@@ -348,7 +355,7 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
     Event::info(now, LogEvent::AppForced, text).with("app", app).with("to", to).with("by", by)
 }
 
-/// `own` is this node's name.
+/// A maintenance has begun. `own` is this node's name.
 pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let time = entry

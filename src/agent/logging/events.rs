@@ -86,29 +86,29 @@ impl Event {
         self.pack(&mut texts).json_line(&texts, wall)
     }
 
-    /// Appends the keys and values in turn.
-    fn pack(&self, texts: &mut Vec<u8>) -> Head {
+    /// Appends the event's keys and values to `texts`, and returns the rest of the event.
+    fn pack(&self, texts: &mut Vec<u8>) -> EventHead {
         let start = texts.len();
         let fields = self.fields.iter().map(|(key, value)| (*key, value));
         for (key, value) in fields.chain([("message", &self.text)]) {
             texts.extend([key.as_bytes(), value.as_bytes(), &[]].join(&SEPARATOR));
         }
-        Head { at: self.at, level: self.level, kind: self.kind, len: (texts.len() - start) as u32 }
+        EventHead { at: self.at, level: self.level, kind: self.kind, len: (texts.len() - start) as u32 }
     }
 }
 
 /// An event without its texts, which take `len` bytes.
-struct Head {
+struct EventHead {
     at: Instant,
     level: Level,
     kind: EventName,
     len: u32,
 }
 
-/// UTF-8 never has this byte.
+/// The byte that ends each key and value in the packed texts. UTF-8 never has it.
 const SEPARATOR: u8 = 0xFF;
 
-impl Head {
+impl EventHead {
     fn json_line(&self, texts: &[u8], wall: WallClock) -> String {
         let time = wall.unix(self.at).map(rfc3339).unwrap_or_default();
         let mut fields =
@@ -134,10 +134,10 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
 /// The last [`EVENTS_MAX`] events. One failover of many sites fills the list, so their texts are compressed.
 #[derive(Default)]
 pub struct RecentEvents {
-    heads: Vec<Head>,
-    /// The texts of [`BLOCK`] events each.
+    heads: Vec<EventHead>,
+    /// The compressed texts of [`BLOCK`] events each.
     blocks: Vec<Box<[u8]>>,
-    /// Those of the events after them.
+    /// The texts of the newest events, which do not fill a block yet.
     texts: Vec<u8>,
 }
 

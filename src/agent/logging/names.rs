@@ -6,7 +6,7 @@ use crate::encoding::names::names;
 /// What follows `event=`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventName {
-    /// Handlers can get it too.
+    /// An event that handlers can get too.
     Handler(EventKind),
     Log(LogEvent),
 }

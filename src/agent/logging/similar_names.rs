@@ -11,9 +11,11 @@ impl Agent {
     /// member, and the cluster keeps waiting for the old one. Names are compared when the member count changes.
     pub(crate) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
-        if core::mem::replace(&mut self.log_throttle.members_at_name_check, count) == count {
+        if count == self.log_throttle.members_at_name_check {
             return;
         }
+        self.log_throttle.members_at_name_check = count;
+
         let there = self.membership.members().filter(|member| member.state != State::Left);
         let mut names: Vec<(u32, &Member)> = there.map(|member| (key(&member.name), member)).collect();
         names.sort_unstable_by_key(|(key, _)| *key);
@@ -31,7 +33,9 @@ impl Agent {
                  the other name"
             )
         });
-        event.into_iter().for_each(|event| self.emit(event));
+        if let Some(event) = event {
+            self.emit(event);
+        }
     }
 }
 

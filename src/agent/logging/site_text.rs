@@ -6,7 +6,15 @@ use crate::control::Level;
 use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
 
-/// Follows "the site is". See `AppDecision::lacks_text`.
+/// What the log says about a site.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct SiteCondition {
+    pub state: SiteState,
+    /// See `AppDecision::lacks_text`.
+    pub lacks_text: bool,
+}
+
+/// The words that follow "the site is". For `lacks_text`, see `AppDecision::lacks_text`.
 pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
     match state {
         SiteState::Down if lacks_text => {
@@ -24,19 +32,22 @@ pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
     }
 }
 
-/// The event for a change since the `logged` arguments of [`describe`], which it updates. A healthy start and a time of doubt are no news.
+/// Returns the event if the site's condition differs from the `logged` one, which it updates. An unknown state is not
+/// logged, and neither is a healthy start.
 pub fn of_change(
     now: Instant,
     app: &str,
-    logged: &mut (SiteState, bool),
-    (state, lacks_text): (SiteState, bool),
+    logged: &mut SiteCondition,
+    current: SiteCondition,
     has_maintenance: bool,
 ) -> Option<Event> {
-    if (state, lacks_text) == *logged || state == SiteState::Unknown {
+    let SiteCondition { state, lacks_text } = current;
+    if current == *logged || state == SiteState::Unknown {
         return None;
     }
 
-    let (before, _) = core::mem::replace(logged, (state, lacks_text));
+    let before = logged.state;
+    *logged = current;
     let level = match state {
         SiteState::Well if before == SiteState::Unknown => return None,
         SiteState::Down => Level::Error,

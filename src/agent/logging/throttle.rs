@@ -46,6 +46,7 @@ impl Kind {
     }
 }
 
+/// Counts the events of one kind between two log lines.
 struct Slot {
     kind: Kind,
     logged: Option<Instant>,
@@ -61,7 +62,7 @@ struct Slot {
 const TARGETS_MAX: usize = 32;
 
 /// The last logged failure of a `join` target.
-struct Target {
+struct FailedTarget {
     kind: Kind,
     /// Address or host name.
     name: Box<str>,
@@ -73,10 +74,11 @@ struct Target {
 pub struct LogThrottle {
     /// One slot for each kind that has occurred.
     slots: Vec<Slot>,
-    targets: Vec<Target>,
+    targets: Vec<FailedTarget>,
     /// The number of members when their names were last compared.
     pub members_at_name_check: usize,
-    /// Membership's error counters at the last comparison: the kinds of bad input, and three more.
+    /// Membership's error counters at the last comparison: one for each kind of bad input, and then `not_allowed`,
+    /// `refused` and `send_errors`.
     pub counted: [u64; wire::Error::KINDS.len() + 3],
 }
 
@@ -125,7 +127,9 @@ impl LogThrottle {
             Some(same) if *same.error == *error || now < same.logged + LOG_REPEAT => return None,
             Some(target) => (target.error, target.logged) = (error.into(), now),
             None if is_full => return self.hit(now, kind, 1, || text.into()),
-            None => self.targets.push(Target { kind, name: name.into(), error: error.into(), logged: now }),
+            None => {
+                self.targets.push(FailedTarget { kind, name: name.into(), error: error.into(), logged: now })
+            }
         }
         Some(Event::warn(now, kind.name(), text))
     }
@@ -156,7 +160,7 @@ impl LogThrottle {
         self.recent_slot(now, kind).map(|slot| &*slot.text)
     }
 
-    /// The peer that this message is about.
+    /// The peer that the message of [`Self::recent`] is about.
     pub fn recent_peer(&self, now: Instant, kind: Kind) -> Option<SocketAddr> {
         self.recent_slot(now, kind)?.peer
     }

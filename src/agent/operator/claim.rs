@@ -7,21 +7,28 @@ use crate::time::Instant;
 
 #[derive(Clone, Debug, Default)]
 pub struct Claim {
+    /// When the claim ends, unless the command line repeats its request.
     pub until: Instant,
     /// The servers that know of the claim.
     pub informed: Vec<SocketAddr>,
     /// The push/pull that is under way.
     pub asking: Option<(TryId, SocketAddr)>,
-    /// Why the last one failed.
+    /// Why the last push/pull has failed.
     pub error: Option<String>,
 }
 
 impl Claim {
     pub fn handle_result(&mut self, id: TryId, result: &Tried) {
-        let (Tried::Join { error }, Some((_, addr))) = (result, self.asking.take_if(|it| it.0 == id)) else {
+        let Some((asked_id, addr)) = self.asking else { return };
+        if asked_id != id {
             return;
-        };
-        self.informed.extend(error.is_none().then_some(addr));
+        }
+        self.asking = None;
+
+        let Tried::Join { error } = result else { return };
+        if error.is_none() {
+            self.informed.push(addr);
+        }
         self.error = error.as_ref().map(|error| format!("cannot ask {addr}: {error}"));
     }
 }

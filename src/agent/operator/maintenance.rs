@@ -36,8 +36,15 @@ impl Agent {
     }
 
     pub(crate) fn expire_overrides(&mut self, now: Instant) {
-        self.dirty |= self.operator.overrides.claim.take_if(|claim| claim.until <= now).is_some();
-        self.dirty |= self.operator.overrides.places.take_if(|places| places.until <= now).is_some();
+        let overrides = &mut self.operator.overrides;
+        if overrides.claim.as_ref().is_some_and(|claim| claim.until <= now) {
+            overrides.claim = None;
+            self.dirty = true;
+        }
+        if overrides.reservation.as_ref().is_some_and(|reservation| reservation.until <= now) {
+            overrides.reservation = None;
+            self.dirty = true;
+        }
         self.expire_lease(now);
         let over = self.operator.overrides.expire(now);
         if over.is_empty() {
@@ -71,15 +78,18 @@ impl Agent {
     ) -> Result<String> {
         let time = if to == ForceTo::Auto { None } else { time };
         if to != ForceTo::Auto {
-            self.own_instance(name)?;
+            self.check_own_instance(name)?;
             let state = if to == ForceTo::Up { AppState::Up } else { AppState::Down };
             let entry = self.new_override(now, state, time, by);
             self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
             if to == ForceTo::Up {
                 self.membership.reclaim_address();
             }
-        } else if !self.operator.overrides.unforce(name) {
-            self.own_instance(name)?;
+        } else {
+            let was_forced = self.operator.overrides.unforce(name);
+            if !was_forced {
+                self.check_own_instance(name)?;
+            }
         }
         self.emit(event_text::forced(now, name, to.as_str(), time, by));
         self.apply_overrides(now);
@@ -121,10 +131,12 @@ impl Agent {
         Ok(message)
     }
 
-    /// With `exact`, ends only the override with exactly this scope, not all of the node's.
+    /// Ends the maintenance in the request's scope. With `exact`, it ends only the override with exactly that scope,
+    /// not all of the node's.
     pub(super) fn end_maint(&mut self, now: Instant, asked: &MaintRequest, exact: bool) -> Result<String> {
         let scope = asked.scope;
-        if self.operator.overrides.end_maint(scope, exact) == 0 {
+        let ended = self.operator.overrides.end_maint(scope, exact);
+        if ended == 0 {
             let none = || format!("{} not in any maintenance that was set here", subject(scope));
             return Err(self.still_in_maint(scope).unwrap_or_else(none));
         }
@@ -175,17 +187,17 @@ impl Agent {
     /// Checks that there is something to put into maintenance.
     pub(super) fn check_scope(&self, scope: Scope<'_>) -> Result<()> {
         match (scope.node, scope.app) {
-            (None, Some(app)) => self.own_instance(app),
+            (None, Some(app)) => self.check_own_instance(app),
             (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
                 Err("this node serves no app, so there is nothing to put into maintenance".into())
             }
-            (Some(node), app) => self.can_withdraw(node, app),
+            (Some(node), app) => self.check_other_node(node, app),
             (None, None) => Ok(()),
         }
     }
 
     /// Checks that `node` is a member and that the app name is valid in a tag.
-    fn can_withdraw(&self, node: &str, app: Option<&str>) -> Result<()> {
+    fn check_other_node(&self, node: &str, app: Option<&str>) -> Result<()> {
         if self.membership.member(node).is_none() {
             return Err(self.no_such_member(node));
         }
@@ -198,7 +210,8 @@ impl Agent {
         }
     }
 
-    fn own_instance(&self, name: &str) -> Result<()> {
+    /// Checks that this node serves the app `name`.
+    fn check_own_instance(&self, name: &str) -> Result<()> {
         let Some(own) = self.apps.iter().find(|own| own.name() == name) else {
             let known: Vec<&str> = self.apps.iter().map(|own| own.name()).collect();
             let known = if known.is_empty() { "none".into() } else { known.join(", ") };
@@ -228,8 +241,13 @@ impl Agent {
     pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<()> {
         let mut overrides = self.operator.overrides.clone();
         overrides.claim = claim;
-        if !entries.iter().all(|entry| overrides.insert(entry.clone())) {
-            return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
+        for entry in entries {
+            let has_room = overrides.insert(entry.clone());
+            if !has_room {
+                return Err(format!(
+                    "{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"
+                ));
+            }
         }
         self.operator.overrides = overrides;
         Ok(())

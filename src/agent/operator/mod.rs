@@ -33,14 +33,15 @@ pub struct Operator {
     /// Clients that wait for the end of the shutdown.
     pub awaiting_exit: Vec<ClientId>,
     pub pings: pings::OperatorPings,
-    pub test: Option<test_handler::Test>,
-    /// `log-level` has overridden the configured level.
+    pub test: Option<test_handler::HandlerTest>,
+    /// Set while `log-level` overrides the configured level.
     pub level_changed: bool,
-    /// `picored restart` was accepted.
+    /// Set once `picored restart` was accepted.
     pub asked_for_restart: bool,
     /// Explains which tags did not fit into the metadata.
     pub tags_problem: Option<String>,
-    /// Resource usage, as the driver last reported it.
+    /// The resident memory, as the driver last reported it.
     pub rss_kib: u64,
+    /// The number of open file descriptors, as the driver last reported it.
     pub descriptors: u32,
 }

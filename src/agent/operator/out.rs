@@ -1,4 +1,4 @@
-//! Which servers are out, and since when. `rolling.rs` gives no turn beside such a server.
+//! Which servers are out, and since when. `rolling.rs` makes the other servers wait for their turn while one is out.
 
 use std::rc::Rc;
 
@@ -17,12 +17,12 @@ pub type OutSince = Vec<(Rc<str>, Instant)>;
 /// Why a server is out. A later variant takes precedence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Out<'a> {
-    /// An app has no check result, so the server counts as it did before.
+    /// An app has no check result, so the server counts as out only if it was out before.
     Unknown,
     /// This app is published by a handler, and is down or unreachable there.
     Down(&'a str),
     Failed,
-    /// It has the turn, but no app to put into maintenance.
+    /// The server has the turn, but no app to put into maintenance.
     Turn,
     Maintenance(&'a str),
 }
@@ -33,18 +33,22 @@ impl Agent {
         self.membership.members().filter(|it| it.state != State::Left && it.tags().has(Name::Version))
     }
 
-    /// Runs in every pass.
+    /// Updates since when each server has been out. Runs in every pass.
     pub(crate) fn note_servers_out(&mut self, now: Instant) {
-        let since_of = |(member, out): (&Member, Out<'_>)| {
-            let before = self.out_since(member);
-            let since = match out {
-                Out::Unknown => before?,
-                _ if member.state == State::Dead => before.unwrap_or(now).min(member.since),
-                _ => before.unwrap_or(now),
-            };
-            Some((member.name.clone(), since))
-        };
-        self.operator.out_since = self.servers_out().into_iter().filter_map(since_of).collect();
+        let out = self.servers_out().into_iter();
+        self.operator.out_since = out
+            .filter_map(|(member, why)| Some((member.name.clone(), self.went_out_at(now, member, why)?)))
+            .collect();
+    }
+
+    /// Since when a server that is out now counts as out.
+    fn went_out_at(&self, now: Instant, member: &Member, why: Out<'_>) -> Option<Instant> {
+        let before = self.out_since(member);
+        match why {
+            Out::Unknown => before,
+            _ if member.state == State::Dead => Some(before.unwrap_or(now).min(member.since)),
+            _ => Some(before.unwrap_or(now)),
+        }
     }
 
     pub(super) fn out_since(&self, member: &Member) -> Option<Instant> {
@@ -52,7 +56,8 @@ impl Agent {
         Some(all[all.binary_search_by(|(node, _)| node.cmp(&member.name)).ok()?].1)
     }
 
-    /// This reads all members' tags, because other servers may have apps and handlers that are unknown here.
+    /// The servers that are out, each with the reason. This reads all members' tags, because other servers may have
+    /// apps and handlers that are unknown here.
     pub(super) fn servers_out(&self) -> Vec<(&Member, Out<'_>)> {
         let published = self.published_apps();
         let running = self.membership.members().filter(|member| member.state.is_running());
@@ -66,35 +71,53 @@ impl Agent {
     pub(super) fn published_apps(&self) -> Vec<&str> {
         let mut apps: Vec<&str> = self.delivery.jobs().map(|(_, job)| &*job.app).collect();
         for (_, app) in self.servers().flat_map(tag::jobs_of) {
-            apps.extend((!apps.contains(&app)).then_some(app));
+            if !apps.contains(&app) {
+                apps.push(app);
+            }
         }
         apps
     }
 
-    /// `withdrawn` has the name and the value of each `m.NODE` tag.
+    /// Why `member` is out, if it is. `withdrawn` has the name and the value of each `m.NODE` tag.
     fn why_out<'a>(
         &self,
         member: &'a Member,
         published: &[&str],
         withdrawn: &[(&str, &str)],
     ) -> Option<Out<'a>> {
-        let is_withdrawn = |app: &str| {
-            withdrawn.iter().any(|(node, apps)| **node == *member.name && view::lists_app(apps, app))
-        };
-        let is_unreachable = |app: &str| {
-            let decision = self.decisions.iter().find(|decision| *decision.name == *app);
-            let instance = decision.and_then(|decision| decision.instance(&member.name));
-            instance.is_some_and(|instance| instance.fault == Some(Fault::Unreachable))
-        };
-        let state_of = |value| view::parse_state(value).map_or(AppState::Unknown, |(state, _)| state);
-        let of_tag = |(app, value): (&'a str, &'a str)| match state_of(value) {
-            state if state == AppState::Maint || is_withdrawn(app) => Some(Out::Maintenance(app)),
-            _ if !published.contains(&app) => None,
-            AppState::Unknown => Some(Out::Unknown),
-            state => (state == AppState::Down || is_unreachable(app)).then_some(Out::Down(app)),
-        };
-        let of_apps = member.tags().each(Name::App).filter_map(of_tag).max();
-        let turn = member.tags().has(Name::Until).then_some(Out::Turn);
-        of_apps.max(turn).max((member.state == State::Dead).then_some(Out::Failed))
+        let mut worst = None;
+        for (app, value) in member.tags().each(Name::App) {
+            let state = view::parse_state(value).map_or(AppState::Unknown, |(state, _)| state);
+            let is_withdrawn =
+                withdrawn.iter().any(|(node, apps)| **node == *member.name && view::lists_app(apps, app));
+
+            let why = if state == AppState::Maint || is_withdrawn {
+                Out::Maintenance(app)
+            } else if !published.contains(&app) {
+                continue;
+            } else if state == AppState::Unknown {
+                Out::Unknown
+            } else if state == AppState::Down || self.is_unreachable(member, app) {
+                Out::Down(app)
+            } else {
+                continue;
+            };
+            worst = worst.max(Some(why));
+        }
+
+        if member.tags().has(Name::Until) {
+            worst = worst.max(Some(Out::Turn));
+        }
+        if member.state == State::Dead {
+            worst = worst.max(Some(Out::Failed));
+        }
+        worst
+    }
+
+    /// Whether the last pass has found `app` unreachable on `member`.
+    fn is_unreachable(&self, member: &Member, app: &str) -> bool {
+        let decision = self.decisions.iter().find(|decision| *decision.name == *app);
+        let instance = decision.and_then(|decision| decision.instance(&member.name));
+        instance.is_some_and(|instance| instance.fault == Some(Fault::Unreachable))
     }
 }

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use super::turn_state::{Before, Places, Stage, Turn, Work};
+use super::turn_state::{Reservation, StateBefore, Turn, TurnStage, Work};
 use crate::agent::operator::claim::Claim;
 use crate::check::AppState;
 use crate::control::{FOR_MAX_SECS, Lapse};
@@ -21,9 +21,9 @@ use crate::time::{Date, Instant, earliest};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
-    /// `None` means this node. Only maintenance can name another node.
+    /// The node that the override applies to. `None` means this node. Only maintenance can name another node.
     pub node: Option<Box<str>>,
-    /// `None` means all apps. Only maintenance can apply to all.
+    /// The app that the override applies to. `None` means all apps, which only maintenance can apply to.
     pub app: Option<Box<str>>,
     /// Up, down or maintenance.
     pub state: AppState,
@@ -37,7 +37,8 @@ pub struct Override {
     pub turn: Option<Turn>,
 }
 
-/// Ties the turn to one `maint run`, which renews it. If that process dies, `lapse` says what follows.
+/// Ties the turn to one `maint run`, which keeps renewing the lease. If that process dies, `lapse` says what becomes of
+/// the turn.
 #[derive(Clone, Debug)]
 pub struct Lease {
     pub run: u64,
@@ -47,7 +48,7 @@ pub struct Lease {
 }
 
 names! {
-    /// A [`Stage`] in the state file, together with `failed`.
+    /// A [`TurnStage`] in the state file, together with `failed`.
     pub enum SavedStage {
         Taken = "taken",
         Rebooted = "rebooted",
@@ -60,7 +61,7 @@ impl Override {
         let kind = |entry: &Self| (entry.state == AppState::Maint, entry.turn.is_some());
         (&self.node, &self.app, kind(self)) == (&other.node, &other.app, kind(other))
     }
-    /// Whether it belongs to the turn of this app, or of any.
+    /// Whether the override belongs to the turn of `app`. With `None`, the turn of any app counts.
     pub fn is_turn_of(&self, app: Option<&str>) -> bool {
         self.turn.is_some() && app.is_none_or(|app| self.app.as_deref() == Some(app))
     }
@@ -68,14 +69,15 @@ impl Override {
     pub fn end(&self) -> Option<u64> {
         Some(self.at.saturating_add(self.until?.1.as_secs()))
     }
-    /// The turn no longer expires, because the checks may not show a release that is half done.
+    /// Marks the turn as failed. It then no longer expires, because the checks may not notice a release that is half
+    /// done.
     pub fn fail(&mut self, now: Instant, reason: &str) {
         let time = Duration::from_secs(FOR_MAX_SECS);
         self.until = Some((now + time, time));
-        self.change_stage(|_| Stage::Failed);
+        self.change_stage(|_| TurnStage::Failed);
         self.reason = reason.into();
     }
-    pub fn change_stage(&mut self, change: fn(Stage) -> Stage) {
+    pub fn change_stage(&mut self, change: fn(TurnStage) -> TurnStage) {
         if let Some(turn) = &mut self.turn {
             turn.stage = change(turn.stage);
         }
@@ -91,8 +93,14 @@ impl Override {
         self.turn.is_some_and(|turn| turn.stage.has_failed())
     }
 
-    pub fn was(&self, before: Before) -> bool {
+    /// Whether the override belongs to a turn, and the app was in this state when the turn began.
+    pub fn was(&self, before: StateBefore) -> bool {
         self.turn.is_some_and(|turn| turn.before == before)
+    }
+
+    /// Whether the override applies to `app` on this node.
+    fn covers_own(&self, app: &str) -> bool {
+        self.node.is_none() && self.app.as_deref().is_none_or(|name| name == app)
     }
 
     fn is_for(&self, work: Work) -> bool {
@@ -117,8 +125,8 @@ pub struct Overrides {
     entries: Vec<Override>,
     pub claim: Option<Claim>,
     pub lease: Option<Lease>,
-    pub places: Option<Places>,
-    /// The next process comes from `picored restart`, which is no reboot.
+    pub reservation: Option<Reservation>,
+    /// Set if this process ends for a restart in place, which the next process must not take for a reboot.
     pub is_restarting: bool,
 }
 
@@ -160,25 +168,29 @@ impl Overrides {
         let ends = self.entries.iter().map(|entry| entry.until.map(|(at, _)| at));
         let claim = self.claim.as_ref().map(|claim| claim.until);
         let lease = self.lease.as_ref().map(|lease| lease.until);
-        let places = self.places.as_ref().map(|places| places.until);
-        earliest(ends.chain([claim, lease, places]))
+        let reservation = self.reservation.as_ref().map(|reservation| reservation.until);
+        earliest(ends.chain([claim, lease, reservation]))
     }
 
     /// Returns the override that decides the state of this node's `app`.
     pub fn of_own(&self, app: &str) -> Option<&Override> {
-        let about =
-            |entry: &&Override| entry.node.is_none() && entry.app.as_deref().is_none_or(|about| about == app);
-        let entries = || self.entries.iter().filter(|entry| !entry.was(Before::Needed)).filter(about);
-        entries().find(|entry| entry.state == AppState::Maint).or_else(|| entries().next())
+        let mut in_effect =
+            self.entries.iter().filter(|entry| entry.covers_own(app) && !entry.was(StateBefore::Needed));
+        let maintenance = in_effect.clone().find(|entry| entry.state == AppState::Maint);
+        maintenance.or_else(|| in_effect.next())
     }
 
     /// Returns the tags of a rolling maintenance, and the `m.NODE` tags, which announce maintenance of other nodes.
     pub fn tags(&self) -> Vec<Entry> {
         let mut tags: Vec<Entry> = Vec::new();
-        tags.extend(self.claim.as_ref().map(|_| Name::Claim.with("1")));
+        if self.claim.is_some() {
+            tags.push(Name::Claim.with("1"));
+        }
         let turns = self.entries.iter().filter(|entry| entry.turn.is_some());
-        let until = turns.filter_map(Override::end).max();
-        tags.extend(until.map(|until| Name::Until.with(&until.to_string())));
+        if let Some(until) = turns.filter_map(Override::end).max() {
+            tags.push(Name::Until.with(&until.to_string()));
+        }
+
         for entry in &self.entries {
             let Some(node) = &entry.node else { continue };
             let (name, app) = (Name::Maint(node).to_string(), entry.app.as_deref().unwrap_or("*"));
@@ -191,7 +203,7 @@ impl Overrides {
         tags
     }
 
-    /// The overrides that belong to the turn of this app, or of any.
+    /// The overrides that belong to the turn of `app`. With `None`, those of all apps.
     pub fn of_turn(&mut self, app: Option<&str>) -> impl Iterator<Item = &mut Override> {
         self.entries.iter_mut().filter(move |entry| entry.is_turn_of(app))
     }
@@ -201,39 +213,29 @@ impl Overrides {
     }
 
     pub fn saved(&self, date: Date) -> Saved {
-        let saved = |entry: Override| SavedOverride {
-            node: entry.node.clone(),
-            app: entry.app.clone(),
-            state: entry.state.as_str().into(),
-            until: entry.until.map(|(at, _)| rounded_up(date.unix(at))),
-            for_secs: entry.until.map(|(_, time)| time.as_secs()),
-            at: entry.at,
-            by: entry.by.clone(),
-            reason: entry.reason.clone(),
-            turn: entry.turn.map(|turn| {
-                if turn.stage.awaits_checks() { SavedStage::Rebooted } else { SavedStage::Taken }
+        let lease = match &self.lease {
+            Some(lease) if self.is_restarting => Some(SavedLease {
+                run: lease.run,
+                app: lease.app.clone(),
+                until: rounded_up(date.unix(lease.until)),
+                lapse: lease.lapse,
             }),
-            was_down: entry.was(Before::Down),
-            failed: entry.has_failed(),
-            has_command: entry.is_for(Work::Command) || entry.is_for(Work::Release),
-            is_release: entry.is_for(Work::Release),
-            is_needed: entry.was(Before::Needed),
+            _ => None,
         };
-        let lease = self.lease.as_ref().filter(|_| self.is_restarting).map(|lease| SavedLease {
-            run: lease.run,
-            app: lease.app.clone(),
-            until: rounded_up(date.unix(lease.until)),
-            lapse: lease.lapse,
-        });
         Saved {
-            entries: self.entries.iter().map(|entry| saved(self.for_next_process(entry))).collect(),
+            entries: self
+                .entries
+                .iter()
+                .map(|entry| SavedOverride::new(&self.for_next_process(entry), date))
+                .collect(),
             lease,
-            places: self.places.as_ref().map(|places| places.apps.clone()).unwrap_or_default(),
-            places_until: self.places.as_ref().map(|places| rounded_up(date.unix(places.until))),
+            places: self.reservation.as_ref().map(|reserved| reserved.apps.clone()).unwrap_or_default(),
+            places_until: self.reservation.as_ref().map(|reserved| rounded_up(date.unix(reserved.until))),
         }
     }
 
-    /// A new start ends a turn, unless it leaves half a release.
+    /// The override as the next process should restore it. Unless this is a restart in place, that process assumes a
+    /// reboot and ends the turn once the app is up. But a release that has failed or was cut short stays failed.
     fn for_next_process(&self, entry: &Override) -> Override {
         let mut next = entry.clone();
         if self.is_restarting || entry.turn.is_none() {
@@ -241,44 +243,31 @@ impl Overrides {
         }
 
         match &self.lease {
-            _ if !entry.is_for(Work::Release) => next.change_stage(Stage::after_reboot),
+            _ if !entry.is_for(Work::Release) => next.change_stage(TurnStage::after_reboot),
             Some(Lease { lapse: Lapse::Fail, .. }) => {
                 next.fail(entry.until.unwrap_or_default().0, "its release was cut short")
             }
-            Some(Lease { lapse: Lapse::Return, .. }) => next.change_stage(Stage::after_reboot),
+            Some(Lease { lapse: Lapse::Return, .. }) => next.change_stage(TurnStage::after_reboot),
             _ if entry.has_failed() => {}
-            _ => next.change_stage(Stage::after_reboot),
+            _ => next.change_stage(TurnStage::after_reboot),
         }
         next
     }
 
-    /// Skips invalid entries. The remaining time never exceeds the total duration, even if the clock was set back.
+    /// Restores the overrides from the state file, and skips those that are invalid or over.
     pub fn restore(now: Instant, date: Date, saved: Saved) -> Self {
-        let entry = |saved: SavedOverride| {
-            let state = AppState::parse(&saved.state).filter(|state| *state != AppState::Unknown)?;
-            let until = saved.until.map(|until| {
-                let time = Duration::from_secs(saved.for_secs.unwrap_or(u64::from(u32::MAX)));
-                let left = date.left(until).min(time);
-                (now + left, time)
-            });
-            let turn = saved.turn();
-            let SavedOverride { node, app, at, by, reason, .. } = saved;
-            let is_valid = state == AppState::Maint || node.is_none() && app.is_some();
-            is_valid.then_some(Override { node, app, state, until, at, by, reason, turn })
-        };
         let lease = saved.lease.map(|SavedLease { run, app, until, lapse }| Lease {
             run,
             app,
             until: now + date.left(until),
             lapse,
         });
-        let places = saved.places_until.filter(|&until| !date.left(until).is_zero()).map(|until| Places {
-            apps: saved.places,
-            how: KeptPlace::Returns,
-            until: now + date.left(until),
+        let reservation = saved.places_until.filter(|&until| !date.left(until).is_zero()).map(|until| {
+            Reservation { apps: saved.places, how: KeptPlace::Returns, until: now + date.left(until) }
         });
-        let mut overrides = Self { lease, places, ..Self::default() };
-        for entry in saved.entries.into_iter().filter_map(entry).filter(|entry| !entry.is_over(now)) {
+        let mut overrides = Self { lease, reservation, ..Self::default() };
+        let entries = saved.entries.into_iter().filter_map(|entry| entry.restore(now, date));
+        for entry in entries.filter(|entry| !entry.is_over(now)) {
             overrides.insert(entry);
         }
         overrides
@@ -286,13 +275,49 @@ impl Overrides {
 }
 
 impl SavedOverride {
+    fn new(entry: &Override, date: Date) -> Self {
+        Self {
+            node: entry.node.clone(),
+            app: entry.app.clone(),
+            state: entry.state.as_str().into(),
+            until: entry.until.map(|(end, _)| rounded_up(date.unix(end))),
+            for_secs: entry.until.map(|(_, total)| total.as_secs()),
+            at: entry.at,
+            by: entry.by.clone(),
+            reason: entry.reason.clone(),
+            turn: entry.turn.map(|turn| {
+                if turn.stage.awaits_checks() { SavedStage::Rebooted } else { SavedStage::Taken }
+            }),
+            was_down: entry.was(StateBefore::Down),
+            failed: entry.has_failed(),
+            has_command: entry.is_for(Work::Command) || entry.is_for(Work::Release),
+            is_release: entry.is_for(Work::Release),
+            is_needed: entry.was(StateBefore::Needed),
+        }
+    }
+
+    /// Returns `None` if the entry is invalid. The remaining time never exceeds the total duration, even if the clock was
+    /// set back.
+    fn restore(self, now: Instant, date: Date) -> Option<Override> {
+        let state = AppState::parse(&self.state).filter(|state| *state != AppState::Unknown)?;
+        let until = self.until.map(|until| {
+            let total = Duration::from_secs(self.for_secs.unwrap_or(u64::from(u32::MAX)));
+            (now + date.left(until).min(total), total)
+        });
+        let turn = self.turn();
+
+        let Self { node, app, at, by, reason, .. } = self;
+        let is_valid = state == AppState::Maint || (node.is_none() && app.is_some());
+        if is_valid { Some(Override { node, app, state, until, at, by, reason, turn }) } else { None }
+    }
+
     fn turn(&self) -> Option<Turn> {
-        let stage = if self.failed { Stage::Failed } else { Stage::Working };
+        let stage = if self.failed { TurnStage::Failed } else { TurnStage::Working };
         let stage = if self.turn? == SavedStage::Rebooted { stage.after_reboot() } else { stage };
         let before = match (self.is_needed, self.was_down) {
-            (true, _) => Before::Needed,
-            (false, true) => Before::Down,
-            (false, false) => Before::Well,
+            (true, _) => StateBefore::Needed,
+            (false, true) => StateBefore::Down,
+            (false, false) => StateBefore::Well,
         };
         Some(Turn { work: Work::new(self.has_command, self.is_release), before, stage })
     }
@@ -307,11 +332,13 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Saved {
         entries as "words": Vec<SavedOverride>,
-        /// Only for `picored restart`.
+        /// The lease of `maint run`. Only a restart in place saves it.
         #[serde(skip_serializing_if = "Option::is_none")]
         lease: Option<SavedLease>,
+        /// The apps of the [`Reservation`].
         #[serde(skip_serializing_if = "Vec::is_empty")]
         places: Vec<Box<str>>,
+        /// When the [`Reservation`] ends, in seconds since 1970.
         #[serde(skip_serializing_if = "Option::is_none")]
         places_until: Option<u64>,
     }
@@ -341,7 +368,7 @@ objects! {
         by: Box<str>,
         #[serde(skip_serializing_if = "str::is_empty")]
         reason: Box<str>,
-        /// What the next process assumes.
+        /// The stage that the next process assumes, if the override belongs to a turn.
         #[serde(skip_serializing_if = "Option::is_none")]
         turn: Option<SavedStage>,
         #[serde(skip_serializing_if = "core::ops::Not::not")]

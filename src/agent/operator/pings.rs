@@ -20,14 +20,14 @@ enum Task {
 }
 
 /// One client's tasks.
-struct Job {
+struct ClientJob {
     client: ClientId,
     left: VecDeque<Task>,
     running: Vec<(TryId, Task)>,
     until: Instant,
 }
 
-impl Job {
+impl ClientJob {
     fn joins(&self) -> bool {
         let mut tasks = self.left.iter().chain(self.running.iter().map(|(_, task)| task));
         tasks.any(|task| matches!(task, Task::Join(_)))
@@ -37,7 +37,7 @@ impl Job {
 /// The clients' jobs, in round-robin order.
 #[derive(Default)]
 pub struct OperatorPings {
-    jobs: VecDeque<Job>,
+    jobs: VecDeque<ClientJob>,
 }
 
 impl OperatorPings {
@@ -63,7 +63,7 @@ impl Agent {
     }
 
     pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) -> Result<()> {
-        if !matches!(self.shutdown, Shutdown::Not) {
+        if !matches!(self.shutdown, Shutdown::NotRequested) {
             return Err(self.join_refusal());
         }
         self.queue_tasks(now, client, targets.into_iter().map(Task::Join).collect())
@@ -75,7 +75,7 @@ impl Agent {
 
     /// Cancels all running and queued joins when the shutdown begins.
     pub(crate) fn stop_joins(&mut self) {
-        while let Some(&Job { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.joins()) {
+        while let Some(&ClientJob { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.joins()) {
             self.cancel_pings(client);
             self.reply(client, error_line(&self.join_refusal()));
         }
@@ -90,14 +90,16 @@ impl Agent {
         self.actions.push_back(Action::Reply { client, line: head, last: left.is_empty() });
         if !left.is_empty() {
             let until = now + TRYING_TIME_MAX;
-            self.operator.pings.jobs.push_back(Job { client, left, running: Vec::new(), until });
+            self.operator.pings.jobs.push_back(ClientJob { client, left, running: Vec::new(), until });
         }
         Ok(())
     }
 
     /// Times out old jobs and starts as many tasks as fit. Runs after every input.
     pub(crate) fn advance_pings(&mut self, now: Instant) {
-        while let Some(&Job { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.until <= now) {
+        while let Some(&ClientJob { client, .. }) =
+            self.operator.pings.jobs.iter().find(|job| job.until <= now)
+        {
             let left = self.cancel_pings(client);
             let secs = TRYING_TIME_MAX.as_secs();
             self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
@@ -112,7 +114,9 @@ impl Agent {
             };
             let client = job.client;
             let failure = id.is_none().then(|| not_tried(&task));
-            job.running.extend(id.map(|id| (id, task)));
+            if let Some(id) = id {
+                job.running.push((id, task));
+            }
             self.operator.pings.jobs.push_back(job);
             if let Some(failure) = failure {
                 self.reply_result(client, &failure);
@@ -136,7 +140,9 @@ impl Agent {
     pub(crate) fn cancel_pings(&mut self, client: ClientId) -> usize {
         let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return 0 };
         let Some(job) = self.operator.pings.jobs.remove(at) else { return 0 };
-        job.running.iter().for_each(|(id, _)| self.membership.cancel_try(*id));
+        for (id, _) in &job.running {
+            self.membership.cancel_try(*id);
+        }
         job.running.len() + job.left.len()
     }
 

@@ -75,28 +75,28 @@ impl Agent {
         self.history.page = reload.status_page;
         self.hurry_history(now);
         self.delivery.reconfigure(&handlers, now);
-        let waits = |config: &delivery::Config| {
-            format!(
-                "handlers.{name}: the new settings apply at the next change, or in {} at the latest; \
-                 `picored sync {name}` runs it now. Anything written with the old settings stays",
-                duration(config.resync),
-                name = config.name
-            )
-        };
-        let changed = self.delivery.jobs().filter(|(config, job)| job.has_new_settings(config));
-        let mut notes: Vec<String> = changed.map(|(config, _)| waits(config)).collect();
-        notes.dedup();
-        if let more @ 3.. = notes.len().saturating_sub(1) {
-            notes.truncate(1);
-            notes.push(format!("the same holds for {more} more handlers; `picored sync` runs all"));
-        }
-        reloaded.notes.append(&mut notes);
+        reloaded.notes.append(&mut self.notes_on_changed_handlers());
         self.drop_orphaned_overrides(now);
         self.apply_overrides(now);
-        if core::mem::take(&mut self.operator.level_changed) {
+        if self.operator.level_changed {
+            self.operator.level_changed = false;
             self.actions.push_back(Action::LogLevel { level: reload.log_level });
         }
         reloaded
+    }
+
+    /// Tells the operator when the handlers' new settings take effect. More than three notes are shortened to two.
+    fn notes_on_changed_handlers(&self) -> Vec<String> {
+        let changed = self.delivery.jobs().filter(|(config, job)| job.has_new_settings(config));
+        let mut notes: Vec<String> = changed.map(|(config, _)| new_settings_note(config)).collect();
+        notes.dedup();
+
+        if notes.len() > 3 {
+            let more = notes.len() - 1;
+            notes.truncate(1);
+            notes.push(format!("the same holds for {more} more handlers; `picored sync` runs all"));
+        }
+        notes
     }
 
     /// The current settings of a handler, including the values from its secrets file.
@@ -152,6 +152,15 @@ impl Agent {
         }
         self.drain_checks();
     }
+}
+
+fn new_settings_note(config: &delivery::Config) -> String {
+    format!(
+        "handlers.{name}: the new settings apply at the next change, or in {} at the latest; \
+         `picored sync {name}` runs it now. Anything written with the old settings stays",
+        duration(config.resync),
+        name = config.name
+    )
 }
 
 /// Returns true if the environment changed.

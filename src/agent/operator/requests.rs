@@ -127,7 +127,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Leaves out the instances if the reply would be too long.
+    /// Answers `status`, and leaves out the instances if the reply would be too long.
     fn reply_status(&mut self, now: Instant, client: ClientId, verbose: bool) {
         let mut status = View::of(self, now).status(verbose);
         let line = reply_within_limit(&mut status, |status| {
@@ -136,7 +136,7 @@ impl Agent {
         self.reply(client, line);
     }
 
-    /// Leaves out the raw tags if the reply would be too long.
+    /// Answers `members`, and leaves out the raw tags if the reply would be too long.
     fn reply_members(&mut self, now: Instant, client: ClientId) {
         let mut members = View::of(self, now).members();
         let line = reply_within_limit(&mut members, |reply| {

@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use super::turn_state::{self, Before, PLACES_KEPT, Places, Turn, Work};
+use super::turn_state::{RESERVATION_TIME, Reservation, StateBefore, Turn, TurnStage, Work};
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
 use crate::agent::operator::claim::Claim;
@@ -27,19 +27,24 @@ use crate::tags::Name;
 use crate::text::duration;
 use crate::time::Instant;
 
-/// A claim ends if the command line has not repeated its request for this long, for example after Control-C.
+/// How long a claim lasts unless the command line repeats its request, so that it ends soon after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
-/// A server that has been out for this long no longer keeps the others from their turns.
+/// The longest time for which a server that is out keeps the others from their turns.
 const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 const ASKING: &str = "asking the other servers";
 
+/// The fields of `Request::TakeTurn`.
 pub struct TurnRequest<'a> {
     pub maint: MaintRequest<'a>,
-    /// These five are as in `Request::TakeTurn`.
+    /// Identifies the `maint run` that asks. `None` for `maint on --wait`.
     pub run: Option<u64>,
+    /// The servers that may be out without delaying the turn.
     pub skip: &'a [String],
+    /// Set to take the turn even if too few other servers remain.
     pub force: bool,
+    /// Set if the command changes the site.
     pub release: bool,
+    /// Set by `--quick`: an app's only published server stays in DNS.
     pub quick: bool,
 }
 
@@ -56,7 +61,10 @@ impl Agent {
         }
         // One of two servers has no quorum while the other reboots.
         let is_taken = self.other_servers().any(|it| self.has_turn(now, it));
-        if let Some(reason) = self.rules.may_act.as_ref().err().filter(|it| it.is_no_quorum() && !is_taken) {
+        if let Err(reason) = &self.rules.may_act
+            && reason.is_no_quorum()
+            && !is_taken
+        {
             return Err(reason.to_string());
         }
         match self.claim_turn(now, asked)? {
@@ -69,7 +77,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Takes the next step. Returns what the node is waiting for, or `None` if it has the turn.
+    /// Takes the next step towards the turn. Returns what the node is waiting for, or `None` if it has the turn.
     fn claim_turn(&mut self, now: Instant, asked: &TurnRequest) -> Result<Option<String>> {
         let obstacle = self.obstacle(now, asked);
         if obstacle.is_some() {
@@ -88,8 +96,8 @@ impl Agent {
         if let (Some(addr), None) = (uninformed, claim.asking) {
             claim.asking = self.membership.join_once(now, &Target::Addr(addr)).map(|id| (id, addr));
         }
-        let waiting =
-            (has_rival || uninformed.is_some()).then(|| claim.error.clone().unwrap_or(ASKING.into()));
+        let must_wait = has_rival || uninformed.is_some();
+        let waiting = if must_wait { Some(claim.error.clone().unwrap_or(ASKING.into())) } else { None };
         self.operator.overrides.claim = Some(Claim { until: now + CLAIM_TIME, ..claim });
         Ok(waiting)
     }
@@ -102,8 +110,9 @@ impl Agent {
 
         let mut out = self.servers_out();
         out.retain(|(_, why)| *why != Out::Unknown);
-        // A server that is out itself takes nothing away, and its reboot may be the repair.
+        // If this server is out already, its turn costs no capacity, and its reboot may be the repair.
         let is_out = out.iter().any(|(member, _)| member.name == self.identity.node);
+        // `--skip` does not apply to a server whose turn is still going on.
         out.retain(|(member, _)| {
             !asked.skips(&member.name)
                 || (member.state.is_running() && self.has_turn(now, member) && !has_failed_turn(member))
@@ -122,15 +131,14 @@ impl Agent {
         if let Some(it) = self.other_servers().filter(is_earlier).find(|it| claims(it)) {
             return Some(format!("{} asks at the same time, and comes first", it.name));
         }
-        let mut held = self.decisions.iter().flat_map(|app| &app.overall.held).filter(|_| !is_out);
-        let has_returned = |it: &Reason| matches!(it, Reason::JustBack { .. } | Reason::Flaps { .. });
-        if let Some((_, reason)) =
-            held.find(|(address, reason)| has_returned(reason) && !asked.skips(&address.node))
-        {
+        if !is_out && let Some(reason) = self.hold_after_return(asked) {
             return Some(reason.to_string());
         }
 
-        let needed = self.why_needed(asked.maint.scope.app).filter(|_| !asked.force)?;
+        if asked.force {
+            return None;
+        }
+        let needed = self.why_needed(asked.maint.scope.app)?;
         Some(if asked.run.is_some() {
             needed + "; --force runs the command while visitors come"
         } else {
@@ -138,11 +146,21 @@ impl Agent {
         })
     }
 
-    /// Two commands on one server never share its turn.
+    /// Why a server that has just returned is still held out of DNS, unless the request skips that server.
+    fn hold_after_return(&self, asked: &TurnRequest) -> Option<&Reason> {
+        for (address, reason) in self.decisions.iter().flat_map(|app| &app.overall.held) {
+            let has_returned = matches!(reason, Reason::JustBack { .. } | Reason::Flaps { .. });
+            if has_returned && !asked.skips(&address.node) {
+                return Some(reason);
+            }
+        }
+        None
+    }
+
+    /// The reason to wait if another command has this server's turn. Two commands never share a turn.
     fn other_command(&self, run: Option<u64>) -> Option<&'static str> {
         let overrides = &self.operator.overrides;
-        let is_in_use =
-            |entry: &Override| entry.turn.is_some_and(|turn| turn.stage == turn_state::Stage::Working);
+        let is_in_use = |entry: &Override| entry.turn.is_some_and(|turn| turn.stage == TurnStage::Working);
         match &overrides.lease {
             Some(lease) if Some(lease.run) == run => None,
             Some(_) => Some("another command has this server's turn"),
@@ -153,13 +171,14 @@ impl Agent {
         }
     }
 
-    /// Why one `app`, or any, cannot do without this server. After a failed command it is of no use.
+    /// Why `app`, or any app if that is `None`, cannot do without this server. An app whose command has failed here, or
+    /// that was down before its turn, does not need it.
     pub(super) fn why_needed(&self, app: Option<&str>) -> Option<String> {
         let published = self.published_apps();
         let could_serve = |own: &OwnApp| {
             let is_unfit = self
                 .turn_of(Some(own.name()))
-                .is_some_and(|entry| entry.has_failed() || entry.was(Before::Down));
+                .is_some_and(|entry| entry.has_failed() || entry.was(StateBefore::Down));
             own.can_serve() && published.contains(&own.name()) && !is_unfit
         };
         self.served(app)
@@ -171,12 +190,17 @@ impl Agent {
         self.operator.overrides.list().find(|entry| entry.is_turn_of(app))
     }
 
+    /// The reason to wait if the other servers could not serve the app without this one.
     fn too_few_others(&self, own: &OwnApp, app: &AppDecision) -> Option<String> {
-        let local = app.instance(&self.identity.node).filter(|_| own.policy.min_up != MinUp::Count(0))?;
+        if own.policy.min_up == MinUp::Count(0) {
+            return None;
+        }
+        let local = app.instance(&self.identity.node)?;
         let others: Vec<Instance> =
             app.instances.iter().filter(|other| other.node != local.node).cloned().collect();
 
-        let was_strained = self.turn_of(Some(&app.name)).is_some_and(|entry| entry.was(Before::Strained));
+        let was_strained =
+            self.turn_of(Some(&app.name)).is_some_and(|entry| entry.was(StateBefore::Strained));
         let counts = |other: &Instance| {
             relieves(other, was_strained || own.strain().is_some())
                 && app.overall.held.iter().all(|(held, _)| held.node != other.node)
@@ -185,8 +209,8 @@ impl Agent {
             return None;
         }
 
-        let (good, needed) =
-            (others.iter().filter(|other| counts(other)).count(), own.policy.min_up.of(&others));
+        let good = others.iter().filter(|other| counts(other)).count();
+        let needed = own.policy.min_up.of(&others);
         Some(if good < needed {
             format!("{} is up on {good} other servers, and min_up is {needed}", app.name)
         } else {
@@ -194,26 +218,27 @@ impl Agent {
         })
     }
 
-    /// A repair answers for what the earlier turn has broken.
-    fn before_turn(&self, own: &OwnApp, is_forced: bool) -> Before {
+    /// How the app is as its turn begins. A turn that follows an unfinished one takes over whether the app was down, so
+    /// that a repair must fix what the earlier turn has broken.
+    fn before_turn(&self, own: &OwnApp, is_forced: bool) -> StateBefore {
         let was_down =
-            self.turn_of(Some(own.name())).map_or(!own.can_serve(), |earlier| earlier.was(Before::Down));
+            self.turn_of(Some(own.name())).map_or(!own.can_serve(), |earlier| earlier.was(StateBefore::Down));
         if was_down {
-            Before::Down
+            StateBefore::Down
         } else if is_forced && self.why_needed(Some(own.name())).is_some() {
-            Before::Needed
+            StateBefore::Needed
         } else if own.strain().is_some() {
-            Before::Strained
+            StateBefore::Strained
         } else {
-            Before::Well
+            StateBefore::Well
         }
     }
 
-    /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn
-    /// until the last one ends.
+    /// Begins the turn, and returns the reply. Each app gets its own override, so that it returns to DNS whether or not
+    /// the others do. The server has the turn until the last override ends.
     fn begin_turn(&mut self, now: Instant, asked: &TurnRequest) -> Result<String> {
         let work = Work::new(asked.run.is_some(), asked.release);
-        let turn = Turn { work, before: Before::Well, stage: turn_state::Stage::Working };
+        let turn = Turn { work, before: StateBefore::Well, stage: TurnStage::Working };
         let entry = Override { turn: Some(turn), ..self.new_maint(now, &asked.maint) };
         let of_app = |(own, app): (&OwnApp, &AppDecision)| Override {
             app: Some(app.name.clone()),
@@ -225,7 +250,7 @@ impl Agent {
             entries.push(entry);
         }
 
-        // A failure holds until the new command succeeds.
+        // A failed turn keeps its override until the new command succeeds.
         entries.retain(|entry| !self.turn_of(entry.app.as_deref()).is_some_and(Override::has_failed));
         self.set_overrides(&entries, None)?;
         self.operator.overrides.lease = asked.run.map(|run| Lease {
@@ -235,7 +260,7 @@ impl Agent {
             lapse: Lapse::Cancel,
         });
 
-        self.keep_places(now, asked);
+        self.reserve_places(now, asked);
 
         for entry in &entries {
             self.emit(event_text::maint_on(now, entry, &self.identity.node));
@@ -247,9 +272,11 @@ impl Agent {
         ))
     }
 
-    /// Notes the apps whose only published server this is, so that the turn does not move them.
-    fn keep_places(&mut self, now: Instant, asked: &TurnRequest) {
-        let earlier = self.operator.overrides.places.take().map(|places| places.apps).unwrap_or_default();
+    /// Reserves this server's place in the apps whose only published server it is, so that the turn does not move them
+    /// to another server.
+    fn reserve_places(&mut self, now: Instant, asked: &TurnRequest) {
+        let earlier =
+            self.operator.overrides.reservation.take().map(|reserved| reserved.apps).unwrap_or_default();
         let has_place = |(own, app): &(&OwnApp, &AppDecision)| {
             let is_published = app.has_jobs && app.overall.desires(&self.identity.node);
             own.policy.has_primary() && (is_published || earlier.contains(&app.name))
@@ -258,7 +285,7 @@ impl Agent {
             self.served(asked.maint.scope.app).filter(has_place).map(|(_, app)| app.name.clone()).collect();
 
         let how = if asked.quick { KeptPlace::Stays } else { KeptPlace::Serves };
-        self.operator.overrides.places = Some(Places { apps, how, until: now + PLACES_KEPT });
+        self.operator.overrides.reservation = Some(Reservation { apps, how, until: now + RESERVATION_TIME });
     }
 
     /// The apps that this node serves, or only the named one.
@@ -271,18 +298,20 @@ impl Agent {
         self.servers().filter(|it| it.name != self.identity.node)
     }
 
-    /// A server that does not come back from its reboot cannot announce that its time is over.
+    /// Whether `member` has the turn. A server that does not come back from its reboot cannot announce that its turn is
+    /// over, so for a failed member the announced end time decides.
     fn has_turn(&self, now: Instant, member: &Member) -> bool {
-        let lasts = |until| until > self.wall.unix_secs(now) && now.since(member.since) < OUT_MAX;
-        turn_ends(member).is_some_and(|until| member.state.is_running() || lasts(until))
+        let Some(until) = turn_ends(member) else { return false };
+        member.state.is_running() || (until > self.wall.unix_secs(now) && now.since(member.since) < OUT_MAX)
     }
 }
 
-/// If the member has the turn: until when, in seconds since 1970.
+/// When the member's turn ends, in seconds since 1970. `None` if it announces no turn.
 pub(super) fn turn_ends(member: &Member) -> Option<u64> {
     member.tags().get(Name::Until)?.parse().ok()
 }
 
+/// Whether the member's app is down for a reason that its own turn may fix: an old copy, or strain.
 fn may_await_repair(member: &Member, app: &str) -> bool {
     copies::is_kept_out(member, app) || has_reported_strain(member, app)
 }

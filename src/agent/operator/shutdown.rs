@@ -14,7 +14,7 @@ use crate::time::Instant;
 
 /// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
 const WITHDRAW_TIME: Duration = Duration::from_secs(2);
-/// After a run, a node that stops stays for this long. In three gossip rounds its peers learn the result and fetch the
+/// How long a stopping node stays after a run. In these three gossip rounds its peers learn the result and fetch the
 /// record. Otherwise they would wait out the handler's timeout.
 const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The longest time that leaving is delayed for handler runs.
@@ -34,7 +34,7 @@ pub struct LeftBehind {
 
 /// The final reply to `stop`, `restart` and `leave`.
 #[derive(Serialize)]
-struct Ended {
+struct FinalReply {
     message: String,
     /// This node's addresses that are still published and that no node will remove.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -44,7 +44,7 @@ struct Ended {
 /// The phase of the shutdown.
 pub enum Shutdown {
     /// Nobody has asked the agent to stop, restart or leave.
-    Not,
+    NotRequested,
     /// Waiting for running handlers, whose timeouts limit the wait.
     Stopping {
         /// Execute the program on disk afterwards.
@@ -86,7 +86,7 @@ impl Shutdown {
     }
     pub fn phase(&self) -> Lifecycle {
         match self {
-            Self::Not => Lifecycle::Running,
+            Self::NotRequested => Lifecycle::Running,
             Self::Stopping { restart: true, .. } => Lifecycle::Restarting,
             Self::Stopping { .. } | Self::Ended => Lifecycle::Stopping,
             Self::Withdrawing { .. } | Self::Leaving { .. } => Lifecycle::Leaving,
@@ -111,13 +111,16 @@ impl LeftBehind {
 impl Agent {
     /// Whether the agent is stopping or leaving. A restart does not count.
     pub fn is_ending(&self) -> bool {
-        !matches!(self.shutdown, Shutdown::Not | Shutdown::Ended | Shutdown::Stopping { restart: true, .. })
+        !matches!(
+            self.shutdown,
+            Shutdown::NotRequested | Shutdown::Ended | Shutdown::Stopping { restart: true, .. }
+        )
     }
 
     /// Refuses commands that would run a handler during the shutdown.
     pub(crate) fn can_start_runs(&self) -> Result<(), String> {
         match self.shutdown {
-            Shutdown::Not => Ok(()),
+            Shutdown::NotRequested => Ok(()),
             _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.phase())),
         }
     }
@@ -145,7 +148,7 @@ impl Agent {
     /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
     pub(crate) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
-            Shutdown::Not => {}
+            Shutdown::NotRequested => {}
             Shutdown::Stopping { restart: true, .. } => return Ok(()),
             _ => {
                 let what = self.shutdown.phase();
@@ -166,7 +169,7 @@ impl Agent {
     /// Fails if the agent is already stopping or restarting.
     pub(crate) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
-            Shutdown::Not => {}
+            Shutdown::NotRequested => {}
             Shutdown::Stopping { .. } => {
                 let what = self.shutdown.phase();
                 return Err(format!(
@@ -209,7 +212,8 @@ impl Agent {
                 until.is_none()
             }
             Shutdown::Leaving { give_up, done, .. } => {
-                if give_up.take_if(|at| *at <= now).is_some() {
+                if give_up.is_some_and(|at| at <= now) {
+                    *give_up = None;
                     *done = true;
                     self.delivery.stop();
                 }
@@ -231,7 +235,7 @@ impl Agent {
     }
 
     /// This node's published addresses that another node must remove, each with its handler. If this node `is_alone`,
-    /// nobody makes the `picored1` calls of `where: all` either.
+    /// those of `picored1` handlers with `where: all` are included, because no node is left to make their calls.
     fn own_published(&self, app: &AppDecision, is_alone: bool) -> Vec<(&str, IpAddr)> {
         let mut found = Vec::new();
         for (config, job) in self.delivery.jobs_of(&app.name) {
@@ -279,7 +283,7 @@ impl Agent {
             _ => ("stopped".into(), Vec::new()),
         };
         self.emit(event_text::ended(now, &message, published.is_empty()));
-        let line = reply_line(&Ended { message, published });
+        let line = reply_line(&FinalReply { message, published });
         for client in self.operator.awaiting_exit.drain(..) {
             // The connection closes only when the process exits, so the client cannot continue too early.
             self.actions.push_back(Action::Reply { client, line: line.clone(), last: false });

@@ -11,14 +11,14 @@ use crate::text::passwords::{MASK, hidden, hidden_arguments, is_secret};
 use crate::time::Instant;
 
 /// The test that is under way, and the part of its result that is already known.
-pub struct Test {
+pub struct HandlerTest {
     pub id: RunId,
     client: ClientId,
     result: TestResult,
 }
 
 impl Agent {
-    /// If `program` is given, the handler must run that program.
+    /// Starts the dry run. If `program` is given, it is refused unless the handler runs that program.
     pub(crate) fn start_test(
         &mut self,
         now: Instant,
@@ -30,7 +30,7 @@ impl Agent {
         if let Some(node) = test.node.filter(|node| self.membership.member(node).is_none()) {
             return Err(self.no_such_member(node));
         }
-        if let Some(Test { result, .. }) = &self.operator.test {
+        if let Some(HandlerTest { result, .. }) = &self.operator.test {
             let name = &result.handler;
             return Err(format!("{name} is already being tested; try again when that has finished"));
         }
@@ -45,7 +45,7 @@ impl Agent {
         let Some(id) = self.delivery.start_test(now, run) else {
             return Err(format!("{name} is running; try again when it has finished"));
         };
-        self.operator.test = Some(Test { id, client, result });
+        self.operator.test = Some(HandlerTest { id, client, result });
         self.emit(run_text::test_started(now, name, test.sends));
         self.dirty = true;
         Ok(())
@@ -68,7 +68,7 @@ impl Agent {
         }
     }
 
-    pub(crate) fn end_test(&mut self, now: Instant, test: Test, exit: &Exit, output: &[u8]) {
+    pub(crate) fn end_test(&mut self, now: Instant, test: HandlerTest, exit: &Exit, output: &[u8]) {
         let Some(end) = self.delivery.end_test(test.id, exit, output) else { return };
         self.emit(run_text::test_ended(now, &test.result.handler, exit));
         let result = TestResult {

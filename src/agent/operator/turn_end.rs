@@ -1,8 +1,8 @@
-//! How a turn goes on and ends. `rolling.rs` gives it, and `tools/release/machine.rs` leads through it.
+//! Renews and ends a turn. `rolling.rs` begins it, and `tools/release/machine.rs` sends the requests.
 
 use core::time::Duration;
 
-use super::turn_state::{Before, PLACES_KEPT, Stage};
+use super::turn_state::{RESERVATION_TIME, StateBefore, TurnStage};
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides::{Lease, Override};
@@ -12,12 +12,13 @@ use crate::safety::addresses::has_node;
 use crate::safety::ranking::tags::KeptPlace;
 use crate::time::Instant;
 
-/// `maint run` ignores a result from the first second after its command.
+/// The time from the end of a command to the next checks. `maint run` ignores a result from the first second.
 const CHECK_AFTER: Duration = Duration::from_secs(2);
-/// Between the checks of many apps.
+/// The gap between the checks of two apps after a command.
 const CHECK_SPACING: Duration = Duration::from_millis(150);
 
 impl Agent {
+    /// Renews the lease of `maint run`. `serves` is false once the server may no longer take the standby's visitors.
     pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease, serves: bool) -> TurnKept {
         let overrides = &mut self.operator.overrides;
         if overrides.lease.as_ref().is_some_and(|current| current.run != lease.run) {
@@ -35,10 +36,10 @@ impl Agent {
             }
         }
 
-        if let Some(places) = &mut overrides.places {
-            places.until = lease.until + PLACES_KEPT;
-            if places.how == KeptPlace::Serves && !serves {
-                places.how = KeptPlace::Returns;
+        if let Some(reservation) = &mut overrides.reservation {
+            reservation.until = lease.until + RESERVATION_TIME;
+            if reservation.how == KeptPlace::Serves && !serves {
+                reservation.how = KeptPlace::Returns;
                 self.dirty = true;
             }
         }
@@ -48,7 +49,7 @@ impl Agent {
             is_held = true;
             // `maint run` is still at work, so a new start of the daemon was no reboot.
             if lease.lapse != Lapse::Nothing {
-                entry.change_stage(Stage::without_reboot);
+                entry.change_stage(TurnStage::without_reboot);
             }
         }
 
@@ -57,9 +58,10 @@ impl Agent {
         TurnKept { is_held, needed }
     }
 
+    /// Carries out the lease's `lapse` if `maint run` has not renewed it in time.
     pub(super) fn expire_lease(&mut self, now: Instant) {
         let Some(lease) = self.operator.overrides.lease.take_if(|lease| lease.until <= now) else { return };
-        self.dirty |= self.operator.overrides.places.is_some();
+        self.dirty |= self.operator.overrides.reservation.is_some();
         let app = lease.app.as_deref();
         match lease.lapse {
             Lapse::Cancel => self.cancel_turn(now, app),
@@ -69,24 +71,26 @@ impl Agent {
         }
     }
 
-    /// After the reboot or the command, ends the maintenance of each app whose checks pass, or did not pass before either.
+    /// After the reboot or the command, ends the maintenance of each app that is up again or was already down before
+    /// the turn.
     pub(crate) fn end_turns(&mut self, now: Instant) {
         let is_up = |name: &str| self.apps.iter().any(|own| own.name() == name && own.can_serve());
         let is_back = |it: &Override| {
             it.turn.is_some_and(|turn| turn.stage.awaits_checks())
-                && (it.was(Before::Down) || it.app.as_deref().is_none_or(is_up))
+                && (it.was(StateBefore::Down) || it.app.as_deref().is_none_or(is_up))
         };
         for entry in self.operator.overrides.remove(&is_back) {
-            let why = if entry.was(Before::Down) { "the turn is over" } else { "it is up again" };
+            let why = if entry.was(StateBefore::Down) { "the turn is over" } else { "it is up again" };
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
         }
     }
 
-    /// Stops keeping the place of each app that has it back, or has a better server.
-    pub(crate) fn release_places(&mut self) {
+    /// Ends the reservation for each app that is up here, and for which this server is published again or has become a
+    /// backup.
+    pub(crate) fn release_reservations(&mut self) {
         let overrides = &mut self.operator.overrides;
-        let Some(mut places) = overrides.places.take() else { return };
+        let Some(mut reservation) = overrides.reservation.take() else { return };
 
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let me = &self.identity.node;
@@ -94,28 +98,30 @@ impl Agent {
                 .shared_record(&self.delivery)
                 .is_none_or(|record| record.certain && has_node(record.addresses(), me));
             if own.state() == AppState::Up && (is_published || app.overall.is_backup(me)) {
-                places.apps.retain(|name| *name != app.name);
+                reservation.apps.retain(|name| *name != app.name);
             }
         }
-        overrides.places = Some(places).filter(|places| !places.apps.is_empty());
+        if !reservation.apps.is_empty() {
+            overrides.reservation = Some(reservation);
+        }
     }
 
+    /// Records that the command of `maint run` has ended. With a `failure`, the server stays out. Otherwise each app
+    /// returns as soon as it is up.
     pub(super) fn end_work(&mut self, now: Instant, app: Option<&str>, failure: Option<&str>) {
         if let Some(lease) = &mut self.operator.overrides.lease {
             lease.lapse = Lapse::Nothing;
         }
 
         for mut entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app)) {
-            for own in
-                self.apps.iter_mut().filter(|own| failure.is_none() && entry.is_turn_of(Some(own.name())))
-            {
-                own.app.forget_failures(now, !entry.was(Before::Down));
-            }
             if let Some(failure) = failure {
                 entry.fail(now, failure);
                 self.emit(event_text::maint_on(now, &entry, &self.identity.node));
             } else {
-                entry.change_stage(|_| Stage::Checking);
+                for own in self.apps.iter_mut().filter(|own| entry.is_turn_of(Some(own.name()))) {
+                    own.app.forget_failures(now, !entry.was(StateBefore::Down));
+                }
+                entry.change_stage(|_| TurnStage::Checking);
             }
             self.operator.overrides.insert(entry);
         }
@@ -123,7 +129,7 @@ impl Agent {
         self.apply_overrides(now);
     }
 
-    /// A repair that is called off leaves the failure as it was.
+    /// Ends the turn at once. An app whose earlier command has failed stays out, even if its repair is cancelled.
     pub(super) fn cancel_turn(&mut self, now: Instant, app: Option<&str>) {
         for entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app) && !entry.has_failed()) {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it was cancelled"));

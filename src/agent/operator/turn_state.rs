@@ -5,12 +5,14 @@ use core::time::Duration;
 use crate::safety::ranking::tags::KeptPlace;
 use crate::time::Instant;
 
-/// For a reboot and the checks. After a longer absence, the standby has the newer data.
-pub const PLACES_KEPT: Duration = Duration::from_secs(600);
+/// How long a [`Reservation`] lasts. That is enough for a reboot and the checks. After a longer absence, the standby
+/// has the newer data.
+pub const RESERVATION_TIME: Duration = Duration::from_secs(600);
 
-/// The apps whose only published server this was when its turn began. They outlast the turn until it is published again.
+/// Keeps this server's place in DNS during its turn, for the apps whose only published server it was when the turn
+/// began. The reservation outlasts the turn, until the server is published again.
 #[derive(Clone, Debug)]
-pub struct Places {
+pub struct Reservation {
     pub apps: Vec<Box<str>>,
     pub how: KeptPlace,
     pub until: Instant,
@@ -19,40 +21,42 @@ pub struct Places {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Turn {
     pub work: Work,
-    pub before: Before,
-    pub stage: Stage,
+    pub before: StateBefore,
+    pub stage: TurnStage,
 }
 
+/// What the operator does during the turn.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Work {
-    /// `maint on --wait`.
+    /// The operator works by hand, after `maint on --wait`.
     Manual,
-    /// `maint run`.
+    /// `maint run` runs a command.
     Command,
-    /// Its command changes the site, so no reboot mends its failure.
+    /// `maint run` runs a command that changes the site, so a reboot does not fix its failure.
     Release,
 }
 
 /// How the app was when the turn began.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Before {
+pub enum StateBefore {
     Well,
-    /// Others under strain are good enough in its place.
+    /// The app was under strain, so other servers under strain are good enough to replace it.
     Strained,
-    /// The turn does not wait for it.
+    /// The app was down, so the turn can end without it coming up.
     Down,
     /// `--force` has taken the turn although no other server has the app. The app goes on following its checks.
     Needed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Stage {
+pub enum TurnStage {
+    /// The work is under way.
     Working,
-    /// The command has succeeded, or picored has started anew. The turn ends when the app is up.
+    /// The command has succeeded, or picored has started again. The turn ends when the app is up.
     Checking,
-    /// That holds until a later command succeeds.
+    /// The command has failed. The turn stays failed until a later command succeeds.
     Failed,
-    /// picored has started anew after a failure.
+    /// picored has started again after a failed command. The turn ends when the app is up.
     Rechecking,
 }
 
@@ -66,7 +70,7 @@ impl Work {
     }
 }
 
-impl Stage {
+impl TurnStage {
     pub fn has_failed(self) -> bool {
         matches!(self, Self::Failed | Self::Rechecking)
     }
@@ -79,6 +83,7 @@ impl Stage {
         if self.has_failed() { Self::Rechecking } else { Self::Checking }
     }
 
+    /// The stage to return to when it turns out that a new start of picored was no reboot.
     pub fn without_reboot(self) -> Self {
         if self.has_failed() { Self::Failed } else { Self::Working }
     }

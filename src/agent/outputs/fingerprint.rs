@@ -16,7 +16,7 @@ use crate::tags::Name;
 names! {
     /// What a hash covers.
     #[derive(PartialOrd, Ord)]
-    pub enum Part {
+    pub enum HashedPart {
         Handler = "h",
         DnsNames = "n",
         Policy = "a",
@@ -24,31 +24,37 @@ names! {
 }
 
 /// Nodes whose settings differ from those of most others.
-pub struct Difference<'a> {
-    pub part: Part,
+pub struct SettingDifference<'a> {
+    pub part: HashedPart,
     /// The handler or the app.
     pub name: &'a str,
     pub nodes: Vec<&'a str>,
-    /// One of the others.
+    /// One of the nodes that have the most common settings.
     pub other: &'a str,
 }
 
 /// The value of this node's tag. It is empty if nothing is published for the cluster.
 pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
     let mut words = String::new();
-    let mut add = |part: Part, name: &str, text: String| {
+    let mut add = |part: HashedPart, name: &str, text: String| {
         words += &format!("{part}/{name}/{:x} ", short_hash(&text));
     };
     let shared = || delivery.configs().filter(|config| config.mode.publishes() && config.place.is_one());
     for config in shared() {
         let program = config.run.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-        add(Part::Handler, &config.name, format!("{program} {} {}", config.mode, config.apps.join(" ")));
-        dns_names(config).into_iter().for_each(|text| add(Part::DnsNames, &config.name, text));
+        add(
+            HashedPart::Handler,
+            &config.name,
+            format!("{program} {} {}", config.mode, config.apps.join(" ")),
+        );
+        if let Some(text) = dns_names(config) {
+            add(HashedPart::DnsNames, &config.name, text);
+        }
     }
     for own in apps {
         let name = own.name();
         if own.policy.backup.is_some() || shared().any(|config| config.has_app(name)) {
-            add(Part::Policy, name, policy(&own.policy));
+            add(HashedPart::Policy, name, policy(&own.policy));
         }
     }
     words.pop();
@@ -67,13 +73,14 @@ pub fn has_names_of(member: &Member, config: &Config) -> bool {
 
     member.tags().get(Name::Fingerprint).unwrap_or_default().split(' ').any(|word| {
         let mut fields = word.split('/');
-        fields.next() == Some(Part::DnsNames.as_str())
+        fields.next() == Some(HashedPart::DnsNames.as_str())
             && fields.next() != Some(&config.name)
             && fields.next() == Some(&hash)
     })
 }
 
-/// `None` if one of the variables is in `env_file`, whose values are secrets.
+/// The handler's `DNS_NAME`, `DNS_ZONE` and `DNS_TYPES` in a normal form. `None` if one of them is in `env_file`, whose
+/// values are secrets.
 fn dns_names(config: &Config) -> Option<String> {
     let mut text = String::new();
     for (variable, default) in [("DNS_NAME", ""), ("DNS_ZONE", ""), ("DNS_TYPES", "A AAAA")] {
@@ -95,7 +102,7 @@ fn policy(policy: &AppPolicy) -> String {
         MinUp::Percent(percent) => format!("{percent}%"),
     };
     let all_down = match &policy.all_down {
-        // Older versions know no difference.
+        // Older versions do not tell these two apart.
         AllDown::Best | AllDown::Keep => "keep".into(),
         AllDown::All => "all".into(),
         AllDown::Empty => "empty".into(),
@@ -111,22 +118,40 @@ fn policy(policy: &AppPolicy) -> String {
     format!("{min_up};{all_down};{port};{hold_up};{outside};{}{standby}{copied}", backup.unwrap_or_default())
 }
 
-/// Compares the running members. One that lacks a handler, an app or the whole tag is not compared in that.
-pub fn differences<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<Difference<'a>> {
-    let mut all: Vec<[&str; 4]> = Vec::new();
+/// Compares the running members. Each handler and app is compared only among the members that announce a hash for it.
+pub fn differences<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<SettingDifference<'a>> {
+    let mut all = Vec::new();
     for member in members.filter(|member| member.state.is_running() && member.heard) {
         for word in member.tags().get(Name::Fingerprint).unwrap_or_default().split(' ') {
             if let [part, name, hash] = word.split('/').collect::<Vec<_>>()[..] {
-                all.push([part, name, hash, &member.name]);
+                all.push(AnnouncedHash { part, name, hash, node: &member.name });
             }
         }
     }
     all.sort_unstable();
-    let difference = |same: &[[&'a str; 4]]| {
-        let most = same.chunk_by(|a, b| a[2] == b[2]).max_by_key(|group| group.len())?;
-        let [part, name, hash, other] = most[0];
-        let nodes: Vec<&str> = same.iter().filter(|it| it[2] != hash).map(|it| it[3]).collect();
-        Some(Difference { part: Part::parse(part)?, name, nodes, other }).filter(|it| !it.nodes.is_empty())
-    };
-    all.chunk_by(|a, b| a[..2] == b[..2]).filter_map(difference).collect()
+    all.chunk_by(|a, b| (a.part, a.name) == (b.part, b.name)).filter_map(difference).collect()
+}
+
+/// One word of a member's tag. The order of the fields is the sort order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AnnouncedHash<'a> {
+    part: &'a str,
+    name: &'a str,
+    hash: &'a str,
+    node: &'a str,
+}
+
+/// Finds the nodes that differ from the most common of `hashes`, which are sorted and all cover the same setting.
+fn difference<'a>(hashes: &[AnnouncedHash<'a>]) -> Option<SettingDifference<'a>> {
+    let usual = &hashes.chunk_by(|a, b| a.hash == b.hash).max_by_key(|group| group.len())?[0];
+    let nodes: Vec<&str> = hashes.iter().filter(|one| one.hash != usual.hash).map(|one| one.node).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    Some(SettingDifference {
+        part: HashedPart::parse(usual.part)?,
+        name: usual.name,
+        nodes,
+        other: usual.node,
+    })
 }

@@ -4,7 +4,7 @@ use crate::agent::Agent;
 use crate::safety::ranking::tags::HeldOut;
 use crate::tags::{Entry, Name};
 
-/// After a partition, half of a large cluster may be held at once.
+/// The most held-out servers that the tags name. After a partition, half of a large cluster may be held out at once.
 const HOLDS_MAX: usize = 4;
 
 impl Agent {
@@ -18,6 +18,7 @@ impl Agent {
         hints
     }
 
+    /// The tags for the servers that this node holds out of DNS as the runner of a shared job.
     fn hold_hints(&self) -> Vec<Entry> {
         let mut hints: Vec<Entry> = Vec::new();
         for app in self.decisions.iter().filter(|app| !app.overall.held.is_empty()) {

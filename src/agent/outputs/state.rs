@@ -37,7 +37,7 @@ pub const OF_NEWCOMER: &str = r#"{"v":2,"node":"","is_newcomer":true}"#;
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// The bytes of an error in the tag `t.disk`.
+/// The most bytes of an error message in the tag `t.disk`.
 const DISK_ERROR_MAX: usize = 48;
 
 objects! {
@@ -56,15 +56,16 @@ objects! {
         pub overrides: overrides::Saved,
         /// The last state of each local app, so that the log shows a change during a restart.
         pub check_results as "verdicts": Vec<(Box<str>, Box<str>)>,
-        /// See [`Agent::handle_boot`]. Empty if unknown.
+        /// The text that identifies the machine's boot; see [`Agent::handle_boot`]. Empty if unknown.
         #[serde(skip_serializing_if = "str::is_empty")]
         pub boot: Box<str>,
         /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next
         /// process cannot know how long it was away.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub acts_since: Option<u64>,
-        /// The apps that need no `grace`. Unless it is a restart in place, these are only those that are up without their
-        /// check's text, because no pass would end it for them.
+        /// The apps that need no `grace` after the next start. For a restart in place, these are all that have started.
+        /// Otherwise they are only those that are up but lack their check's text, because no passing check would ever
+        /// end their `grace`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub started_apps: Option<Vec<Box<str>>>,
         /// Since when each server has been out, in Unix time.
@@ -73,10 +74,10 @@ objects! {
         /// The number of the last failure of each app that has backups.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub last_failures: Vec<(Rc<str>, u64)>,
-        /// The term of each app whose only writer this server is.
+        /// The term of each app for which this server is the only writer.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub terms: Vec<(Rc<str>, u64)>,
-        /// The rest of its role in each app with read-only standbys.
+        /// This server's role, apart from the term, in each app with read-only standbys.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub roles: Vec<(Rc<str>, SavedRole)>,
         /// The strain of each local app that has one.
@@ -97,7 +98,7 @@ objects! {
         /// See [`OwnCopy::known_lead`].
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub leads: Vec<(Box<str>, Lead)>,
-        /// See `inputs/admission.rs`.
+        /// Set while this server waits for its admission. See `inputs/admission.rs`.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub is_newcomer: bool,
     }
@@ -186,12 +187,13 @@ impl Saved {
         Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
     }
 
-    /// The set-up has written it before the first start, so it tells nothing about the past.
-    pub(crate) fn is_only_a_mark(&self) -> bool {
+    /// Whether the set-up has written this file before the first start. It then holds no earlier state.
+    pub(crate) fn is_placeholder(&self) -> bool {
         self.node.is_empty()
     }
 
-    /// Version 0.3 lists no such apps, but its `acts_since` shows a restart in place.
+    /// Whether `app` needs no `grace`. Version 0.3 does not save `started_apps`, so there it is an app that was up
+    /// before a restart in place.
     fn has_started(&self, app: &str) -> bool {
         let was_up =
             |(name, state): &(Box<str>, Box<str>)| **name == *app && **state == *AppState::Up.as_str();
@@ -236,14 +238,14 @@ impl Saved {
 
 /// Tracks the writes of the state file and the clients that wait for them.
 #[derive(Default)]
-pub(crate) struct Store {
+pub(crate) struct StateFile {
     /// False if the agent runs without a state file.
     exists: bool,
-    /// [`Saved::boot`]
+    /// The text that identifies the current boot. See [`Saved::boot`].
     boot: Box<str>,
-    /// [`Saved::strains`], until it is known whether the machine has rebooted.
+    /// The restored [`Saved::strains`], which wait here until it is known whether the machine has rebooted.
     strains: Vec<(Box<str>, Box<str>)>,
-    /// The state may have changed since the last write.
+    /// Set if the state may have changed since the last write.
     changed: bool,
     /// The earliest time for a write that is not urgent.
     next: Instant,
@@ -253,11 +255,17 @@ pub(crate) struct Store {
     problem: Option<String>,
     /// Why the log cannot be written.
     log_problem: Option<String>,
-    /// One entry per pending write, with the client and the reply that wait for it.
-    waiting: VecDeque<Option<(ClientId, String)>>,
+    /// One entry per pending write, with the reply that waits for it, if any.
+    waiting: VecDeque<Option<DeferredReply>>,
 }
 
-impl Store {
+/// The reply to a command, which is sent once its change is in the state file.
+struct DeferredReply {
+    client: ClientId,
+    message: String,
+}
+
+impl StateFile {
     /// The first write is due at once, so that a problem shows at the start.
     pub fn new(now: Instant) -> Self {
         Self { exists: true, changed: true, next: now, ..Self::default() }
@@ -268,14 +276,15 @@ impl Store {
         Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }
 
-    /// Tells the others, because a mailer may need the disk too.
+    /// The tag that tells the other nodes about a failed write. They must raise the alert, because a mailer here may
+    /// need the disk too.
     pub fn disk_tag(&self) -> Option<Entry> {
-        // The path comes first, and would take the room.
+        // The message begins with the path, which would use up the room.
         let error = self.problem.as_ref()?.rsplit(": ").next()?;
         Some(Name::Disk.with(&from_text(&shortened(error, DISK_ERROR_MAX))))
     }
 
-    /// Another file could not be written, so this one is written again to test the disk.
+    /// Writes the state file again to test the disk, after another file could not be written.
     pub fn test_disk(&mut self) {
         self.written = None;
         self.note_change();
@@ -285,7 +294,7 @@ impl Store {
         self.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }
 
-    /// Something changed that may be in the file.
+    /// Notes that something has changed that may belong in the file.
     pub fn note_change(&mut self) {
         self.changed = self.exists;
     }
@@ -303,15 +312,18 @@ impl Agent {
             own.app.end_grace(now);
         }
         for own in &mut self.apps {
-            let found = saved.last_failures.iter().find(|(app, _)| **app == *own.name());
-            own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
-            let term = saved.terms.iter().find(|(app, _)| **app == *own.name()).map(|&(_, term)| term);
-            let role = saved.roles.iter().find(|(app, _)| **app == *own.name()).map(|(_, role)| role.clone());
+            let app = own.name();
+            let last_failure = entry_of(&saved.last_failures, app).copied();
+            let term = entry_of(&saved.terms, app).copied();
+            let role = entry_of(&saved.roles, app).cloned();
+            let copy = entry_of(&saved.copies, app);
+            let lead = entry_of(&saved.leads, app).copied();
+
+            own.last_failure.0 = last_failure.and_then(|number| number.try_into().ok());
             own.role = Role::restore(term, role);
-            if let Some((_, copy)) = saved.copies.iter().find(|(app, _)| **app == *own.name()) {
+            if let Some(copy) = copy {
                 own.copy = OwnCopy::restore(copy);
-                own.copy.known_lead =
-                    saved.leads.iter().find(|(app, _)| **app == *own.name()).map(|(_, lead)| *lead);
+                own.copy.known_lead = lead;
                 if own.copy.state == CopyState::StandsIn {
                     own.standing.despite_copy = Damping::resumed(now + LEARNING_TIME);
                 }
@@ -321,7 +333,8 @@ impl Agent {
         self.identity.addresses = OwnAddresses::restore(&saved.own_addresses);
         self.membership.restore(now, date, saved.membership);
         self.membership.resume_packet_loss(PacketLoss::from_tag(saved.packet_loss.as_deref()));
-        (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
+        self.store.boot = saved.boot;
+        self.rules.acts_since = saved.acts_since.map(|unix| date.past(unix));
         self.operator.out_since =
             saved.out_since.into_iter().map(|(node, unix)| (node, date.past(unix))).collect();
         for (app, state) in saved.check_results.iter().take(APPS_MAX) {
@@ -331,7 +344,9 @@ impl Agent {
         }
         let others = self.membership.members().filter(|member| *member.name != *self.identity.node);
         let names: Vec<Rc<str>> = others.map(|member| member.name.clone()).collect();
-        names.iter().for_each(|node| self.compare_app_tags(now, node));
+        for node in &names {
+            self.compare_app_tags(now, node);
+        }
         self.transitions.mark_restored();
         self.emit(event_text::restored(now, &saved.node, names.len()));
     }
@@ -356,11 +371,11 @@ impl Agent {
         self.finish(now);
     }
 
-    /// A reboot may repair an app, but a restart of picored does not.
+    /// Restores the apps' saved strains. This is skipped after a reboot, which may repair an app, whereas a restart of
+    /// picored does not.
     fn resume_strains(&mut self, now: Instant, strains: &[(Box<str>, Box<str>)]) {
         for own in &mut self.apps {
-            let saved = strains.iter().find(|(app, _)| **app == *own.name());
-            if let Some(strain) = saved.and_then(|(_, strain)| Strain::parse(strain)) {
+            if let Some(strain) = entry_of(strains, own.name()).and_then(|strain| Strain::parse(strain)) {
                 own.app.resume(now, strain);
                 if strain == Strain::Kept {
                     own.standing.despite_failures = Damping::resumed(now + own.app.config().calm_time());
@@ -443,20 +458,20 @@ impl Agent {
             return self.reply(client, reply_line(&Done { message }));
         }
         let text = self.state_text(now);
-        self.write(now, text, Some((client, message)));
+        self.write(now, text, Some(DeferredReply { client, message }));
     }
 
-    fn write(&mut self, now: Instant, text: String, waits: Option<(ClientId, String)>) {
+    fn write(&mut self, now: Instant, text: String, reply: Option<DeferredReply>) {
         self.store.written = Some(hash(&text));
         self.store.next = now + WRITE_INTERVAL;
-        self.store.waiting.push_back(waits);
+        self.store.waiting.push_back(reply);
         self.actions.push_back(Action::Persist { text });
     }
 
     /// Takes the result of [`Action::Persist`]. The error is shown to the operator.
     pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
         self.begin(now);
-        if let Some((client, mut message)) = self.store.waiting.pop_front().flatten() {
+        if let Some(DeferredReply { client, mut message }) = self.store.waiting.pop_front().flatten() {
             if let Err(why) = &result {
                 message += &format!(". This could not be saved and is lost at the next restart: {why}");
             }
@@ -465,7 +480,8 @@ impl Agent {
         self.dirty |= result.is_err() != self.store.problem.is_some();
         match result {
             Ok(()) => {
-                if self.store.problem.take().is_some() {
+                if self.store.problem.is_some() {
+                    self.store.problem = None;
                     self.emit(event_text::state_stored(now));
                 }
             }
@@ -475,7 +491,7 @@ impl Agent {
                 self.store.next = now + RETRY_INTERVAL;
                 let is_new = self.store.problem.as_ref() != Some(&why);
                 self.store.problem = Some(why);
-                if let Some(problem) = self.store.problem().filter(|_| is_new) {
+                if is_new && let Some(problem) = self.store.problem() {
                     self.emit(event_text::state_not_stored(now, &problem));
                 }
             }
@@ -485,12 +501,19 @@ impl Agent {
 
     /// Takes the current error of writing the log, if any.
     pub fn handle_log(&mut self, now: Instant, problem: Option<String>) {
-        if let Some(why) = problem.as_ref().filter(|_| problem != self.store.log_problem) {
+        if problem != self.store.log_problem
+            && let Some(why) = &problem
+        {
             self.emit(event_text::log_not_written(now, why));
             self.store.test_disk();
         }
         self.store.log_problem = problem;
     }
+}
+
+/// The value for `app` in one of the state file's lists.
+fn entry_of<'a, T>(list: &'a [(impl AsRef<str>, T)], app: &str) -> Option<&'a T> {
+    list.iter().find(|(name, _)| name.as_ref() == app).map(|(_, value)| value)
 }
 
 fn hash(text: &str) -> u64 {

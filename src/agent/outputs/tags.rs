@@ -13,8 +13,8 @@ use crate::encoding::hash::gist;
 use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
 use crate::membership::{Member, State};
 use crate::safety::copies::CopyState;
+use crate::safety::outside;
 use crate::safety::ranking::tags::SelfReport;
-use crate::safety::{Address, outside};
 use crate::tags::{Announcement, Entry, Name, encode, from_text, node_in_maint, size};
 use crate::text::{printable, shortened};
 use crate::time::Instant;
@@ -24,12 +24,14 @@ use crate::view;
 const TAG_OVERHEAD: usize = 8;
 const LOST_ADDRESS: &str = "it has lost its address; correct that in its file, and install it";
 
-/// All that this node has to announce, in the order in which it gets room.
+/// Everything that this node has to announce. If the room is short, an earlier field takes precedence over a later one.
 pub struct OwnTags {
-    /// The operator's tags come last, and the maintenance of other nodes before them.
+    /// The tags that the safety rules need. The operator's tags come last, and the maintenance of other nodes just
+    /// before them.
     needed: Vec<Entry>,
+    /// Short tags that are announced as far as they fit.
     hints: Vec<Entry>,
-    /// They share the room that is left.
+    /// Explanations for the operator. They share the room that is left, and are cut to fit.
     causes: Vec<Entry>,
     fingerprint: String,
 }
@@ -37,9 +39,9 @@ pub struct OwnTags {
 /// The tags as they go over the wire.
 pub struct Encoded {
     pub meta: Vec<u8>,
-    /// Empty if `meta` announces no long tags.
+    /// The encoded long tags. Empty if `meta` announces none.
     pub long: Vec<u8>,
-    /// Who does not get the needed tags, for the operator.
+    /// A message for the operator if some of the needed tags do not reach every member.
     pub problem: Option<String>,
 }
 
@@ -52,63 +54,102 @@ pub fn own(
     retired: &[&str],
     withdrawn: bool,
 ) -> OwnTags {
+    OwnTags {
+        needed: needed_tags(identity, apps, delivery, overrides, retired, withdrawn),
+        hints: hints(identity, apps, delivery, overrides, withdrawn),
+        causes: causes(identity, apps, delivery, overrides, retired, withdrawn),
+        fingerprint: fingerprint::tag(apps, delivery),
+    }
+}
+
+/// Builds [`OwnTags::needed`].
+fn needed_tags(
+    identity: &Identity,
+    apps: &[OwnApp],
+    delivery: &Delivery,
+    overrides: &Overrides,
+    retired: &[&str],
+    withdrawn: bool,
+) -> Vec<Entry> {
     let node = identity.in_tags();
     let mut tags = node.own();
     tags.reserve_exact(2 * apps.len() + 4);
+
     for own in apps.iter().filter(|own| own.app.has_instance()) {
-        let state = if withdrawn { AppState::Maint } else { own.state() };
-        let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
-        let word =
-            if own.app.is_untried() && state == AppState::Unknown { view::UNTRIED } else { state.as_str() };
-        let word = if state != AppState::Maint && identity.has_lost_all(own) {
-            AppState::Down.as_str()
-        } else {
-            word
-        };
-        let remaining = identity.lost_by(own).map(|_| identity.remaining_for(own)).unwrap_or_default();
+        let remaining =
+            if identity.lost_by(own).is_some() { identity.remaining_for(own) } else { Vec::new() };
         let publish = if remaining.is_empty() { &own.publish } else { &remaining };
-        node.add_app(&mut tags, own.name(), &format!("{word}{mark}"), publish);
+        node.add_app(&mut tags, own.name(), &app_value(identity, own, withdrawn), publish);
     }
     for own in apps {
-        tags.extend(own.observer.tag().map(|value| Name::Observer(own.name()).with(&value)));
+        if let Some(value) = own.observer.tag() {
+            tags.push(Name::Observer(own.name()).with(&value));
+        }
     }
+
     tags.extend(delivery.tags());
     tags.extend(turn_tag::entry(apps, overrides));
     tags.extend(overrides.tags());
     tags.retain(|(name, _)| node_in_maint(name).is_none_or(|node| !retired.contains(&node)));
     tags.extend(retired.iter().map(|node| Name::Maint(node).with("*")));
     tags.extend(node.of_operator());
+    tags
+}
+
+/// The value of the tag `a.APP`: the app's state, followed by `!` if an operator has forced it.
+fn app_value(identity: &Identity, own: &OwnApp, withdrawn: bool) -> String {
+    let state = if withdrawn { AppState::Maint } else { own.state() };
+    let word = if state != AppState::Maint && identity.has_lost_all(own) {
+        AppState::Down.as_str()
+    } else if state == AppState::Unknown && own.app.is_untried() {
+        view::UNTRIED
+    } else {
+        state.as_str()
+    };
+    let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
+    format!("{word}{mark}")
+}
+
+/// Builds [`OwnTags::hints`], with the most important first.
+fn hints(
+    identity: &Identity,
+    apps: &[OwnApp],
+    delivery: &Delivery,
+    overrides: &Overrides,
+    withdrawn: bool,
+) -> Vec<Entry> {
+    let mut hints = Vec::new();
+    if identity.admission == Admission::Awaited {
+        hints.push(Name::Newcomer.with("1"));
+    }
     // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that is already
     // published. If the tag does not fit, the address stays.
-    let is_public = |address: &Address| !view::is_private(address.addr);
-    let sees_public = |own: &OwnApp| own.published(delivery).is_some_and(|set| set.iter().any(is_public));
-    let gossip = identity.advertise.ip();
-    let mut hints =
-        Vec::from_iter((identity.admission == Admission::Awaited).then(|| Name::Newcomer.with("1")));
-    if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
+    if would_publish_private_address(identity, apps, delivery) {
         hints.push(Name::Publish.with(view::UNSET));
     }
+
     for own in apps.iter().filter(|own| own.has_role()) {
-        hints.extend(own.role.term.map(|term| Name::Writer(own.name()).with(&term.to_string())));
+        if let Some(term) = own.role.term {
+            hints.push(Name::Writer(own.name()).with(&term.to_string()));
+        }
         hints.push(own.role.position().entry(own.name()));
     }
     add_copies(&mut hints, identity.release, apps);
     for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
-        let number = own.last_failure.number().to_string();
-        hints.push(Name::LastFailure(own.name()).with(&number));
-        hints.extend(own.data_copy.is_failing().then(|| Name::CopyFailure(own.name()).with("?")));
-        hints.extend(own.standby.lacks_proof().then(|| Name::Writable(own.name()).with("1")));
-        hints.extend(
-            turn_tag::kept_place(own, overrides).filter(|_| !withdrawn).map(|place| place.entry(own.name())),
-        );
+        add_backup_hints(&mut hints, own, overrides, withdrawn);
     }
-    for own in apps.iter().filter(|_| !withdrawn) {
-        let report = if identity.has_lost_all(own) { SelfReport::without_address() } else { own.report() };
-        report.write(own.name(), &mut hints);
+    if !withdrawn {
+        for own in apps {
+            let report =
+                if identity.has_lost_all(own) { SelfReport::without_address() } else { own.report() };
+            report.write(own.name(), &mut hints);
+        }
     }
-    // A failure is announced even if its words find no room.
-    let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
-    retests().for_each(|(name, _)| hints.push((name, "?".into())));
+
+    // A failed dry run is announced even if there is no room for its cause.
+    for (handler, _) in delivery.failed_retests() {
+        hints.push(Name::Retest(handler).with("?"));
+    }
     for own in apps {
         if let Some(expiry) = own.app.certificate().filter(|expiry| expiry.is_near) {
             hints.push(Name::Certificate(own.name()).with(&expiry.at.to_string()));
@@ -117,33 +158,91 @@ pub fn own(
     if let Some(handler) = delivery.closed_door() {
         hints.push(Name::Door.with(handler));
     }
-    if let Some(hash) = retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add) {
+    if let Some(hash) = delivery.failed_retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add) {
         hints.push(Name::RetestHash.with(&format!("{hash:x}")));
     }
     if apps.iter().any(|own| own.app.has_instance()) {
         hints.push(Name::Start.with(&format!("{:x}", identity.start)));
     }
-    let ends = apps.iter().filter_map(|own| overrides.of_own(own.name()));
-    if let Some(end) = ends.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min() {
+
+    let in_effect = apps.iter().filter_map(|own| overrides.of_own(own.name()));
+    if let Some(end) =
+        in_effect.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min()
+    {
         hints.push(Name::MaintEnd.with(&end.to_string()));
     }
-    let failing_copies = apps.iter().filter(|own| own.data_copy.is_failing());
-    let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
-    let causes: Vec<_> = causes
-        .filter_map(|own| Some((Name::Why(own.name()).to_string(), identity.cause(own, overrides)?)))
-        .chain(overrides.list().filter_map(reason))
-        .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
-        .chain(retests())
-        .chain(failing_copies.map(|own| (Name::CopyFailure(own.name()).to_string(), &*own.data_copy.cause)))
-        .chain(delivery.failed_audits().map(|(name, fault)| (Name::DnsDiffers(name).to_string(), fault)))
-        .chain(delivery.unmanaged_records().map(|(name, text)| (Name::Unmanaged(name).to_string(), text)))
-        .chain(
-            apps.iter()
-                .filter_map(|own| Some((Name::FailingName(own.name()).to_string(), own.failing_name()?))),
-        )
-        .map(|(name, cause)| (name, from_text(cause)))
-        .collect();
-    OwnTags { needed: tags, hints, causes, fingerprint: fingerprint::tag(apps, delivery) }
+    hints
+}
+
+/// Whether this node has only its private gossip address to publish, although one of its apps has public addresses in DNS.
+fn would_publish_private_address(identity: &Identity, apps: &[OwnApp], delivery: &Delivery) -> bool {
+    if !identity.publish.is_empty() || !view::is_private(identity.advertise.ip()) {
+        return false;
+    }
+    let mut sets = apps.iter().filter_map(|own| own.published(delivery));
+    sets.any(|set| set.iter().any(|address| !view::is_private(address.addr)))
+}
+
+/// Adds the hints about an app that has backups.
+fn add_backup_hints(hints: &mut Vec<Entry>, own: &OwnApp, overrides: &Overrides, withdrawn: bool) {
+    let app = own.name();
+    hints.push(Name::LastFailure(app).with(&own.last_failure.number().to_string()));
+    if own.data_copy.is_failing() {
+        hints.push(Name::CopyFailure(app).with("?"));
+    }
+    if own.standby.lacks_proof() {
+        hints.push(Name::Writable(app).with("1"));
+    }
+    if !withdrawn && let Some(place) = turn_tag::kept_place(own, overrides) {
+        hints.push(place.entry(app));
+    }
+}
+
+/// Builds [`OwnTags::causes`].
+fn causes(
+    identity: &Identity,
+    apps: &[OwnApp],
+    delivery: &Delivery,
+    overrides: &Overrides,
+    retired: &[&str],
+    withdrawn: bool,
+) -> Vec<Entry> {
+    let mut causes = Vec::new();
+    let mut add = |name: Name<'_>, cause: &str| causes.push((name.to_string(), from_text(cause)));
+
+    for own in apps.iter().filter(|own| own.app.has_instance() && !withdrawn) {
+        if let Some(cause) = identity.cause(own, overrides) {
+            add(Name::Why(own.name()), cause);
+        }
+    }
+    for entry in overrides.list() {
+        if let Some(node) = &entry.node
+            && !entry.reason.is_empty()
+        {
+            add(Name::MaintWhy(node), &entry.reason);
+        }
+    }
+    for node in retired {
+        add(Name::MaintWhy(node), "retired; run scripts/deploy");
+    }
+    for (handler, words) in delivery.failed_retests() {
+        add(Name::Retest(handler), words);
+    }
+    for own in apps.iter().filter(|own| own.data_copy.is_failing()) {
+        add(Name::CopyFailure(own.name()), &own.data_copy.cause);
+    }
+    for (handler, fault) in delivery.failed_audits() {
+        add(Name::DnsDiffers(handler), fault);
+    }
+    for (handler, records) in delivery.unmanaged_records() {
+        add(Name::Unmanaged(handler), records);
+    }
+    for own in apps {
+        if let Some(cause) = own.failing_name() {
+            add(Name::FailingName(own.name()), cause);
+        }
+    }
+    causes
 }
 
 fn add_copies(hints: &mut Vec<Entry>, release: u64, apps: &[OwnApp]) {
@@ -160,17 +259,23 @@ fn add_copies(hints: &mut Vec<Entry>, release: u64, apps: &[OwnApp]) {
     }
 }
 
+impl Encoded {
+    fn without_long_tags(meta: Vec<u8>) -> Self {
+        Self { meta, long: Vec::new(), problem: None }
+    }
+}
+
 impl OwnTags {
     pub fn add_hints(&mut self, hints: Vec<Entry>) {
         self.hints.extend(hints);
     }
 
-    /// `peers` are the other members. In a large cluster, explanations are not worth long tags, and are cut instead.
+    /// Encodes the tags for gossip. `peers` are the other members. In a large cluster, explanations are cut rather than
+    /// sent as long tags.
     pub fn encode(&self, peers: &[&Member]) -> Encoded {
         let long = self.fit(self.needed.clone(), LONG_TAGS_MAX);
-        let alone = |meta| Encoded { meta, long: Vec::new(), problem: None };
         if long.len() <= META_MAX {
-            return alone(long);
+            return Encoded::without_long_tags(long);
         }
         let is_large = peers.len() >= LONG_TAGS_NODES_MAX;
         let announcing = || [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
@@ -178,11 +283,11 @@ impl OwnTags {
         if fits && !is_large && size(&announcing()) <= META_MAX {
             return Encoded { meta: self.fit(announcing(), META_MAX), long, problem: None };
         }
-        // One that has left may return when this node cannot be reached, so the excerpt is for it too.
+        // An old member that has left may return while this node cannot be reached, so the excerpt must serve it too.
         let old: Vec<&Member> = peers.iter().copied().filter(|it| it.tags().predate_long_tags()).collect();
         let present = old.iter().find(|member| member.state != State::Left);
         if fits && (is_large || present.is_some()) {
-            return alone(self.fit(self.needed.clone(), META_MAX));
+            return Encoded::without_long_tags(self.fit(self.needed.clone(), META_MAX));
         }
         let problem = match present {
             _ if size(&self.needed) > LONG_TAGS_MAX => Some(format!(
@@ -199,32 +304,23 @@ impl OwnTags {
         Encoded { meta: self.excerpt(&long, &old, peers.is_empty()), long, problem }
     }
 
-    /// The metadata beside long tags that are needed. It says nothing about apps, so that it does not grow with them,
-    /// unless there are `old` members. They would remove this node from any app that they miss here. A node that
-    /// `knows_nobody` may be about to meet some.
+    /// Builds the metadata for a node whose needed tags fit only into long tags. It leaves out the apps, so that it
+    /// does not grow with them. But `old` members cannot read long tags, and would remove this node from any app that
+    /// they miss here. So the apps are included for them, and also if this node `knows_nobody` and may be about to meet
+    /// such members.
     fn excerpt(&self, long: &[u8], old: &[&Member], knows_nobody: bool) -> Vec<u8> {
-        let knows_app = |app: &str| {
-            old.iter().any(|it| it.tags().has(Name::App(app)) || jobs_of(it).any(|(_, its)| its == app))
-        };
-        let rank = |name: &str| match Name::parse(name) {
-            Some(Name::Cluster | Name::Version | Name::Publish) => Some(0),
-            Some(Name::App(app) | Name::PublishApp(app)) if knows_app(app) => Some(1),
-            Some(name @ (Name::Handler(_) | Name::Observer(_))) => {
-                old.iter().any(|it| it.tags().has(name)).then_some(2)
-            }
-            Some(Name::Maint(_) | Name::Claim | Name::Until) => Some(3),
-            None => Some(4),
-            Some(Name::Start | Name::MaintEnd | Name::Run) => Some(5),
-            Some(Name::App(_) | Name::PublishApp(_)) if knows_nobody || !old.is_empty() => Some(6),
-            Some(_) => None,
-        };
         let mut ranks: [Vec<Entry>; 7] = Default::default();
         for entry in self.needed.iter().chain(&self.hints) {
-            rank(&entry.0).into_iter().for_each(|rank: usize| ranks[rank].push(entry.clone()));
+            if let Some(rank) = rank_in_excerpt(&entry.0, old, knows_nobody) {
+                ranks[rank].push(entry.clone());
+            }
         }
         let mut tags = vec![Announcement::entry(long, true)];
-        ranks.into_iter().flatten().for_each(|entry| push_if_fits(&mut tags, entry, META_MAX));
-        // Without its addresses, an app would be published at the node's.
+        for entry in ranks.into_iter().flatten() {
+            push_if_fits(&mut tags, entry, META_MAX);
+        }
+
+        // Drop an app whose addresses did not fit, or it would be published at the node's addresses.
         let kept = tags.clone();
         for (name, _) in self.needed.iter().filter(|entry| !kept.contains(entry)) {
             if let Some(app) = name.strip_prefix("p.") {
@@ -240,7 +336,9 @@ impl OwnTags {
             tags.pop();
         }
         tags.reserve_exact(self.hints.len() + self.causes.len() + 1);
-        self.hints.iter().for_each(|hint| push_if_fits(&mut tags, hint.clone(), max));
+        for hint in &self.hints {
+            push_if_fits(&mut tags, hint.clone(), max);
+        }
         let room = (max - size(&tags)) / self.causes.len().max(1);
         for (key, cause) in &self.causes {
             let cause = shortened(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
@@ -256,9 +354,29 @@ impl OwnTags {
     }
 }
 
-/// The tag's name and the reason, if `entry` is the maintenance of another node.
-fn reason(entry: &Override) -> Option<(String, &str)> {
-    Some((Name::MaintWhy(entry.node.as_ref()?).to_string(), &*entry.reason)).filter(|(_, it)| !it.is_empty())
+/// The priority of a tag in [`OwnTags::excerpt`], where 0 is the highest. `None` leaves the tag out.
+fn rank_in_excerpt(name: &str, old: &[&Member], knows_nobody: bool) -> Option<usize> {
+    match Name::parse(name) {
+        Some(Name::Cluster | Name::Version | Name::Publish) => Some(0),
+        Some(Name::App(app) | Name::PublishApp(app)) if old.iter().any(|member| knows_app(member, app)) => {
+            Some(1)
+        }
+        Some(name @ (Name::Handler(_) | Name::Observer(_)))
+            if old.iter().any(|member| member.tags().has(name)) =>
+        {
+            Some(2)
+        }
+        Some(Name::Maint(_) | Name::Claim | Name::Until) => Some(3),
+        None => Some(4), // the operator's tags
+        Some(Name::Start | Name::MaintEnd | Name::Run) => Some(5),
+        Some(Name::App(_) | Name::PublishApp(_)) if knows_nobody || !old.is_empty() => Some(6),
+        Some(_) => None,
+    }
+}
+
+/// Whether the member serves `app`, or has a handler for it.
+fn knows_app(member: &Member, app: &str) -> bool {
+    member.tags().has(Name::App(app)) || jobs_of(member).any(|(_, job_app)| job_app == app)
 }
 
 fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry, max: usize) {
@@ -284,10 +402,10 @@ pub fn longest(node: &Node<'_>, apps: &[AppConfig], handlers: &[delivery::Config
 /// The settings of a node that go into its tags.
 pub struct Node<'a> {
     pub cluster: &'a str,
-    /// `None` while the address is not known.
+    /// The gossip address, or `None` while it is not known.
     pub gossip: Option<IpAddr>,
     pub publish: &'a [IpAddr],
-    /// The configuration has left out those that would collide with picored's own.
+    /// The operator's tags. The configuration has left out those that would collide with picored's own.
     pub tags: &'a [(Box<str>, Box<str>)],
 }
 

@@ -8,7 +8,8 @@ use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
 use crate::safety::ranking::tags::KeptPlace;
 use crate::tags::Entry;
 
-/// If commands for single apps have left them in different stages, the worst one is announced.
+/// The tag that announces this server's turn, if it has one. If commands for single apps have left them in different
+/// stages, the worst stage is announced.
 pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
     for stage in [Stage::Failed, Stage::Checking, Stage::Working] {
         let entries = overrides
@@ -26,20 +27,22 @@ pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
     None
 }
 
-/// What this server announces about its place in DNS. Whatever has gone wrong leaves only [`KeptPlace::Returns`].
+/// What this server announces about its reserved place in DNS. If anything has gone wrong in the turn, that is only
+/// [`KeptPlace::Returns`].
 pub fn kept_place(own: &OwnApp, overrides: &Overrides) -> Option<KeptPlace> {
-    let places = overrides.places.as_ref().filter(|places| places.apps.contains(&own.app.config().name))?;
+    let reserved =
+        overrides.reservation.as_ref().filter(|reserved| reserved.apps.contains(&own.app.config().name))?;
     let turn = overrides.list().find(|entry| entry.is_turn_of(Some(own.name())));
     let Some(turn) = turn.filter(|turn| overrides.lease.is_some() && !is_also_manual(turn, overrides)) else {
         return Some(KeptPlace::Returns);
     };
 
-    let holds = match places.how {
+    let is_possible = match reserved.how {
         KeptPlace::Serves => own.can_serve() && !turn.has_failed(),
         KeptPlace::Stays => own.can_serve() || own.hand_over.protection.works(),
         KeptPlace::Returns => true,
     };
-    Some(if holds { places.how } else { KeptPlace::Returns })
+    Some(if is_possible { reserved.how } else { KeptPlace::Returns })
 }
 
 fn stage_of(entry: &Override) -> Option<Stage> {

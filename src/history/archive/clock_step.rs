@@ -3,7 +3,8 @@
 use crate::history::row::{DAY, Row};
 use crate::history::span::{Authority, Span};
 
-/// A clock that has dated the history for longer than this was probably right.
+/// The longest time for which a clock is believed to have been wrong. One that has dated the history for longer was
+/// probably right.
 const WRONG_FOR_MAX: u32 = 7 * DAY;
 
 /// Whether the history after `now` was dated by a clock that had jumped ahead. Then `now` is in the gap that the jump
@@ -29,7 +30,8 @@ pub(super) fn move_back(row: &mut Row, now: u32, secs: u32) {
     row.summed = moved(row.summed);
 }
 
-/// If the clock has jumped during a reboot, the gap was taken for a power cut. So inferred spans do not count.
+/// The start of the row's first record that reaches beyond `now`. Inferred spans do not count, because a jump of the
+/// clock during a reboot was taken for a power cut.
 fn first_record_from(row: &Row, now: u32) -> Option<u32> {
     if let Some(sum) = row.sums.iter().find(|sum| u64::from(sum.start) + sum.seen() > now.into()) {
         return Some(sum.start);

@@ -6,7 +6,7 @@
 use crate::history::row::{DAY, Row};
 use crate::history::span::{Authority, Observation, Span, rounded_count};
 
-/// A longer TTL counts as this. Resolvers cap it too (RFC 8767, 4).
+/// The longest TTL that is counted. Resolvers cap it too (RFC 8767, 4).
 const TTL_MAX: u32 = 7 * DAY;
 
 /// The loss during `span`, as the milliseconds for which the whole site would have been down. `span` is all or a part
@@ -22,11 +22,12 @@ pub(super) fn lost_ms(row: &Row, span: Span) -> u32 {
         _ => share_of_visitors(row, span),
     };
 
-    // It is rounded down, but not because a third is inexact.
+    // Round down. The small addition keeps an inexact share, such as a third, from losing a whole millisecond.
     (span.failed_ms() as f64 * share + 0.001) as u32
 }
 
-/// The mean during `span`: the server's share in DNS, corrected for each change that some caches have not seen yet.
+/// The server's mean share of the visitors during `span`: its share in DNS, corrected for each change that some caches
+/// have not seen yet.
 fn share_of_visitors(row: &Row, span: Span) -> f64 {
     let earlier = &row.spans[..row.spans.partition_point(|other| other.to <= span.from)];
     let ttl = ttl_at(span, earlier);
@@ -44,7 +45,8 @@ fn share_of_visitors(row: &Row, span: Span) -> f64 {
     share
 }
 
-/// Where the number of published servers is missing or rounded, it is assumed not to have changed.
+/// The number of published servers during `observation`. Where it is missing or rounded, it is assumed to equal
+/// `count_after`.
 fn published_count(observation: Observation, count_after: u16) -> u16 {
     match observation.published {
         None => count_after,

@@ -22,12 +22,12 @@ use crate::limits::{HISTORY_ANSWER_MAX, HISTORY_ROWS_MAX};
 
 /// The start of the file. Formats 1 and 2 were files of the status page, which `etc/status/upgrade.awk` converts.
 const HEAD: &str = "picored history 3 ";
-/// A machine without a clock battery boots at a date before this.
+/// The start of 2025 in Unix time. A machine without a clock battery boots at an earlier date.
 const YEAR_2025: u32 = 1_735_689_600;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// Sorted by app and node.
+    /// The rows, sorted by app and node.
     pub rows: Vec<Row>,
     /// The end of the latest span that this server has added itself.
     pub until: u32,
@@ -46,7 +46,7 @@ impl History {
         *place = row;
     }
 
-    /// Adds this server's own observations. `ttl_of` gets the name of an app.
+    /// Adds this server's own observations. `ttl_of` returns the TTL for the app of that name.
     pub fn record(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
         let has_lost_the_date = pending.now < YEAR_2025 && self.until >= YEAR_2025;
         if has_lost_the_date {
@@ -104,7 +104,7 @@ impl History {
         }
     }
 
-    /// The machine counts as off since the last write, which is its last sign of life.
+    /// Records the time for which the machine was off. That counts from the last write, which is its last sign of life.
     fn add_reboot(&mut self, pending: &Pending) {
         let Some(reboot) = &pending.reboot else { return };
         if self.until < YEAR_2025 {
@@ -116,8 +116,9 @@ impl History {
         }
     }
 
-    /// A server overwrites its copy, so that it can correct itself. But a clock that repeats some time must not erase
-    /// the outages in it, and a sample of failed requests only adds to what is known.
+    /// Adds this server's new spans. They overwrite the old ones, so that a server can correct itself. They are merged
+    /// instead if the clock repeats some time, whose outages must not be erased, and for a sample, which only adds to
+    /// what is known.
     fn add_own_spans(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
         let repeats_time = self.lead_over(pending).is_some();
 

@@ -7,30 +7,30 @@ use crate::history::row::Row;
 use crate::history::span::{Span, State};
 
 const LISTED_MAX: usize = 20;
-/// With the default interval, the checks of a server's apps are up to this many seconds apart.
+/// The most seconds between the checks of two apps of one server, with the default interval.
 const CHECKS_APART: u32 = 10;
-/// Overlapping outages that begin within this many seconds probably have one cause.
+/// The seconds within which overlapping outages must begin to count as having one cause.
 const SAME_CAUSE_WITHIN: u32 = 60;
-/// Partial failures take this many seconds longer to be recognised, and to be declared over.
+/// The extra seconds that it takes to recognise a partial failure, and to declare it over.
 const OVERLOAD_MARGIN: u32 = 600;
-/// Failed checks that led to no verdict are listed once they fill this many spans in a row.
+/// The number of spans in a row from which failed checks are listed although they led to no verdict.
 const SAMPLES_LISTED_MIN: usize = 3;
 
 /// A time in which a server or a site failed. The apps that failed together are one outage.
 #[derive(Clone, Debug, Serialize)]
 pub struct Outage<'a> {
-    /// Empty for the whole site.
+    /// The server's name. Empty for the whole site.
     pub node: &'a str,
     pub apps: Vec<&'a str>,
     pub state: State,
     pub began: u32,
     pub secs: u32,
     pub ongoing: bool,
-    /// That of the app that lost most.
+    /// The visitors' loss in the app that lost most.
     pub lost_ms: u32,
 }
 
-/// The report's two lists of the same names.
+/// The report's lists `outages` and `incidents`, while they are built.
 #[derive(Default)]
 pub(super) struct OutageLists<'a> {
     pub outages: Vec<Outage<'a>>,
@@ -38,7 +38,7 @@ pub(super) struct OutageLists<'a> {
 }
 
 impl<'a> OutageLists<'a> {
-    /// `rows` are of one app, so a site's own row is the first.
+    /// Adds the outages of one app. If the site has its own row, that is the first of `rows`.
     pub(super) fn add_app(&mut self, rows: &'a [Row], from: u32, now: u32) {
         let (of_site, servers) = match rows {
             [site, servers @ ..] if site.is_site() => (outages_of(site, from, now), servers),
@@ -67,7 +67,7 @@ impl<'a> OutageLists<'a> {
 }
 
 impl<'a> Outage<'a> {
-    /// `spans` follow each other without a gap, and there is at least one.
+    /// The outage that consists of `spans`. There must be at least one, and they must follow each other without a gap.
     fn new(row: &'a Row, spans: &[Span], now: u32) -> Self {
         let began = spans[0].from;
         let ended = spans[spans.len() - 1].to;
@@ -87,7 +87,8 @@ impl<'a> Outage<'a> {
         self.began + self.secs
     }
 
-    /// Two servers may date the same recovery a second apart, and the merge then keeps that second as down.
+    /// Whether the outage is only a rounding error. Two servers may date the same recovery a second apart, and the
+    /// merge then keeps that second as down.
     fn is_rounding(&self) -> bool {
         self.secs <= 1 && self.lost_ms == 0 && !self.ongoing
     }
@@ -96,7 +97,8 @@ impl<'a> Outage<'a> {
         self.began < other.ended() && other.began < self.ended()
     }
 
-    /// A server that failed much earlier than its site, or for much longer, has an outage of its own.
+    /// Whether this outage of a server belongs to the outage of its `site`. It does not if the server failed much
+    /// earlier, or for much longer.
     fn is_part_of(&self, site: &Self) -> bool {
         let margin = if site.state == State::Overloaded { OVERLOAD_MARGIN } else { SAME_CAUSE_WITHIN };
         let is_own_fault =
@@ -159,7 +161,8 @@ fn outages_of(row: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     runs.map(|run| Outage::new(row, run, now)).filter(|outage| !outage.is_rounding()).collect()
 }
 
-/// Each is listed as read-only for as long as it was that, if at all.
+/// The times in which a standby served the site. If the site was read-only for part of such a time, only that part is
+/// listed.
 fn times_on_standby(site: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     let spans =
         Vec::from_iter(site.spans_between(from, now).filter(|span| span.observation.state.is_standby()));
@@ -174,7 +177,7 @@ fn times_on_standby(site: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     times
 }
 
-/// A lasting fault in the middle of partial failures is an outage of its own.
+/// Splits a long partial failure at each lasting total fault, which is an outage of its own.
 fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
     if !has_lasting_strain(run) {
         return vec![run];
@@ -195,14 +198,15 @@ fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
     parts
 }
 
-/// A repeated outage counts as partial for its first minute, so that much says nothing.
+/// Whether the spans were flaky or overloaded for over two minutes. Less proves nothing, because a repeated outage
+/// counts as partial for its first minute.
 fn has_lasting_strain(spans: &[Span]) -> bool {
     let strained =
         spans.iter().filter(|span| matches!(span.observation.state, State::Flaky | State::Overloaded));
     strained.map(|span| span.secs()).sum::<u32>() > 2 * SAME_CAUSE_WITHIN
 }
 
-/// A reboot in maintenance counts only if it has cost visitors.
+/// Whether the span belongs to an outage. A reboot in maintenance does only if visitors were lost.
 fn is_trouble(row: &Row, span: Span) -> bool {
     if span.observation.state.is_planned() {
         lost_ms(row, span) > 0
@@ -217,8 +221,8 @@ fn is_worth_listing(spans: &[Span]) -> bool {
     has_verdict || spans.len() >= SAMPLES_LISTED_MIN
 }
 
-/// An outage is partial if picored has judged it so, or if over a third of the requests succeeded. Otherwise it is
-/// named after its first fault.
+/// The state under which an outage is listed. It is partial if picored has judged it so, or if over a third of the
+/// requests succeeded. Otherwise it is named after its first fault.
 fn main_state(row: &Row, spans: &[Span]) -> State {
     let total_ms: u64 = spans.iter().map(|span| 1000 * u64::from(span.secs())).sum();
     let failed_ms: u64 = spans.iter().map(|span| span.failed_ms()).sum();

@@ -17,7 +17,8 @@ pub const FORMER_SERVER: &str = "A former server";
 /// The fields that the public and the private page share.
 #[derive(Serialize)]
 pub struct PageData<'a> {
-    /// By this machine's clock, because the page compares it with the web server's `Date`.
+    /// When the page was written. This is by the machine's clock, because the page compares it with the web server's
+    /// `Date`.
     written: u64,
     report: Report<'a>,
     rows: Bars<'a>,
@@ -55,8 +56,9 @@ impl Serialize for Bars<'_> {
 struct Bar<'a> {
     app: &'a str,
     node: &'a str,
+    /// The current state, as one that the page of version 0.4 can draw.
     state: &'static str,
-    /// The same, but it also has "overloaded", "flaky", "read-only" and "on its standby".
+    /// The current state, which here may also be "overloaded", "flaky", "read-only" or "on its standby".
     condition: &'static str,
     uptime: [Option<f64>; PERIODS.len()],
     days: Vec<BarSum>,
@@ -111,7 +113,8 @@ impl<'a> Bar<'a> {
         }
     }
 
-    /// What visitors lost at the servers in one hour or day is downtime, as far as the site's own row does not show it.
+    /// Adds what visitors lost at the servers in one hour or day as downtime, apart from what the site's own row
+    /// already shows.
     fn add_loss(&mut self, site: &Row, start: u32, lost_ms: u32, now: u32) {
         let (_, end) = period(start, now);
         let in_sum = site.sums.iter().find(|sum| sum.start == start).map_or(0, |sum| sum.down);
@@ -131,7 +134,8 @@ impl<'a> Bar<'a> {
     }
 }
 
-/// A site that is up is partly down while one of its `servers` has a fault and is still published.
+/// The row's state at `now`. A site that is up counts as partly down while one of its `servers` has a fault and is
+/// still published.
 fn current_state(row: &Row, servers: &[Row], now: u32) -> Option<State> {
     let mut of_servers = servers.iter().filter_map(|server| server.observation_before(now));
     let has_published_fault = of_servers.any(|server| server.is_published() && is_fault(server.state));
@@ -156,7 +160,7 @@ fn drawn_state(state: State) -> State {
     }
 }
 
-/// Unlike the current state, the bar also shows failed checks that have led to no verdict.
+/// The spans that the bar shows. Unlike the current state, they include failed checks that have led to no verdict.
 fn drawn_spans(row: &Row, servers: &[Row], now: u32) -> Vec<BarSpan> {
     let mut drawn = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
 

@@ -8,7 +8,7 @@ use core::ops::Range;
 use crate::history::row::Row;
 use crate::history::span::{Authority, Observation, Span, State};
 
-/// `row` is one of the rebooted machine's own.
+/// Records in one of the rebooted machine's own rows that it was off for `time`.
 pub(super) fn add_time_off(row: &mut Row, time: Range<u32>) {
     let state = match row.observation_before(time.start).map(|last| last.state) {
         None | Some(State::Left) => return,
@@ -18,7 +18,7 @@ pub(super) fn add_time_off(row: &mut Row, time: Range<u32>) {
     infer(row, time, state, 0);
 }
 
-/// `rows` are those of one app.
+/// Fills each gap in the site's row in which all its published servers were off. `rows` are those of one app.
 pub(super) fn add_site_outages(rows: &mut [Row]) {
     let Some((site, servers)) = rows.split_first_mut().filter(|(first, _)| first.is_site()) else { return };
 

@@ -7,16 +7,18 @@ pub use super::outages::Outage;
 use super::outages::OutageLists;
 use crate::history::row::{DAY, Row, Sum};
 
+/// The periods that a report covers, in days.
 pub const PERIODS: [u32; 3] = [1, 30, 90];
 
-/// `--json` prints this, so the field names are a stable interface.
+/// The figures and the outages of all apps. `--json` prints this, so the field names are a stable interface.
 #[derive(Debug, Serialize)]
 pub struct Report<'a> {
     pub now: u32,
     pub apps: Vec<App<'a>>,
     /// The servers' outages. The newest comes first.
     pub outages: Vec<Outage<'a>>,
-    /// The same for people: an outage of a whole site is one entry, which replaces those of its servers.
+    /// The outages as people want to read them: an outage of a whole site is one entry, which replaces those of its
+    /// servers.
     pub incidents: Vec<Outage<'a>>,
 }
 
@@ -57,7 +59,7 @@ impl<'a> Report<'a> {
 }
 
 impl Figures {
-    /// `rows` are of one app, so a site's own row is the first.
+    /// The figures of one app's `rows` for the last `days`. If the site has its own row, that is the first.
     pub fn new(rows: &[Row], days: u32, now: u32) -> Self {
         let from = now.saturating_sub(days * DAY).max(start_of(rows));
         let mut lost_ms = 0;

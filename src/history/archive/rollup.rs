@@ -23,7 +23,8 @@ impl Row {
         }
     }
 
-    /// The limits are counts, not ages, so that a wrong date expires nothing.
+    /// Sums the oldest spans and drops the oldest sums until the row is within its limits. These are counts, not ages,
+    /// so that a wrong date expires nothing.
     pub(super) fn compact(&mut self, now: u32) {
         let excess = self.spans.len().saturating_sub(HISTORY_SPANS_MAX);
         self.sum_until(if excess > 0 { self.spans[excess].from } else { 0 }, now);
@@ -59,7 +60,8 @@ impl Row {
         self.drop_summed_spans();
     }
 
-    /// Keeps the last second before each of the latest changes of DNS, because the loss of later spans depends on them.
+    /// Drops the spans that are now in the sums. It keeps the last second before each of the latest changes of DNS,
+    /// because the loss of later spans depends on them.
     fn drop_summed_spans(&mut self) {
         let in_dns = |span: &Span| (span.observation.published, span.observation.ttl);
 

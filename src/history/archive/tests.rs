@@ -3,7 +3,7 @@ use proptest::test_runner::{Config, RngSeed};
 
 use super::report::Report;
 use super::*;
-use crate::history::clock::{Clock, Reading};
+use crate::history::clock::{Clock, ClockReading};
 use crate::history::row::{DAY, HOUR};
 use crate::history::span::{Authority, Observation, State};
 use crate::history::{Page, Reboot};
@@ -227,8 +227,8 @@ fn a_clock_that_is_far_behind_leaves_a_long_history_as_it_is() {
 
 #[test]
 fn the_clock_follows_the_majority_and_in_a_pair_the_steadier_one() {
-    let reading = |offset, steady_since| Reading { offset, steady_since };
-    let vote = |own, peers: &[Reading]| {
+    let reading = |offset, steady_since| ClockReading { offset, steady_since };
+    let vote = |own, peers: &[ClockReading]| {
         let mut clock = Clock::default();
         peers.iter().zip(["a", "b"]).for_each(|(it, node)| clock.handle_reading(node.into(), *it));
         clock.vote(own);

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::agent::inputs::renewals;
 use crate::agent::logging::{event_text, site_text};
-use crate::agent::outputs::fingerprint::{Difference, Part};
+use crate::agent::outputs::fingerprint::{HashedPart, SettingDifference};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
@@ -22,202 +22,95 @@ use crate::text::{alike, duration, visible};
 /// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;
 
-/// The value is the exit code of `picored status`.
+/// How serious a problem is. The value is the exit code of `picored status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     Degraded = 1,
     Critical = 2,
 }
 
-/// `{:#}` prints it without the advice of a safety rule.
+/// Something that `status` reports as wrong. `{:#}` prints it without the advice of a safety rule.
 pub enum Problem<'a> {
     /// The apps whose sites are in this state.
-    Sites {
-        state: SiteState,
-        lacks_text: bool,
-        apps: Vec<String>,
-    },
-    /// The primary is out.
-    StandIn {
-        app: &'a str,
-        standby: StandIn<'a>,
-    },
+    Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
+    /// The primary is out, and a standby serves in its place.
+    StandIn { app: &'a str, standby: StandIn<'a> },
     /// A read-only standby has no proof that it refuses writes.
-    Writable {
-        app: &'a str,
-        node: &'a str,
-    },
-    Vacancy {
-        app: &'a str,
-        vacancy: Vacancy<'a>,
-    },
+    Writable { app: &'a str, node: &'a str },
+    /// The app has no primary.
+    Vacancy { app: &'a str, vacancy: Vacancy<'a> },
     /// The server's role keeps it out of DNS, or keeps it from taking writes.
-    Stage {
-        app: &'a str,
-        node: &'a str,
-        stage: Stage,
-    },
-    CopyFailure {
-        app: &'a str,
-        node: &'a str,
-        cause: String,
-    },
-    /// The file here names another primary than the real one.
-    OtherPrimary {
-        app: &'a str,
-        named: &'a str,
-        primary: &'a str,
-    },
-    /// No other server has reached its web port yet.
-    Newcomer {
-        node: &'a str,
-    },
-    /// The web server on `cause` would not pass the CA's request on to `node`.
-    Renewal {
-        node: &'a str,
-        cause: String,
-    },
+    Stage { app: &'a str, node: &'a str, stage: Stage },
+    /// The standby `node` fails to copy the app's data.
+    CopyFailure { app: &'a str, node: &'a str, cause: String },
+    /// This node's configuration names a primary that is not the current one.
+    OtherPrimary { app: &'a str, named: &'a str, primary: &'a str },
+    /// A new server waits for its admission, because no other server has reached its web port yet.
+    Newcomer { node: &'a str },
+    /// Certificates would fail to renew on `node`, because another web server would not pass the CA's request on to it.
+    Renewal { node: &'a str, cause: String },
     /// This node has never met another.
-    Alone {
-        electorate: usize,
-        awaited: Box<str>,
-        port: u16,
-    },
-    /// It is as severe as its consequences.
+    Alone { electorate: usize, awaited: Box<str>, port: u16 },
+    /// Running servers have another key, label or cluster name. This is as severe as the worst of its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// Settle, self-check, witness or quorum keeps this node from making changes.
     MayNotAct(&'a Reason),
     /// `alive` of the `electorate` voters are not enough for a quorum. The `awaited` ones have never joined.
-    NoQuorum {
-        alive: usize,
-        electorate: usize,
-        awaited: Option<Box<str>>,
-    },
+    NoQuorum { alive: usize, electorate: usize, awaited: Option<Box<str>> },
     /// A member was declared failed `age` ago.
-    Failed {
-        node: &'a str,
-        age: Duration,
-        new_address: Option<IpAddr>,
-    },
+    Failed { node: &'a str, age: Duration, new_address: Option<IpAddr> },
     /// This server no longer has an address that it should publish.
     LostAddress(IpAddr),
     /// Only TCP or other members reach a running member. `port` is its gossip port.
-    UdpBlocked {
-        node: &'a str,
-        port: u16,
-    },
-    /// With `only_peer`, that member may be at fault instead.
-    PacketLoss {
-        node: &'a str,
-        only_peer: Option<Rc<str>>,
-    },
+    UdpBlocked { node: &'a str, port: u16 },
+    /// `node` has heavy packet loss. If the loss was seen with `only_peer` alone, that member may be at fault instead.
+    PacketLoss { node: &'a str, only_peer: Option<Rc<str>> },
     /// Another node cannot write its state file.
-    Disk {
-        node: &'a str,
-    },
+    Disk { node: &'a str },
     /// A running member's long tags do not arrive, so a failure of its apps would go unnoticed.
-    StatesUnknown {
-        node: &'a str,
-        port: u16,
-    },
+    StatesUnknown { node: &'a str, port: u16 },
     /// Some entries of `join` were never reached. These have not answered at all.
     NotJoined(Vec<JoinEntry<'a>>),
     /// A rule has changed the app's desired set, or keeps one of its servers out.
-    Safety {
-        app: &'a str,
-        reason: Reason,
-    },
+    Safety { app: &'a str, reason: Reason },
     /// A running node cannot start the checks of an app.
-    Untried {
-        app: &'a str,
-        node: &'a str,
-        cause: Option<String>,
-    },
+    Untried { app: &'a str, node: &'a str, cause: Option<String> },
     /// `node` publishes the gossip address of `owner`, as after copying a `publish` setting.
-    PublishesForOther {
-        node: &'a str,
-        addr: IpAddr,
-        owner: &'a str,
-    },
+    PublishesForOther { node: &'a str, addr: IpAddr, owner: &'a str },
     /// An operator has set maintenance here, or forced an app up.
     Override(&'a control::Override),
     /// Every app that this node serves is down, apart from those that cannot fail.
     AllAppsDown,
-    /// `checks` is their summary, which is only known for this node.
-    Down {
-        app: &'a str,
-        instance: &'a control::Instance,
-        checks: Option<&'a str>,
-    },
-    /// The checks fail here, and do not count yet.
-    NotStarted {
-        app: &'a str,
-        checks: String,
-    },
-    /// The same on another server.
-    NotStartedAt {
-        app: &'a str,
-        node: &'a str,
-    },
+    /// The app is down on a running node. `checks` is the summary of its checks, which is only known for this node.
+    Down { app: &'a str, instance: &'a control::Instance, checks: Option<&'a str> },
+    /// The app has not come up on this node: its checks fail, but give no result yet.
+    NotStarted { app: &'a str, checks: String },
+    /// The app has not come up on another node: its checks fail there, but give no result yet.
+    NotStartedAt { app: &'a str, node: &'a str },
     /// The maintenance was set on another node. One that was set here is an `Override`.
-    Maint {
-        app: &'a str,
-        instance: &'a control::Instance,
-    },
+    Maint { app: &'a str, instance: &'a control::Instance },
     /// The published set is unknown, and the First run rule holds the job back.
-    FirstRun {
-        handler: &'a str,
-        app: &'a str,
-        wait: &'a FirstRunWait,
-    },
+    FirstRun { handler: &'a str, app: &'a str, wait: &'a FirstRunWait },
     /// A handler fails or is stuck here, or its runner publishes other addresses.
     Handler(&'a control::Handler, HandlerFault),
-    /// `node` is `None` for this one.
-    DoorClosed {
-        node: Option<&'a str>,
-        handler: &'a str,
-    },
+    /// A handler makes a server refuse its visitors. `node` is `None` for this server.
+    DoorClosed { node: Option<&'a str>, handler: &'a str },
     /// The app's certificate on these nodes expires soon.
-    Certificate {
-        app: String,
-        nodes: Vec<String>,
-        left: Duration,
-    },
+    Certificate { app: String, nodes: Vec<String>, left: Duration },
     /// The web server on `node` has no good certificate for one of the app's DNS names.
-    FailingName {
-        app: &'a str,
-        node: &'a str,
-        why: String,
-    },
+    FailingName { app: &'a str, node: &'a str, why: String },
     /// The copy on `node` is not like the others, and the server is not kept out for that.
-    Copy {
-        app: &'a str,
-        node: &'a str,
-        alarm: &'a str,
-        advice: &'a str,
-    },
+    Copy { app: &'a str, node: &'a str, alarm: &'a str, advice: &'a str },
     /// A handler's dry run fails on `node`. `words` is what it printed about the cause.
-    Retest {
-        node: &'a str,
-        handler: &'a str,
-        words: String,
-    },
+    Retest { node: &'a str, handler: &'a str, words: String },
     /// The name servers keep contradicting the handler's successful runs.
-    DnsDiffers {
-        handler: &'a str,
-        fault: String,
-    },
+    DnsDiffers { handler: &'a str, fault: String },
     /// The last test of these apps' hand-over has found a fault.
-    HandOver {
-        apps: Vec<String>,
-    },
+    HandOver { apps: Vec<String> },
     /// The nodes' files differ in a setting that decides what is published.
-    Differs(Difference<'a>),
+    Differs(SettingDifference<'a>),
     /// A name in the setting `key` that no member has.
-    NoSuchServer {
-        key: String,
-        name: &'a str,
-    },
+    NoSuchServer { key: String, name: &'a str },
     /// A message that the log has as well, such as that about the state file.
     Logged(String),
 }
@@ -234,7 +127,7 @@ pub enum HandlerFault {
 
 /// Running servers with a different key, label or cluster name.
 pub enum Mismatch<'a> {
-    /// With the log's message.
+    /// The cluster names differ. The text is the log's message.
     Cluster(&'a str),
     Key(Vec<SocketAddr>),
     Label(Vec<SocketAddr>),
@@ -396,11 +289,11 @@ impl fmt::Display for Problem<'_> {
                 "{}: if the application fails here, not every visitor is handed over; run `picored doctor`",
                 alike::few(apps)
             ),
-            Self::Differs(Difference { part, name, nodes, other }) => {
+            Self::Differs(SettingDifference { part, name, nodes, other }) => {
                 let (kind, what) = match part {
-                    Part::Handler => ("handler", "program, mode or apps"),
-                    Part::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),
-                    Part::Policy => {
+                    HashedPart::Handler => ("handler", "program, mode or apps"),
+                    HashedPart::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),
+                    HashedPart::Policy => {
                         ("app", "min_up, all_down, verify, hold_up, outside, publish_max, prefer or standby")
                     }
                 };

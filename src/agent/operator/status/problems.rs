@@ -51,13 +51,15 @@ impl<'a> View<'a> {
             problems.extend(guard.map(|reason| Problem::Safety { app: &app.name, reason }));
             of_instances(app, &self.identity.node, &mut problems);
         }
-        status.handlers.iter().for_each(|handler| of_handler(handler, &mut problems));
+        for handler in &status.handlers {
+            of_handler(handler, &mut problems);
+        }
         self.doors_and_certificates(&mut problems);
-        let retests = self.failed_retests().into_iter();
-        problems.extend(retests.map(|(node, handler, words)| Problem::Retest { node, handler, words }));
+        problems.append(&mut self.failed_retests());
         problems
             .extend(fingerprint::differences(self.membership.members()).into_iter().map(Problem::Differs));
-        let setups = setup::Difference::among_running(self.membership.members(), &self.rules.config.retired);
+        let setups =
+            setup::SetupDifference::among_running(self.membership.members(), &self.rules.config.retired);
         problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
         self.unknown_names(&mut problems);
         self.of_unmanaged_records(&mut problems);
@@ -69,14 +71,12 @@ impl<'a> View<'a> {
         summarize(status, worded);
     }
 
-    /// The first server of a new cluster has one problem instead of its three consequences.
+    /// If this is the first server of a new cluster, replaces the problems that follow from being alone with one that
+    /// says so.
     fn of_first_server(&self, problems: &mut Vec<Problem<'a>>) {
         let is_alone = self.membership.members().len() == 1 && self.mismatch.is_none();
-        let (true, Some(awaited), Some(quorum)) = (is_alone, self.rules.awaited(), self.rules.quorum())
-        else {
-            return;
-        };
-        if quorum.has {
+        let (Some(awaited), Some(quorum)) = (self.rules.awaited(), self.rules.quorum()) else { return };
+        if !is_alone || quorum.has {
             return;
         }
 
@@ -91,7 +91,8 @@ impl<'a> View<'a> {
         problems.insert(0, Problem::Alone { electorate: quorum.electorate, awaited, port });
     }
 
-    /// What visitors notice comes first. For a degraded site, the problem of its server usually says more.
+    /// Puts the problems that visitors notice first. A degraded site is listed only if nothing else is, because the
+    /// problem of its server usually says more.
     fn of_sites(&'a self, problems: &mut Vec<Problem<'a>>) {
         for app in self.decisions.iter().rev() {
             if let Some(standby) = app.stand_in() {
@@ -110,7 +111,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Any other problem may be why the hand-over's test fails, and says more.
+    /// Adds the apps whose hand-over has failed its test. It is called only if there is no other problem, which might
+    /// be the cause and would say more.
     fn of_hand_over(&'a self, problems: &mut Vec<Problem<'a>>) {
         let faulty = self.apps.iter().filter(|own| own.hand_over.has_fault());
         let apps = Vec::from_iter(faulty.map(|own| own.name().to_string()));
@@ -125,7 +127,8 @@ impl<'a> View<'a> {
         if apps.is_empty() { None } else { Some(Problem::Sites { state, lacks_text, apps }) }
     }
 
-    /// Several nodes may have found the same fault.
+    /// Adds the handlers whose runs the name servers contradict. Each is listed once, even if several nodes have found
+    /// that.
     fn of_name_servers(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut listed = Vec::new();
         for member in self.membership.members().filter(|member| member.state.is_running()) {
@@ -138,7 +141,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Several nodes may have found the same records.
+    /// Adds the unmanaged DNS records. They are listed once for each handler, even if several nodes have found them.
     fn of_unmanaged_records(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut listed = Vec::new();
         for member in self.membership.members().filter(|member| member.state.is_running()) {
@@ -253,7 +256,8 @@ impl<'a> View<'a> {
             .extend(self.log_throttle.recent(self.now, Kind::Conflict).map(|it| Problem::Logged(it.into())));
     }
 
-    /// The servers that share a certificate are one problem.
+    /// Adds the servers that refuse visitors, the failing DNS names, and the certificates that expire soon. Servers
+    /// that share a certificate are listed as one problem.
     fn doors_and_certificates(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut certificates = Vec::new();
         for member in self.membership.members().filter(|member| member.state.is_running()) {
@@ -276,8 +280,13 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Until all of `join` are reached, a missing server is already a problem of its own.
+    /// Adds the names in `members` and `prefer` that no member has. It waits until all `join` entries are reached,
+    /// because until then a missing server is already reported.
     fn unknown_names(&'a self, problems: &mut Vec<Problem<'a>>) {
+        if !self.rules.is_past_settle() || !self.membership.is_joined() {
+            return;
+        }
+
         let mut names: Vec<(String, &str)> =
             self.rules.expected.iter().map(|it| ("members".into(), &**it)).collect();
         for own in &self.apps {
@@ -286,8 +295,7 @@ impl<'a> View<'a> {
         }
         let is_known =
             |name| self.membership.member(name).is_some() || self.membership.is_forgotten(self.now, name);
-        let has_reached_all = self.rules.is_past_settle() && self.membership.is_joined();
-        names.retain(|(_, name)| has_reached_all && !is_known(name));
+        names.retain(|(_, name)| !is_known(name));
         problems.extend(names.into_iter().map(|(key, name)| Problem::NoSuchServer { key, name }));
     }
 
@@ -327,28 +335,42 @@ impl<'a> View<'a> {
     /// Detects a `publish` setting that was copied to other servers. They would keep its address published while its
     /// owner is down.
     fn published_by_others(&'a self) -> Option<Problem<'a>> {
-        let gossip = |i: &Instance| {
-            let member = self.membership.member(&i.node).filter(|member| member.state.is_running())?;
-            Some(member.addr.ip().to_canonical())
-        };
-        self.decisions.iter().find_map(|app| {
-            let own = |i| gossip(i).filter(|ip| i.addrs.contains(ip));
-            let mut owners: Vec<(IpAddr, &str)> =
-                app.instances.iter().filter_map(|i| Some((own(i)?, &*i.node))).collect();
+        for app in &self.decisions {
+            // The servers that publish their own gossip address, sorted for a binary search.
+            let mut owners: Vec<(IpAddr, &str)> = Vec::new();
+            for instance in &app.instances {
+                if let Some(addr) = self.gossip_address(instance)
+                    && instance.addrs.contains(&addr)
+                {
+                    owners.push((addr, &instance.node));
+                }
+            }
             owners.sort_unstable();
-            app.instances.iter().find_map(|i| {
-                let its = gossip(i)?;
-                let owner_of = |addr: &IpAddr| {
-                    owners.get(owners.partition_point(|(ip, _)| ip < addr)).filter(|(ip, _)| ip == addr)
-                };
-                let (addr, owner) = i.addrs.iter().filter(|addr| **addr != its).find_map(owner_of)?;
-                Some(Problem::PublishesForOther { node: &i.node, addr: *addr, owner })
-            })
-        })
+
+            for instance in &app.instances {
+                let Some(gossip) = self.gossip_address(instance) else { continue };
+                for &addr in instance.addrs.iter().filter(|addr| **addr != gossip) {
+                    let at = owners.partition_point(|(owned, _)| *owned < addr);
+                    if let Some(&(owned, owner)) = owners.get(at)
+                        && owned == addr
+                    {
+                        return Some(Problem::PublishesForOther { node: &instance.node, addr, owner });
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// The gossip address of the instance's node, if that is running.
+    fn gossip_address(&self, instance: &Instance) -> Option<IpAddr> {
+        let member = self.membership.member(&instance.node).filter(|member| member.state.is_running())?;
+        Some(member.addr.ip().to_canonical())
     }
 }
 
-/// `apps` must leave out those that cannot fail, which would hide that all others have.
+/// The problem that all served apps are down. `apps` must leave out those that cannot fail, which would hide that all
+/// others have.
 fn all_down<'a>(apps: &mut dyn Iterator<Item = &control::App>) -> Option<Problem<'a>> {
     let mut served = apps.filter(|app| app.state != control::NOT_SERVED).peekable();
     (served.peek().is_some() && served.all(|app| app.state == AppState::Down)).then_some(Problem::AllAppsDown)
@@ -371,12 +393,18 @@ fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<Problem<'a>>
     if handler.door == Some(Door::Closed.into()) {
         problems.push(Problem::DoorClosed { node: None, handler: &handler.name });
     }
-    let worst = match () {
-        () if handler.gave_up => Some(HandlerFault::GaveUp),
-        () if handler.failing => Some(HandlerFault::Failing),
-        () if handler.phase == Phase::Stuck => Some(HandlerFault::Stuck),
-        () if handler.failures_in_a_row > 0 => Some(HandlerFault::Failed),
-        () => (handler.phase == Phase::Backoff).then_some(HandlerFault::Postponed),
+    let worst = if handler.gave_up {
+        Some(HandlerFault::GaveUp)
+    } else if handler.failing {
+        Some(HandlerFault::Failing)
+    } else if handler.phase == Phase::Stuck {
+        Some(HandlerFault::Stuck)
+    } else if handler.failures_in_a_row > 0 {
+        Some(HandlerFault::Failed)
+    } else if handler.phase == Phase::Backoff {
+        Some(HandlerFault::Postponed)
+    } else {
+        None
     };
     let differs =
         handler.differs_for_secs.map(|secs| HandlerFault::Differs { age: Duration::from_secs(secs) });

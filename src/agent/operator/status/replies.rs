@@ -6,7 +6,7 @@ use super::view::View;
 use crate::agent::operator::maintenance::maint_elsewhere;
 use crate::agent::operator::overrides::Override;
 use crate::agent::operator::rolling::may_relieve;
-use crate::agent::operator::turn_state::Before;
+use crate::agent::operator::turn_state::StateBefore;
 use crate::agent::{OwnApp, VERSION};
 use crate::check::schedule::Schedule;
 use crate::control;
@@ -101,7 +101,7 @@ impl View<'_> {
             by: entry.by.to_string(),
             reason: entry.reason.to_string(),
             turn: entry.turn.is_some(),
-            was_down: entry.was(Before::Down),
+            was_down: entry.was(StateBefore::Down),
             failed: entry.has_failed(),
         };
         self.operator.overrides.list().map(shown).collect()

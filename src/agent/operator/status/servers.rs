@@ -1,5 +1,6 @@
 //! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
 
+use super::problem::Problem;
 use super::view::View;
 use crate::control;
 use crate::delivery::inputs::server_status::{Placement, VerdictCause};
@@ -13,8 +14,10 @@ use crate::tags::{Name, to_text};
 impl<'a> View<'a> {
     pub fn server(&self, member: &Member) -> control::Server {
         let is_published = |app: &&AppDecision| {
-            let sets = app.published.as_ref().filter(|_| app.has_jobs);
-            sets.zip(app.instance(&member.name)).is_some_and(|(set, instance)| instance.is_in(set))
+            let (Some(set), Some(instance)) = (&app.published, app.instance(&member.name)) else {
+                return false;
+            };
+            app.has_jobs && instance.is_in(set)
         };
         let shared = || self.delivery.jobs().filter(|(config, _)| config.place.is_one());
         let obstacle = shared().find_map(|(config, job)| self.obstacle(member, config, &job.app));
@@ -30,7 +33,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Such as `web down: connection refused`.
+    /// The state of one app on `member` in words, such as `web down: connection refused`.
     fn app_text(&self, member: &Member, app: &AppDecision) -> Option<String> {
         let status = app.status(app.instance(&member.name)?);
         let placement = match status.placement {
@@ -44,7 +47,8 @@ impl<'a> View<'a> {
             _ if status.verdict == Verdict::Well => {
                 return Some([&app.name, " ", status.verdict.words()].concat());
             }
-            _ => self.cause(&member.name, &app.name).filter(|_| status.is_heard()),
+            _ if status.is_heard() => self.cause(&member.name, &app.name),
+            _ => None,
         };
         let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
         Some(format!("{} {}{placement}{cause}", app.name, status.verdict.words()))
@@ -67,16 +71,16 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The node, the handler and its words, for each dry run that fails.
-    pub fn failed_retests(&'a self) -> Vec<(&'a str, &'a str, String)> {
+    /// The dry runs that fail on this node or on another running one.
+    pub fn failed_retests(&'a self) -> Vec<Problem<'a>> {
         let mut failed = Vec::new();
-        for (name, words) in self.delivery.failed_retests() {
-            failed.push((&*self.identity.node, name, words.into()));
+        for (handler, words) in self.delivery.failed_retests() {
+            failed.push(Problem::Retest { node: &self.identity.node, handler, words: words.into() });
         }
         let others = self.membership.members().filter(|it| it.name != self.identity.node);
         for member in others.filter(|it| it.state.is_running()) {
-            for (name, words) in member.tags().each(Name::Retest) {
-                failed.push((&*member.name, name, to_text(words)));
+            for (handler, words) in member.tags().each(Name::Retest) {
+                failed.push(Problem::Retest { node: &member.name, handler, words: to_text(words) });
             }
         }
         failed

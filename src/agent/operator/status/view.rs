@@ -38,8 +38,8 @@ impl<'a> View<'a> {
         Self { agent, now, handlers: agent.handlers(now), mismatch }
     }
 
-    /// Words a reason. During a mismatch it leaves out the advice, because forgetting a missing server would then split
-    /// a healthy cluster.
+    /// The text of a reason. While servers have another key, label or cluster name, it leaves out the advice, because
+    /// forgetting a missing server would then split a healthy cluster.
     pub fn explain(&self, reason: &dyn Display) -> String {
         if self.mismatch.is_some() { format!("{reason:#}") } else { reason.to_string() }
     }
@@ -78,10 +78,12 @@ impl<'a> View<'a> {
 
 /// Why a server that has returned is not published yet.
 pub fn hold(app: &AppDecision, instance: &Instance) -> Option<Reason> {
-    let (status, node) = (app.status(instance), instance.node.clone());
-    let reason =
-        if status.verdict == Verdict::Flapping { Reason::Flaps { node } } else { Reason::JustBack { node } };
-    (status.placement == Placement::Held).then_some(reason)
+    let status = app.status(instance);
+    if status.placement != Placement::Held {
+        return None;
+    }
+    let node = instance.node.clone();
+    Some(if status.verdict == Verdict::Flapping { Reason::Flaps { node } } else { Reason::JustBack { node } })
 }
 
 /// The `join` entries that lead to no running member.
@@ -94,6 +96,7 @@ pub fn refuses(entry: &JoinEntry<'_>) -> bool {
     entry.error.is_some_and(|error| error.is_refusal)
 }
 
+/// Looks for signs that running servers have another key, label or cluster name.
 fn mismatch<'a>(now: Instant, membership: &'a Membership, throttle: &'a LogThrottle) -> Option<Mismatch<'a>> {
     if let Some(text) = throttle.recent(now, Kind::ForeignCluster) {
         return Some(Mismatch::Cluster(text));

@@ -27,7 +27,7 @@ const ADDRESSES_MAX: usize = 500;
 type Flagged = (String, Option<Flag>);
 
 impl View<'_> {
-    /// Returns the reply line.
+    /// Answers `why` for one app, or for all. Returns the reply line.
     pub fn why(&self, app: Option<&str>) -> Result<String, String> {
         let known = || self.apps.iter().map(|own| own.name());
         if let Some(name) = app.filter(|name| !known().any(|known| known == *name)) {
@@ -121,8 +121,11 @@ impl View<'_> {
                 flags.extend(of_state.into_iter().chain(of_rule));
                 if let Some(text) = unreachable_text(&self.identity.node, own, reports, instance) {
                     remarks += &format!("; {text}");
-                    let is_for_all = matches!(unreached(reports, instance), Some((None, _)));
-                    flags.extend((is_for_all && !instance.is_silent()).then_some(Flag::Unreachable));
+                    let observers_agree =
+                        unreached(reports, instance).is_some_and(|found| found.only_observer.is_none());
+                    if observers_agree && !instance.is_silent() {
+                        flags.push(Flag::Unreachable);
+                    }
                 }
                 (state, remarks)
             }
@@ -177,7 +180,7 @@ impl View<'_> {
         }
     }
 
-    /// What decides about the address, if the instance's state alone does not.
+    /// The remark about the rule that decides on the address, if the instance's state alone does not.
     fn why_rule(&self, decision: &AppDecision, instance: &Instance, entry: &Address) -> Flagged {
         let is_others = || {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
@@ -255,7 +258,8 @@ impl View<'_> {
         }
     }
 
-    /// Follows the words for a verdict that rests on the server's checks.
+    /// The text that follows the name of a verdict which rests on the server's checks: the cause, the copy and the
+    /// outlook.
     fn why_checks(
         &self,
         own: &OwnApp,
@@ -302,7 +306,7 @@ impl View<'_> {
     }
 }
 
-/// The time is that of this node's checks. A node without any cannot know it.
+/// Says when a flaky server returns. The time comes from this node's checks, so a node without checks cannot name it.
 fn flaky_outlook(own: &OwnApp) -> String {
     let calm_time = own.app.config().calm_time();
     let time = if calm_time.is_zero() { "a while".into() } else { duration(calm_time) };
