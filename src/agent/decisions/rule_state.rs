@@ -52,7 +52,7 @@ pub struct NodeRules {
     pub(super) awaits_checks: bool,
     /// What `Membership::awaits_ping` said in the last pass.
     pub awaits_ping: bool,
-    /// Set if this node has no quorum, and `on_no_quorum` lets it withdraw its own addresses.
+    /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
     pub may_withdraw: bool,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,

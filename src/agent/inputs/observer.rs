@@ -141,7 +141,7 @@ impl Agent {
         }
     }
 
-    /// The verdict on this node's instance, and its warning. Returns `None` if nothing judges it.
+    /// The verdict on this node's instance, with the warning for the operator. `None` if no rule judges the instance.
     fn reachability(&self, own: &OwnApp, app: &AppDecision) -> Option<(Verdict, Option<String>)> {
         let me = &self.identity.node;
         let instance = app.instance(me)?;
@@ -153,7 +153,7 @@ impl Agent {
             return Some((Verdict::Warn, Some(format!("it has lost one of its addresses, {addr}"))));
         }
         if own.policy.outside.is_none() {
-            // The rule was turned off, which ends its alarm.
+            // Without the outside rule, all that is left to do is to end an earlier alarm.
             let has_alarm = own.observer.0.as_ref()?.is_unreachable;
             return if has_alarm { Some((Verdict::Reachable, None)) } else { None };
         }
@@ -172,8 +172,8 @@ impl Agent {
 
 /// The message that says who cannot reach the instance, or `None` if nobody has complained.
 pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &Instance) -> Option<String> {
-    let Unreached { only_observer, addr } = unreached(reports, instance)?;
-    let (who, advice) = match only_observer {
+    let Unreached { observer, addr } = unreached(reports, instance)?;
+    let (who, advice) = match observer {
         Some(observer) => (observer, "check the firewalls of both servers"),
         None => ("the others", "check the firewall, and the address that the app listens on"),
     };
@@ -186,8 +186,8 @@ pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &In
 
 /// An address of an instance that observers cannot reach.
 pub struct Unreached<'a> {
-    /// The one observer that cannot reach the address. `None` if the observers agree that they cannot.
-    pub only_observer: Option<&'a str>,
+    /// The first observer that cannot reach the address, while the observers disagree. `None` if they agree.
+    pub observer: Option<&'a str>,
     addr: IpAddr,
 }
 
@@ -200,11 +200,11 @@ pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<Un
 
     let is_removed = instance.fault == Some(Fault::Unreachable);
     if is_removed || matches!(reports.verdict(&instance.node), Verdict::Warn | Verdict::Remove) {
-        return Some(Unreached { only_observer: None, addr: first });
+        return Some(Unreached { observer: None, addr: first });
     }
     Some(match reports.complaint(&instance.node) {
-        Some(observer) => Unreached { only_observer: Some(observer), addr: first },
-        None => Unreached { only_observer: None, addr: reports.unreached_address(instance)? },
+        Some(observer) => Unreached { observer: Some(observer), addr: first },
+        None => Unreached { observer: None, addr: reports.unreached_address(instance)? },
     })
 }
 

@@ -69,8 +69,8 @@ impl Override {
     pub fn end(&self) -> Option<u64> {
         Some(self.at.saturating_add(self.until?.1.as_secs()))
     }
-    /// Marks the turn as failed. It then no longer expires, because the checks may not notice a release that is half
-    /// done.
+    /// Marks the turn as failed. It then lasts as long as any override may, because the checks may not notice a release
+    /// that is half done.
     pub fn fail(&mut self, now: Instant, reason: &str) {
         let time = Duration::from_secs(FOR_MAX_SECS);
         self.until = Some((now + time, time));

@@ -60,7 +60,11 @@ impl Agent {
 
     /// Carries out the lease's `lapse` if `maint run` has not renewed it in time.
     pub(super) fn expire_lease(&mut self, now: Instant) {
-        let Some(lease) = self.operator.overrides.lease.take_if(|lease| lease.until <= now) else { return };
+        if self.operator.overrides.lease.as_ref().is_some_and(|lease| now < lease.until) {
+            return;
+        }
+        let Some(lease) = self.operator.overrides.lease.take() else { return };
+
         self.dirty |= self.operator.overrides.reservation.is_some();
         let app = lease.app.as_deref();
         match lease.lapse {

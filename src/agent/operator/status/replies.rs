@@ -124,9 +124,13 @@ impl View<'_> {
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),
             held_out: decision.status(instance).placement == Placement::Held,
-            copy_age_secs: copy_age(instance, unix_now).filter(|_| decision.has_copy_ages),
+            copy_age_secs: if decision.has_copy_ages { copy_age(instance, unix_now) } else { None },
         });
-        let checks = own.app.checks().filter(|_| verbose);
+        let checks = if verbose {
+            own.app.checks().map(|check| check_status(self.now, check)).collect()
+        } else {
+            Vec::new()
+        };
         control::App {
             name: decision.name.to_string(),
             site: decision.site.into(),
@@ -147,7 +151,7 @@ impl View<'_> {
             unpublished_secs: own.left_dns_at.map(|at| self.now.since(at).as_secs()),
             hand_over: own.hand_over.protection.into(),
             instances: instances.collect(),
-            checks: checks.map(|check| check_status(self.now, check)).collect(),
+            checks,
         }
     }
 

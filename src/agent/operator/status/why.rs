@@ -55,10 +55,11 @@ impl View<'_> {
             addresses: self.why_addresses(own, decision),
             not_served: !own.app.has_instance(),
             holds: Some(self.holds(own, decision)),
-            primary: decision
-                .confirmed_primary(&self.identity.node)
-                .filter(|_| self.rules.has_settled)
-                .map(Into::into),
+            primary: if self.rules.has_settled {
+                decision.confirmed_primary(&self.identity.node).map(Into::into)
+            } else {
+                None
+            },
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }
@@ -89,7 +90,7 @@ impl View<'_> {
         let is_own = entry.node == self.identity.node;
         let jobs = self.delivery.jobs_of(app).filter(|(config, _)| is_own || config.place != Place::SelfOnly);
         let state = |(config, job): (&'a Config, &Job)| {
-            let published = job.record().published.as_ref().filter(|_| !job.has_new_settings(config));
+            let published = if job.has_new_settings(config) { None } else { job.record().published.as_ref() };
             (&*config.name, published.map(|set| contains(set, entry.addr)))
         };
         jobs.map(state).collect()
@@ -122,7 +123,7 @@ impl View<'_> {
                 if let Some(text) = unreachable_text(&self.identity.node, own, reports, instance) {
                     remarks += &format!("; {text}");
                     let observers_agree =
-                        unreached(reports, instance).is_some_and(|found| found.only_observer.is_none());
+                        unreached(reports, instance).is_some_and(|found| found.observer.is_none());
                     if observers_agree && !instance.is_silent() {
                         flags.push(Flag::Unreachable);
                     }
@@ -236,7 +237,8 @@ impl View<'_> {
 
     /// The verdict with its cause, or with who has set it.
     fn why_verdict(&self, own: &OwnApp, node: &str, status: ServerStatus<'_>) -> String {
-        let found = self.operator.overrides.of_own(own.name()).filter(|_| *node == *self.identity.node);
+        let found =
+            if *node == *self.identity.node { self.operator.overrides.of_own(own.name()) } else { None };
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let (words, cause) = (status.verdict.words(), self.cause(node, own.name()));
