@@ -20,12 +20,12 @@ pub fn lists_app(value: &str, app: &str) -> bool {
     value.split(',').map(str::trim).any(|name| name == "*" || name == app)
 }
 
-/// The address from which a member connects, while it does not answer at its own. A private source of a public member
-/// is only a proxy on the way.
+/// The new address from which a member sends, while it does not answer at its advertised one. Both must be of the same
+/// family, and both public or both private: a private source of a public member is only a proxy on the way.
 pub fn new_address(member: &Member) -> Option<IpAddr> {
     let (new, old) = (member.seen_at?, member.addr.ip().to_canonical());
     let is_alike = new.is_ipv4() == old.is_ipv4() && is_private(new) == is_private(old);
-    is_alike.then_some(new)
+    if is_alike { Some(new) } else { None }
 }
 
 /// Returns an app's addresses on a node: `p.APP`, or else the node's default.

@@ -1,32 +1,38 @@
 //! The copy rule: a server has an old copy of a site if a change came while it was away.
 //!
 //! Each server judges only itself, from the versions in the others' tags.
-//! Contents have no order, and the servers' dates may differ, so a Lamport clock numbers them.
+//! A hash does not show which content is newer, and the servers' clocks may differ, so a Lamport clock numbers the changes.
 
 use core::fmt;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::encoding::names::names;
+use crate::encoding::packed::packed;
 use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::time::Instant;
 
-/// The time that a returning server gets to learn of a newer version. The runner does not add it before.
+/// The time that a returning server gets to learn of a newer version. The runner does not publish an outdated server before
+/// this time is over.
 pub const LEARNING_TIME: Duration = Duration::from_secs(15);
-/// How long a release may take outside of turns.
+/// How long a copy may differ before it raises an alarm. The time starts again whenever a server has the turn.
 const DIFFERENCE_MAX: Duration = Duration::from_secs(15 * 60);
-/// What a change adds to the highest number. The odd numbers are for changes while picored did not run.
+/// The amount by which a change raises the highest content number. Odd numbers stand for changes that were made while
+/// picored did not run.
 const STEP: u32 = 2;
 
 /// What is known about one server's copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Version {
-    /// From `scripts/deploy --run`, or 0.
+    /// The release number from `scripts/deploy --run`, or 0 if the server has had none.
     pub release: u64,
     pub content: Option<Content>,
 }
 
-/// What the app's setting `version` has read. The highest number is the latest change.
+/// The hash of what the app's `version` setting has read, with a number that orders the changes. The highest number is the
+/// latest change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Content {
     number: u32,
@@ -35,8 +41,11 @@ pub struct Content {
 
 impl Version {
     pub fn of(member: &Member, app: &str) -> Self {
-        let content = member.tags().get(Name::Content(app)).filter(|_| member.state != State::Left);
-        Self { release: release_of(member), content: content.and_then(Content::parse) }
+        if member.state == State::Left {
+            return Self::default();
+        }
+        let content = member.tags().get(Name::Content(app)).and_then(Content::parse);
+        Self { release: release_of(member), content }
     }
 
     pub fn newest(self, other: Self) -> Self {
@@ -49,7 +58,7 @@ impl Version {
             || contents.is_some_and(|(own, other)| own.hash != other.hash && own.number < other.number)
     }
 
-    /// The contents differ, and nothing tells which is newer.
+    /// Whether the contents differ but have the same number, so that nothing shows which is newer.
     fn conflicts_with(self, other: Self) -> bool {
         self.content
             .zip(other.content)
@@ -57,9 +66,12 @@ impl Version {
     }
 }
 
+/// The release number that `member` announces, or 0 if it announces none or has left.
 pub fn release_of(member: &Member) -> u64 {
-    let number = member.tags().get(Name::Release).filter(|_| member.state != State::Left);
-    number.and_then(|number| number.parse().ok()).unwrap_or(0)
+    if member.state == State::Left {
+        return 0;
+    }
+    member.tags().get(Name::Release).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 impl Content {
@@ -81,21 +93,21 @@ names! {
     pub enum CopyState {
         #[default]
         Current = "current",
-        /// The server has stayed up, so a release is probably on its way.
+        /// The copy differs, but the server has not been away, so a release is probably on its way to it.
         Differs = "differs",
-        /// It has differed for longer than a release takes.
+        /// The copy has differed for longer than a release takes.
         Overdue = "overdue",
-        /// Its version has been unreadable for as long.
+        /// The server has been unable to read its version for longer than a release takes.
         Unreadable = "unreadable",
         /// The server has missed a release.
         KeptOut = "out",
-        /// How `KeptOut` is shown while the site needs the server.
+        /// The server has missed a release, but serves anyway because the site needs it. See [`OwnCopy::shown`].
         StandsIn = "stands-in",
     }
 }
 
 impl CopyState {
-    /// Completes a sentence about the server. `KeptOut` has the alarm `app-down` instead.
+    /// The text of this state's alarm, which follows the server's name. `KeptOut` has none, because it raises `app-down`.
     pub fn alarm(self) -> Option<&'static str> {
         match self {
             Self::Current | Self::Differs | Self::KeptOut => None,
@@ -130,26 +142,31 @@ pub fn newest(peers: &[Peer]) -> Version {
     peers.iter().map(|peer| peer.version).fold(Version::default(), Version::newest)
 }
 
-/// `None` if no server is surely ahead. A content that one server alone has found at its start may be an old backup.
+/// How far `peers` are ahead of `own`. Returns `None` unless some server is certainly ahead.
 fn lead(own: Version, peers: &[Peer]) -> Option<Lead> {
     let ahead = Vec::from_iter(peers.iter().map(|peer| peer.version).filter(|&other| own.is_behind(other)));
     let newest = ahead.iter().copied().reduce(Version::newest)?;
-    let number = newest.content.map_or(0, |content| content.number);
+    let content_number = newest.content.map_or(0, |content| content.number);
 
-    let may_be_backup = ahead.len() == 1 && number % STEP != 0 && newest.release <= own.release;
-    (!may_be_backup).then_some((newest.release, number, ahead.len()))
+    // A change that only one server has, and that was made while its picored did not run, may be a restored backup.
+    let may_be_backup = ahead.len() == 1 && content_number % STEP != 0 && newest.release <= own.release;
+    if may_be_backup {
+        return None;
+    }
+    Some(Lead { release: newest.release, content_number, servers_ahead: ahead.len() })
 }
 
 /// What this server knows when it judges its copy.
 pub struct Facts<'a> {
     pub release: u64,
     pub peers: &'a [Peer],
+    /// This server cannot read the app's version.
     pub is_unreadable: bool,
     /// The tags of all running members have arrived.
     pub has_all_tags: bool,
-    /// Its checks fail.
+    /// The app's checks fail on this server.
     pub has_failed: bool,
-    /// The runner holds it out after an absence.
+    /// The runner keeps this server out of DNS after an absence.
     pub is_held_out: bool,
     /// Some running server has the turn.
     pub is_turn_taken: bool,
@@ -159,32 +176,68 @@ pub struct Facts<'a> {
 #[derive(Default)]
 pub struct OwnCopy {
     pub state: CopyState,
-    /// The last one that could be read.
+    /// The last content that this server could read.
     pub content: Option<Content>,
     /// This process has read the content.
     has_read: bool,
     /// How far the others were ahead when this server last served.
     pub known_lead: Option<Lead>,
-    /// The one before, and when it was replaced. A server may hear of a release before it hears that it was missed.
-    earlier_lead: Option<(Lead, Instant)>,
+    /// The lead before `known_lead`. It is kept because a server may hear of a release before it hears that it was away.
+    earlier_lead: Option<EarlierLead>,
     absence: Option<Absence>,
     alarm_at: Option<Instant>,
 }
 
-/// The newest release, the number of the newest content, and how many servers are ahead.
-pub type Lead = (u64, u32, usize);
+/// How far the other servers are ahead of this one. Two leads are compared field by field, in this order.
+///
+/// The state file stores a lead as an array of three numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(u64, u32, usize)", into = "(u64, u32, usize)")]
+pub struct Lead {
+    /// The newest release among the servers that are ahead.
+    pub release: u64,
+    /// The number of the newest [`Content`] among those servers, or 0 if they announce none.
+    pub content_number: u32,
+    pub servers_ahead: usize,
+}
 
-/// It lasts until the server has heard what happened meanwhile.
+packed! {
+    struct Lead { release, content_number, servers_ahead }
+}
+
+impl From<(u64, u32, usize)> for Lead {
+    fn from((release, content_number, servers_ahead): (u64, u32, usize)) -> Self {
+        Self { release, content_number, servers_ahead }
+    }
+}
+
+impl From<Lead> for (u64, u32, usize) {
+    fn from(lead: Lead) -> Self {
+        (lead.release, lead.content_number, lead.servers_ahead)
+    }
+}
+
+/// A [`Lead`] that this server knew until it heard of a greater one.
+#[derive(Clone, Copy)]
+struct EarlierLead {
+    lead: Lead,
+    replaced_at: Instant,
+}
+
+/// A time in which this server may have missed a change. It counts until the server has heard what happened meanwhile.
 #[derive(Clone, Copy)]
 struct Absence {
-    /// Otherwise it may have been only a restart of picored, or a lost packet. Then a version that the server
-    /// already knew of does not count as missed.
+    /// The server was certainly away. If this is false, the cause may have been only a restart of picored or a lost packet,
+    /// and a version that the server already knew of does not count as missed.
     is_certain: bool,
+    /// The server has since reviewed its copy with the others' current tags.
     is_informed: bool,
+    /// The earliest time at which the absence stops counting.
     until: Instant,
 }
 
 impl OwnCopy {
+    /// Reads the text that [`OwnCopy::saved`] has written.
     pub fn restore(saved: &str) -> Self {
         let (state, content) = saved.split_once(' ').unwrap_or((saved, ""));
         Self {
@@ -194,7 +247,7 @@ impl OwnCopy {
         }
     }
 
-    /// `is_in` says that the site needs this server.
+    /// The state for tags and reports. `is_in` is true if the site needs this server despite its old copy.
     pub fn shown(&self, is_in: bool) -> CopyState {
         match self.state {
             state if !state.has_missed_release() => state,
@@ -203,6 +256,7 @@ impl OwnCopy {
         }
     }
 
+    /// The state and the content as text for the state file, or `None` if there is nothing to save.
     pub fn saved(&self, is_in: bool) -> Option<String> {
         match self.content {
             Some(content) => Some(format!("{} {content}", self.shown(is_in))),
@@ -211,24 +265,24 @@ impl OwnCopy {
         }
     }
 
-    /// The server has booted, was suspended, or is cut off.
+    /// Records a certain absence: the server has booted, was suspended, or is cut off.
     pub fn handle_absence(&mut self, now: Instant) {
         self.absence = Some(Absence { is_certain: true, is_informed: false, until: now + LEARNING_TIME });
     }
 
-    /// A new process cannot know how long it was away.
+    /// Records a possible absence, because a new process cannot know how long picored was stopped.
     pub fn handle_start(&mut self, now: Instant) {
         self.absence = Some(Absence { is_certain: false, is_informed: false, until: now });
     }
 
-    /// Others have had this server listed as suspected or failed.
+    /// Records a possible absence, because other nodes have listed this server as suspected or failed.
     pub fn handle_refutation(&mut self, now: Instant) {
         let until = now + LEARNING_TIME;
         let known = self.absence(now).unwrap_or(Absence { is_certain: false, is_informed: true, until });
         self.absence = Some(Absence { until, ..known });
     }
 
-    /// The last review had the current tags of the others.
+    /// Records that the last review had the current tags of the other servers.
     pub fn handle_informed(&mut self) {
         if let Some(absence) = &mut self.absence {
             absence.is_informed = true;
@@ -241,13 +295,13 @@ impl OwnCopy {
             None => 0,
             Some(known) if known.hash == hash => known.number,
             Some(_) if self.has_read => self.next_number(peers),
-            // It has changed while picored did not run, so any change that the others have seen may be later.
+            // The content changed while picored did not run, so any change that the others have seen may be newer.
             Some(known) => known.number | 1,
         };
 
         for same in peers.iter().filter_map(|peer| peer.version.content).filter(|other| other.hash == hash) {
             number = number.max(same.number);
-            // The first content that two servers share goes before that of any later newcomer.
+            // The first content that two servers share gets a number, so that it outranks the content of a new server.
             if self.next_number(peers) == STEP {
                 number = STEP;
             }
@@ -257,12 +311,13 @@ impl OwnCopy {
         self.has_read = true;
     }
 
-    /// Whether the content has its place among the others'. It has none on a new server, or after the loss of its state.
+    /// Whether the content has a number that orders it among the other servers' contents. It has none on a new server, or
+    /// after the state file was lost.
     pub fn is_numbered(&self) -> bool {
         self.content.is_some_and(|content| content.number >= STEP)
     }
 
-    /// The operator says that this copy is the newest.
+    /// Makes this copy the newest, at the operator's request.
     pub fn declare_current(&mut self, peers: &[Peer]) {
         if self.has_read {
             self.content = self.content.map(|content| Content { number: self.next_number(peers), ..content });
@@ -271,8 +326,10 @@ impl OwnCopy {
         self.alarm_at = None;
     }
 
+    /// Compares this copy with those of the other servers, and updates `state`.
     pub fn review(&mut self, now: Instant, facts: &Facts<'_>) {
-        let own = Version { release: facts.release, content: self.content.filter(|_| !facts.is_unreadable) };
+        let content = if facts.is_unreadable { None } else { self.content };
+        let own = Version { release: facts.release, content };
         let is_behind = own.is_behind(newest(facts.peers));
         let last_known = Version { content: self.content, ..own };
         let may_be_behind = last_known.is_behind(newest(facts.peers)) || !facts.has_all_tags;
@@ -280,7 +337,7 @@ impl OwnCopy {
 
         self.state = match self.state {
             state if state.has_missed_release() && (is_behind || may_be_behind) => state,
-            _ if is_behind && self.was_away(now, own, facts) => CopyState::KeptOut,
+            _ if is_behind && self.detect_missed_change(now, own, facts) => CopyState::KeptOut,
             _ if !is_behind && !has_conflict && !facts.is_unreadable => CopyState::Current,
             _ if !self.is_overdue(now) => CopyState::Differs,
             _ if facts.is_unreadable => CopyState::Unreadable,
@@ -288,7 +345,8 @@ impl OwnCopy {
         };
 
         if self.state == CopyState::Current {
-            (self.known_lead, self.earlier_lead) = (None, None);
+            self.known_lead = None;
+            self.earlier_lead = None;
         } else if !self.state.has_missed_release() {
             self.learn(now, lead(own, facts.peers).unwrap_or_default());
         }
@@ -300,7 +358,7 @@ impl OwnCopy {
         }
     }
 
-    /// Nothing can be judged until the version has been read.
+    /// Stops the alarm's timer. The copy cannot be judged until its version has been read.
     pub fn pause(&mut self) {
         self.alarm_at = None;
     }
@@ -309,31 +367,38 @@ impl OwnCopy {
         self.alarm_at
     }
 
+    /// Remembers `lead` if it is greater than the known one.
     fn learn(&mut self, now: Instant, lead: Lead) {
         if Some(lead) > self.known_lead {
-            let earlier = self.known_lead.replace(lead).unwrap_or_default();
-            self.earlier_lead = Some((self.lead_before(now).unwrap_or(earlier), now));
+            let earlier = self.lead_before(now).or(self.known_lead).unwrap_or_default();
+            self.earlier_lead = Some(EarlierLead { lead: earlier, replaced_at: now });
+            self.known_lead = Some(lead);
         }
     }
 
-    /// What the server knew before, if it has only just learnt more.
+    /// The lead that this server knew before, if it has heard of a greater one within [`LEARNING_TIME`].
     fn lead_before(&self, now: Instant) -> Option<Lead> {
-        self.earlier_lead.filter(|(_, at)| now.since(*at) < LEARNING_TIME).map(|(lead, _)| lead)
+        let earlier = self.earlier_lead?;
+        if now.since(earlier.replaced_at) < LEARNING_TIME { Some(earlier.lead) } else { None }
     }
 
-    fn was_away(&mut self, now: Instant, own: Version, facts: &Facts<'_>) -> bool {
-        let is_news = self.state == CopyState::Current;
+    /// Whether this server was away, and the others have moved further ahead than it knew. Also ends an absence in which it
+    /// has missed nothing.
+    fn detect_missed_change(&mut self, now: Instant, own: Version, facts: &Facts<'_>) -> bool {
+        let was_current = self.state == CopyState::Current;
 
-        // A release whose first turn is not over has not passed this server by.
-        if is_news && facts.peers.iter().all(|peer| peer.has_turn || !own.is_behind(peer.version)) {
+        // If only the server that has the turn is ahead, the release has just begun, and this server has not missed it.
+        if was_current && facts.peers.iter().all(|peer| peer.has_turn || !own.is_behind(peer.version)) {
             self.absence = None;
         }
         let was_away = facts.has_failed
             || facts.is_held_out
-            || self.absence(now).is_some_and(|absence| absence.is_certain || is_news);
-        let known = self.lead_before(now).filter(|_| facts.is_held_out).or(self.known_lead);
-        // The state file of version 0.5 does not say how much the server knew.
-        was_away && (is_news || known.is_some()) && lead(own, facts.peers) > known
+            || self.absence(now).is_some_and(|absence| absence.is_certain || was_current);
+
+        let known =
+            if facts.is_held_out { self.lead_before(now).or(self.known_lead) } else { self.known_lead };
+        // The state file of version 0.5 has no lead, so `known` may be `None` although the copy differed before.
+        was_away && (was_current || known.is_some()) && lead(own, facts.peers) > known
     }
 
     fn absence(&self, now: Instant) -> Option<Absence> {
@@ -345,6 +410,7 @@ impl OwnCopy {
             || self.alarm_at.is_some_and(|at| at <= now)
     }
 
+    /// The number for a new change: the next even number above all known ones.
     fn next_number(&self, peers: &[Peer]) -> u32 {
         let highest = newest(peers).content.max(self.content).map_or(0, |content| content.number);
         highest.saturating_add(STEP - highest % STEP)

@@ -12,16 +12,16 @@ use super::voters::{Voters, Votes};
 use crate::membership::{State, Watch};
 use crate::time::Instant;
 
-/// Probes of a suspect's endpoint overlap, so that lost packets cannot hide a server that answers. This many begin one
-/// second apart, and each repeats after as many seconds.
+/// The number of overlapping probes of a suspect's endpoint. They begin one second apart, and each repeats after this many
+/// seconds, so that lost packets cannot hide a server that answers.
 pub const PROBES: u32 = 3;
 /// How long a nack counts. A node that has just been cut off must not act on an earlier one.
 const NACK_AGE_MAX: Duration = Duration::from_secs(3);
-/// The rule goes on for this long after the member has failed. A shutdown stops picored first, and systemd gives the
-/// web server 90 s.
+/// How long the rule still applies after the member has failed. A shutdown stops picored first, and systemd gives the web
+/// server 90 s.
 const AFTER_FAILURE: Duration = Duration::from_secs(120);
-/// A witness proves only this node's own network, so both sides of a cut pair act. The later one waits this
-/// much longer, or each could delete the other's DNS record in the same second.
+/// The extra wait of the server of a pair that acts second. A witness proves only this node's own network, so both sides of
+/// a split pair act. Without the wait, each could delete the other's DNS record in the same second.
 const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 
 /// The rule, with the facts of one pass.
@@ -33,16 +33,17 @@ pub struct Deadtime<'a> {
     pub config: &'a Config,
     pub voters: &'a Voters,
     pub votes: &'a Votes,
-    /// When the first probe began by which enough witnesses have answered during the partner's silence.
+    /// When enough witnesses had answered during the partner's silence. This is the start of the probe that completed their
+    /// number.
     pub witnessed_at: Option<Instant>,
 }
 
 /// What the overlapping probes of one app have shown.
 #[derive(Clone, Copy)]
 pub struct Endpoint {
-    /// When it last answered.
+    /// When the endpoint last answered.
     pub answered_at: Option<Instant>,
-    /// A probe that began since then has failed.
+    /// A probe that began after the last answer has failed.
     pub has_failed: bool,
 }
 
@@ -57,9 +58,10 @@ impl Deadtime<'_> {
             State::Alive | State::Left => false,
         };
         // All apps of a partner count, because the quorum depends on their silence.
-        let matters = match self.is_partner(&instance.node) {
-            true => instance.withdrawn_by.is_none(),
-            false => instance.may_be_up() && self.votes.has_unsuspected_majority(),
+        let matters = if self.is_partner(&instance.node) {
+            instance.withdrawn_by.is_none()
+        } else {
+            instance.may_be_up() && self.votes.has_unsuspected_majority()
         };
         is_suspect && matters && self.config.deadtime.is_some() && !instance.absences.may_be_pausing(self.now)
     }
@@ -70,20 +72,23 @@ impl Deadtime<'_> {
         has_witness && self.votes.voters == 2 && self.voters.has_vote(node)
     }
 
-    /// Whether the evidence is complete.
+    /// Whether the member and its endpoint have been silent for `deadtime`, and other nodes or the witnesses confirm that.
     pub fn is_silent(&self, watch: &Watch, endpoint: Endpoint) -> bool {
-        let (confirmed_since, delay) = match self.is_partner(&watch.node) {
-            true => {
-                (self.witnessed_at, if self.acts_after(&watch.node) { LATER_OF_PAIR } else { Duration::ZERO })
-            }
-            false => (self.is_confirmed(watch).then_some(watch.silent_since), Duration::ZERO),
+        let (confirmed_since, delay) = if self.is_partner(&watch.node) {
+            (self.witnessed_at, if self.acts_after(&watch.node) { LATER_OF_PAIR } else { Duration::ZERO })
+        } else if self.is_confirmed(watch) {
+            (Some(watch.silent_since), Duration::ZERO)
+        } else {
+            return false;
         };
         let Some((since, deadtime)) = confirmed_since.zip(self.config.deadtime) else { return false };
+
         let silence = watch.silent_until(self.now).since(since.max(endpoint.answered_at.unwrap_or(since)));
         silence >= deadtime + delay && !watch.answered && endpoint.has_failed
     }
 
-    /// A standby acts first, because only a dead primary costs visitors. Otherwise the names decide.
+    /// Whether this node is the one of a pair that acts second. A standby acts first, because only a dead primary costs
+    /// visitors. Without a primary, the lower name acts first.
     fn acts_after(&self, partner: &str) -> bool {
         self.primary == Some(self.me) || (self.primary != Some(partner) && partner < self.me)
     }
@@ -93,7 +98,8 @@ impl Deadtime<'_> {
         endpoint.answered_at.zip(self.config.deadtime).is_some_and(|(at, deadtime)| self.now < at + deadtime)
     }
 
-    /// The verify rule's `result` may be half a minute old, or come from a restart of the app.
+    /// Corrects the verify rule's `result` with this rule's newer probes. That result may be half a minute old, or come
+    /// from a restart of the app.
     pub fn correct(&self, result: Probe, endpoint: Endpoint) -> Probe {
         match (self.has_just_served(endpoint), endpoint.has_failed, result) {
             (true, false, _) => Probe::Answered,

@@ -9,25 +9,29 @@ use super::{AppPolicy, Verify};
 use crate::check::{self, AppState};
 use crate::safety::ranking::Instance;
 
+/// The input of the fence rule for one app.
 pub struct App<'a> {
     pub me: &'a str,
-    /// The result of the node rules, quorum among them.
+    /// Whether the node rules, including quorum, let this node act.
     pub may_act: bool,
     /// See [`check::App::answers_wrongly`].
     pub answers_wrongly: bool,
     pub instances: &'a [Instance],
-    /// The set of the app's first shared job.
+    /// The published set of the app's first shared job.
     pub published: &'a [Address],
 }
 
 impl App<'_> {
-    /// The addresses that this server's visitors can go to. The door closes for their families, so it stays open if
-    /// there are none.
+    /// The addresses that this server's visitors can go to if it refuses them. The server refuses connections only in the
+    /// address families of this list, so an empty list means that it refuses none.
     pub fn substitutes(&self) -> Vec<Address> {
-        let is_broken =
-            |it: &&Instance| *it.node == *self.me && it.effective() == AppState::Down && !it.forced;
-        let own = self.instances.iter().find(is_broken).filter(|_| self.may_act && self.answers_wrongly);
+        let may_refuse = self.may_act && self.answers_wrongly;
+        if !may_refuse {
+            return Vec::new();
+        }
+        let own = self.instances.iter().find(|server| *server.node == *self.me && is_down_by_checks(server));
         let Some(own) = own else { return Vec::new() };
+
         // A server that is forced up says nothing about its health.
         let is_fit = |it: &Instance| takes_more_visitors(it) && !it.forced && !may_share_fault(it, own);
         let can_substitute = |address: &&Address| {
@@ -39,6 +43,11 @@ impl App<'_> {
     }
 }
 
+fn is_down_by_checks(server: &Instance) -> bool {
+    server.effective() == AppState::Down && !server.forced
+}
+
+/// Whether `other` may have the same fault as this server: it may just have failed, or its page lacks the text too.
 fn may_share_fault(other: &Instance, own: &Instance) -> bool {
     other.may_have_failed() || (other.report.lacks_text && own.verdict() == Verdict::Mismatch)
 }

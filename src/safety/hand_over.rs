@@ -1,6 +1,7 @@
 //! The hand-over rule: whether this server's web server passes its visitors on, and to whom.
 //!
-//! It needs no quorum. A server that is out refuses what it is handed, and the sender then serves the visitor itself.
+//! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then
+//! serves the visitor itself.
 
 use core::time::Duration;
 
@@ -12,15 +13,15 @@ use crate::safety::ranking::tags::KeptPlace;
 use crate::safety::ranking::{Instance, Rank, Verdict};
 
 names! {
-    /// What the last test has found about a site on this server.
+    /// Whether the hand-over works for a site on this server, according to the last test.
     #[derive(Default)]
     pub enum Protection {
-        /// The web server does not have the line.
+        /// The web server's configuration does not include picored's file.
         #[default]
         Off = "off",
-        /// It has, but can hand over to no server.
+        /// The web server includes picored's file, but cannot hand over to any server.
         Broken = "broken",
-        /// Only to some servers, or only some requests.
+        /// The hand-over works only to some servers, or only for some requests.
         Partly = "partly",
         On = "on",
     }
@@ -29,12 +30,14 @@ names! {
 names! {
     /// What this server's web server does with the visitors of a site.
     pub enum Mark {
+        /// The server serves its visitors itself.
         In = "in",
-        /// It is a standby. It answers reads, and passes writes on.
+        /// The server is a standby. It answers reads, and passes writes on.
         Standby = "standby",
-        /// It passes its own on, but still takes those of others, who may have no better server.
+        /// The server passes its own visitors on, but still accepts those of other servers, which may have no better
+        /// choice.
         Doubt = "doubt",
-        /// It passes its own on, and refuses those of others.
+        /// The server passes its own visitors on, and refuses those of other servers.
         Out = "out",
     }
 }
@@ -49,16 +52,18 @@ impl Protection {
 #[derive(Clone, Copy)]
 pub struct Local {
     pub checks: Findings,
-    /// DNS has had it within [`LAST_VISITORS`].
+    /// The server has been in DNS within [`LAST_VISITORS`].
     pub has_visitors: bool,
 }
 
-/// For how long a standby that has left DNS passes its reads on too. Afterwards its address shows its own copy.
+/// How long a standby passes reads on as well, after it has left DNS. Afterwards it answers them from its own copy.
 pub const LAST_VISITORS: Duration = Duration::from_secs(24 * 3_600);
 
-/// Unlike a DNS record, a mark is undone at once. So one sudden failure is enough while another server is sound. A busy
-/// server waits for its verdict, because its visitors would overload the next. So does a primary whose standby takes
-/// writes, because two servers must not take turns with its visitors.
+/// Decides what the web server of `server` does with its visitors.
+///
+/// Unlike a DNS record, a mark can be undone at once. So one sudden failure is enough to pass visitors on while another
+/// server is sound. A busy server waits until it counts as down, because its visitors would overload the next one. So does
+/// a primary whose standby takes writes, because the visitors must not alternate between the two.
 pub fn mark(
     server: &Instance,
     Local { checks, has_visitors }: Local,
@@ -69,7 +74,7 @@ pub fn mark(
     if is_out(server) {
         return if takes_writes(server) { Mark::Doubt } else { Mark::Out };
     }
-    if head(all, policy, decision).is_some_and(|head| takes_over(head, server)) {
+    if main_server(all, policy, decision).is_some_and(|main| takes_over(main, server)) {
         return if has_visitors || checks.has_just_failed { Mark::Doubt } else { Mark::Standby };
     }
 
@@ -87,32 +92,40 @@ pub fn mark(
 }
 
 /// With `publish_max` 1, the server that should get the visitors of all addresses. DNS may lag behind it.
-fn head<'a>(all: &'a [Instance], policy: &AppPolicy, decision: &Decision) -> Option<&'a Instance> {
-    let mut serving = all.iter().filter(|server| policy.has_primary() && !is_out(server));
+fn main_server<'a>(all: &'a [Instance], policy: &AppPolicy, decision: &Decision) -> Option<&'a Instance> {
+    if !policy.has_primary() {
+        return None;
+    }
+
+    let mut serving = all.iter().filter(|server| !is_out(server));
     if policy.has_read_only_standby() {
-        // A standby can safely answer reads, so it does that at the first doubt.
-        let is_trusted = |server: &Instance| {
-            let is_impaired = server.strain().is_some() || server.verdict().rank() == Rank::Impaired;
-            let is_sure = matches!(server.stage, Stage::Ready | Stage::Frozen);
-            is_sure && !server.may_have_failed() && (!is_impaired || decision.desires(&server.node))
-        };
-        return serving.find(|server| server.is_only_writer && is_trusted(server));
+        return serving.find(|server| server.is_only_writer && is_trusted_with_reads(server, decision));
     }
     let in_turn = serving.clone().find(|server| server.place.is_some());
     in_turn.or_else(|| serving.find(|server| decision.desires(&server.node)))
 }
 
-/// Whether it is the only writer, and its role lets it take writes.
+/// Whether the standbys should pass reads on to this primary. They can safely answer reads themselves, so they do that at
+/// the first sign of trouble.
+fn is_trusted_with_reads(primary: &Instance, decision: &Decision) -> bool {
+    let is_impaired = primary.strain().is_some() || primary.verdict().rank() == Rank::Impaired;
+    let has_newest_data = matches!(primary.stage, Stage::Ready | Stage::Frozen);
+    has_newest_data && !primary.may_have_failed() && (!is_impaired || decision.desires(&primary.node))
+}
+
+/// Whether `server` is the only writer, and its role lets it take writes now.
 pub fn is_primary(server: &Instance) -> bool {
     server.is_only_writer && server.stage == Stage::Ready
 }
 
-/// Whether it is the only writer, and of use as that. One that fails some writes is better than none.
+/// Whether writes should go to `server`. It must be the primary, and either serve or fail only some requests, which is
+/// better than having no writer.
 pub fn takes_writes(server: &Instance) -> bool {
     is_primary(server) && (!is_out(server) || server.verdict().fails_some_requests())
 }
 
-/// Whether its web server must keep writes from its application. `maint on` freezes the primary's data for a last copy.
+/// Whether the web server on `server` must keep writes from the application. That includes a primary after `maint on`,
+/// which freezes its data for a last copy.
 pub fn refuses_writes(server: &Instance, policy: &AppPolicy) -> bool {
     policy.has_read_only_standby() && (!is_primary(server) || (server.in_maintenance() && !server.has_turn))
 }
@@ -124,7 +137,7 @@ pub fn takers<'a>(
     policy: &AppPolicy,
     decision: &Decision,
 ) -> Vec<&'a str> {
-    let first = all.iter().find(|other| takes_writes(other)).or_else(|| head(all, policy, decision));
+    let first = all.iter().find(|other| takes_writes(other)).or_else(|| main_server(all, policy, decision));
     let desired = decision.desired.iter().flat_map(|set| set.iter());
     let ranked =
         desired.chain(decision.backups.iter().map(|(address, _)| address)).map(|address| &address.node);
@@ -143,7 +156,7 @@ pub fn takers<'a>(
     takers
 }
 
-/// Whether its application should get no visitors. `hold_up` and `grace` delay only DNS.
+/// Whether the application on `server` should get no visitors. `hold_up` and `grace` delay only DNS, not this.
 pub fn is_out(server: &Instance) -> bool {
     if server.is_barred() {
         return true;

@@ -39,7 +39,7 @@ pub use voters::Saved;
 /// The `safety` part of the configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// `quorum: auto`; false is `off`.
+    /// True for `quorum: auto`, and false for `off`.
     pub quorum: bool,
     /// TCP or HTTP endpoints at literal addresses. A node probes them to learn whether it is cut off.
     pub witness: Vec<Target>,
@@ -48,13 +48,13 @@ pub struct Config {
     pub half_delay: Duration,
     /// The deadtime rule also applies to a pair, and then ends `half_delay` early.
     pub pair_deadtime: bool,
-    /// The file has `nodes`, so all servers are meant to have the same one.
+    /// The configuration has `nodes`, so all servers are meant to have the same file.
     pub has_nodes: bool,
-    /// `None` if a minority never acts.
+    /// How long a minority waits before it acts, or `None` if it never does.
     pub minority_delay: Option<Duration>,
     pub on_no_quorum: OnNoQuorum,
     pub node_down_after: Duration,
-    /// `None` turns the rule off.
+    /// How long a suspect must be silent to lose its addresses. `None` turns the deadtime rule off.
     pub deadtime: Option<Duration>,
     pub settle: Duration,
     /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
@@ -92,9 +92,9 @@ pub struct AppPolicy {
     pub verify: Option<Rc<Verify>>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
-    /// `None` turns the rule off. It needs `verify`.
+    /// The settings of the outside rule, which needs `verify`. `None` turns the rule off.
     pub outside: Option<outside::Outside>,
-    /// `None` publishes every good server.
+    /// The settings of the backup rule. With `None`, every good server is published.
     pub backup: Option<ranking::backup::Backup>,
 }
 
@@ -112,7 +112,7 @@ impl AppPolicy {
         self.backup.as_ref().is_some_and(|backup| backup.standby == ranking::backup::Standby::ReadOnly)
     }
 
-    /// The setting `copy`.
+    /// The entries of the `copy` setting.
     pub fn copied(&self) -> &[Box<str>] {
         self.backup.as_ref().map_or(&[], |backup| &backup.copy)
     }
@@ -159,7 +159,7 @@ pub enum MinUp {
 /// What to publish when fewer than `min_up` instances are up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDown {
-    /// The setting is not given. It is like `Keep`, but a server that answers replaces a dead one.
+    /// The default. It is like `Keep`, but a server that answers replaces a dead one.
     Best,
     Keep,
     All,

@@ -7,7 +7,8 @@
 //! One answering address counts for the whole server. If it has several, each is also observed by itself, under the
 //! name [`subject`]. That only leads to a warning.
 //!
-//! With `"auto"`, a port that is closed on most servers is taken for a choice, as of a firewall that admits only a CDN.
+//! With `"auto"`, a port that is closed on most servers counts as closed on purpose, for example by a firewall that
+//! admits only a CDN.
 
 use core::fmt::Write as _;
 use core::net::IpAddr;
@@ -23,7 +24,7 @@ use crate::safety::ranking::Instance;
 use crate::tags::Name;
 use crate::time::Instant;
 
-/// The observers of one server.
+/// How many nodes observe each server.
 const OBSERVERS: usize = 2;
 /// The failed probes in a row after which an observer reports a server.
 const FAILURES: u32 = 3;
@@ -32,9 +33,9 @@ const FAILURES: u32 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outside {
     pub interval: Duration,
-    /// False for `"warn"`.
+    /// Whether the rule removes an unreachable server from DNS. It is false for `"warn"`.
     pub removes: bool,
-    /// A probe only connects, and the reports count only while at least half of the servers are reached.
+    /// Set for `"auto"`: a probe only connects, and the reports count only while at least half of the servers are reached.
     pub is_auto: bool,
 }
 
@@ -52,13 +53,14 @@ names! {
     /// An observer's opinion of one server. In the tag it follows the hash of the server's name.
     enum Mark {
         Answers = "+",
-        /// It has not answered yet, but fewer than [`FAILURES`] probes were made.
+        /// The server has not answered yet, but fewer than [`FAILURES`] probes were made.
         FirstFailed = "?",
         /// [`FAILURES`] probes in a row failed.
         Fails = "-",
-        /// They failed while another server answers. That rules out a filter at the observer, and a wrong `verify`.
+        /// [`FAILURES`] probes in a row failed, while another server answers. That rules out a filter at the observer, and
+        /// a wrong `verify`.
         FailsWhileOthersAnswer = "!",
-        /// The rule has removed it, and no observer has got an answer since.
+        /// The rule has removed the server, and no observer has got an answer since.
         Removed = "x",
     }
 }
@@ -85,30 +87,48 @@ impl Observation {
     /// Counts the probe, unless it is the same as in the last call. A failure counts only if this node `is_healthy`.
     /// `other_answers` is true if another server answers.
     pub fn update(&mut self, probe: LastProbe, is_healthy: bool, other_answers: bool, hold_up: Duration) {
-        if self.last.replace(probe) == Some(probe) || !(probe.answered || is_healthy) {
+        if self.last == Some(probe) {
             return;
         }
+        self.last = Some(probe);
+
         if probe.answered {
-            (self.failures, self.failing_since) = (0, None);
-            let answered_for = probe.began.since(*self.answers_since.get_or_insert(probe.began));
-            if !self.is_reported() || answered_for >= hold_up {
-                self.mark = Some(Mark::Answers);
-            }
-            return;
+            self.count_answer(probe, hold_up);
+        } else if is_healthy {
+            self.count_failure(probe, other_answers);
         }
-        (self.failures, self.answers_since) = (self.failures.saturating_add(1), None);
-        self.failing_since.get_or_insert(probe.ended);
-        self.mark = match self.failures >= FAILURES {
-            true => Some(if other_answers { Mark::FailsWhileOthersAnswer } else { Mark::Fails }),
-            false => self.mark.or(Some(Mark::FirstFailed)),
-        };
     }
 
-    /// This node has no route to the address, so it is no witness that the address works.
+    /// Marks the server as answering. A server that was reported must first answer for `hold_up`.
+    fn count_answer(&mut self, probe: LastProbe, hold_up: Duration) {
+        self.failures = 0;
+        self.failing_since = None;
+
+        let answers_since = *self.answers_since.get_or_insert(probe.began);
+        if !self.is_reported() || probe.began.since(answers_since) >= hold_up {
+            self.mark = Some(Mark::Answers);
+        }
+    }
+
+    /// Reports the server once [`FAILURES`] probes in a row have failed. Until then it keeps its mark.
+    fn count_failure(&mut self, probe: LastProbe, other_answers: bool) {
+        self.failures = self.failures.saturating_add(1);
+        self.answers_since = None;
+        self.failing_since.get_or_insert(probe.ended);
+
+        if self.failures >= FAILURES {
+            self.mark = Some(if other_answers { Mark::FailsWhileOthersAnswer } else { Mark::Fails });
+        } else if self.mark.is_none() {
+            self.mark = Some(Mark::FirstFailed);
+        }
+    }
+
+    /// Records that this node has no route to the address, and so cannot confirm that the address works.
     pub fn handle_no_route(&mut self) {
         self.mark = Some(Mark::FirstFailed);
     }
 
+    /// Whether this node reports the server as unreachable.
     pub fn is_reported(&self) -> bool {
         self.mark.is_some_and(Mark::is_failure)
     }
@@ -138,16 +158,17 @@ pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str
     let observations = servers.iter().chain(with(Mark::Fails)).chain(with(Mark::FirstFailed));
     for Observation { node, mark, .. } in observations.take(OBSERVED_MAX) {
         let stays_removed = *mark != Some(Mark::Answers) && removed.contains(node);
-        let Some(mark) = stays_removed.then_some(Mark::Removed).or(*mark) else { continue };
+        let mark = if stays_removed { Some(Mark::Removed) } else { *mark };
+        let Some(mark) = mark else { continue };
         let comma = if tag.is_empty() { "" } else { "," };
         let _ = write!(tag, "{comma}{:08x}{mark}", id(node));
     }
     tag
 }
 
-/// Whether a server answers the observer with this tag.
+/// Whether an observer's `tag` says that `node` answers.
 pub fn has_answered(tag: &str, node: &str) -> bool {
-    let mut reports = tag.split(',').filter_map(|entry| Report::parse("", entry));
+    let mut reports = tag.split(',').filter_map(|entry| ObserverReport::parse("", entry));
     reports.any(|report| report.id == id(node) && report.mark == Mark::Answers)
 }
 
@@ -161,7 +182,7 @@ pub fn longest_tag() -> String {
     ["00000000+"; OBSERVED_MAX].join(",")
 }
 
-/// Names are hashed, so that the tag has a known size.
+/// The hash that stands for a server's name in the tag. It gives the tag a known size.
 fn id(node: &str) -> u32 {
     Fnv::start().write(node.as_bytes()).hash()
 }
@@ -169,15 +190,19 @@ fn id(node: &str) -> u32 {
 /// The instances that `me` observes. A server's observers are the next two in the order of names, wrapping around.
 /// `observers` is sorted.
 pub fn assigned<'a>(me: &str, observers: &[&str], instances: &'a [Instance]) -> Vec<&'a Instance> {
-    let is_mine = |instance: &&Instance| {
-        let (before, after) = observers.split_at(observers.partition_point(|it| **it <= *instance.node));
-        after.iter().chain(before).filter(|it| ***it != *instance.node).take(OBSERVERS).any(|it| *it == me)
-    };
-    instances.iter().filter(|instance| instance.is_up()).filter(is_mine).take(OBSERVED_MAX).collect()
+    let up = instances.iter().filter(|instance| instance.is_up());
+    up.filter(|instance| observes(me, observers, &instance.node)).take(OBSERVED_MAX).collect()
+}
+
+/// Whether `me` is one of the [`OBSERVERS`] names that follow `server` in the sorted `observers`.
+fn observes(me: &str, observers: &[&str], server: &str) -> bool {
+    let (before, after) = observers.split_at(observers.partition_point(|&name| name <= server));
+    let following = after.iter().chain(before).filter(|&&name| name != server);
+    following.take(OBSERVERS).any(|&name| name == me)
 }
 
 /// One mark from an observer's tag.
-struct Report<'a> {
+struct ObserverReport<'a> {
     id: u32,
     mark: Mark,
     observer: &'a str,
@@ -185,7 +210,7 @@ struct Report<'a> {
 
 /// The marks of all running observers of one app, sorted by server.
 pub struct Reports<'a> {
-    all: Vec<Report<'a>>,
+    all: Vec<ObserverReport<'a>>,
     /// The marks were dropped, because the port is closed on most servers.
     is_closed_by_choice: bool,
 }
@@ -195,9 +220,9 @@ pub struct Reports<'a> {
 pub enum Verdict {
     Reachable,
     Undecided,
-    /// Its observers cannot reach it, but they reach no other server either.
+    /// The server's observers cannot reach it, but they reach no other server either.
     Warn,
-    /// Its observers cannot reach it.
+    /// The server's observers cannot reach it, while at least one of them has reached another server.
     Remove,
 }
 
@@ -208,7 +233,7 @@ impl<'a> Reports<'a> {
         for member in members.filter(|member| member.state.is_running() && member.heard) {
             let entries =
                 member.tags().get(Name::Observer(app)).unwrap_or_default().split(',').take(OBSERVED_MAX);
-            reports.extend(entries.filter_map(|entry| Report::parse(&member.name, entry)));
+            reports.extend(entries.filter_map(|entry| ObserverReport::parse(&member.name, entry)));
             servers.push(&*member.name);
         }
         reports.sort_by_key(|report| report.id);
@@ -221,26 +246,29 @@ impl<'a> Reports<'a> {
         reports
     }
 
-    /// Servers that were removed earlier do not decide that alone, because the others may be down for a while.
+    /// Whether more servers are closed than reached. At least one of the closed servers must not be removed yet. Otherwise
+    /// earlier removals could decide this alone, while the other servers are down for a while.
     fn are_most_closed(&self, servers: &[&str]) -> bool {
-        let (mut reached, mut closed, mut is_news) = (0, 0, false);
+        let mut reached = 0;
+        let mut closed = 0;
+        let mut has_newly_closed = false;
 
         for server in servers {
             if self.has(server, Mark::Answers) {
                 reached += 1;
             } else if self.about(server).next().is_some() {
                 closed += 1;
-                is_news |= !self.has(server, Mark::Removed);
+                has_newly_closed |= !self.has(server, Mark::Removed);
             }
         }
-        closed > reached && is_news
+        closed > reached && has_newly_closed
     }
 
     pub fn is_closed_by_choice(&self) -> bool {
         self.is_closed_by_choice
     }
 
-    /// One answer outweighs any number of failures.
+    /// The verdict on `node`. One answer outweighs any number of failures.
     pub fn verdict(&self, node: &str) -> Verdict {
         let has = |mark| self.has(node, mark);
         let failures = self.about(node).filter(|report| report.mark.is_failure()).count();
@@ -255,8 +283,8 @@ impl<'a> Reports<'a> {
         }
     }
 
-    /// The same where one observer's report is an alarm: in a pair, which has no second observer, and for the only published
-    /// server, without which the whole site is unreachable.
+    /// Like [`Reports::verdict`], but one observer's failure is enough for a warning. This is for a pair, which has no
+    /// second observer, and for the only published server, without which the whole site is unreachable.
     pub fn verdict_of_one_observer(&self, node: &str) -> Verdict {
         let mut reports = self.about(node).peekable();
         let all_fail = reports.peek().is_some() && reports.all(|report| report.mark.is_failure());
@@ -284,14 +312,14 @@ impl<'a> Reports<'a> {
         self.about(node).any(|report| report.mark == mark)
     }
 
-    fn about(&self, node: &str) -> impl Iterator<Item = &Report<'a>> {
+    fn about(&self, node: &str) -> impl Iterator<Item = &ObserverReport<'a>> {
         let id = id(node);
         let first = self.all.partition_point(|report| report.id < id);
         self.all.iter().skip(first).take_while(move |report| report.id == id)
     }
 }
 
-impl<'a> Report<'a> {
+impl<'a> ObserverReport<'a> {
     /// Returns `None` for an entry that this version does not know.
     fn parse(observer: &'a str, entry: &str) -> Option<Self> {
         let (id, mark) = entry.split_at_checked(8)?;

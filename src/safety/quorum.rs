@@ -20,7 +20,7 @@ pub struct ProbeResults<'a> {
     pub partner: Option<Partner>,
 }
 
-/// What the deadtime rule has found out about the only other voter.
+/// What the deadtime rule has found out about the only other voter: whether its apps still answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partner {
     Serves,
@@ -36,6 +36,7 @@ pub struct Quorum {
     due: Option<Instant>,
 }
 
+/// The share of the voters that is alive, while there is no majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Case {
     Half,
@@ -110,6 +111,7 @@ pub fn may_withdraw(found: &MayAct, votes: &Votes) -> bool {
     found.as_ref().is_err_and(Reason::is_no_quorum) && votes.may_withdraw()
 }
 
+/// Whether this side has its majority, or its half, only if suspected members are counted.
 fn depends_on_suspects(votes: &Votes) -> bool {
     // Suspects must not complete a half either. A server can count twice, by name and by an address that never
     // answered, and then an apparent half is a minority.

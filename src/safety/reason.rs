@@ -39,7 +39,7 @@ pub enum Reason {
     MissingServes { node: Rc<str> },
     /// Quorum: less than half is alive.
     Minority { alive: usize, voters: usize, missing: Box<str> },
-    /// Quorum: the same, because the other servers have never joined.
+    /// Quorum: less than half is alive, because the other servers have never joined.
     NewCluster { missing: Box<str> },
     /// No published set is known, and a running instance has no check result yet.
     NoFirstResult { node: Rc<str> },
@@ -75,11 +75,12 @@ pub enum Reason {
     Stranger { node: Rc<str> },
     /// min_up with `keep`: the published addresses stay.
     KeepLast { good: usize, needed: usize },
-    /// No server passes its checks, and some still answer.
+    /// min_up: no server passes its checks, so those of the best rank are published.
     BestRank,
-    /// The server may share a fault with the others, of which none is sound.
+    /// The server counts as down, but stays published. The others are busy or fail some checks too, so they may share its
+    /// fault.
     OthersWaver { node: Rc<str> },
-    /// The server counts as down, but its checks pass before it was removed.
+    /// The server counts as down, but its checks passed again before it was removed.
     PassesAgain { node: Rc<str> },
     /// min_up: the good servers have only IPv6, so this node's IPv4 address stays.
     LastIpv4 { node: Rc<str> },
@@ -136,7 +137,8 @@ impl Reason {
     }
 }
 
-/// The advice is cautious because a node that is cut off also misses healthy servers, which must not be forgotten.
+/// The advice about missing servers. It is cautious because a node that is cut off also misses healthy servers, which must
+/// not be forgotten.
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
      run `picored forget NAME`, or remove its address from \"join\" or \"nodes\"";
 

@@ -8,21 +8,22 @@ use crate::time::Instant;
 
 /// The health score up to which a node may act (Lifeguard's goes to 7).
 pub const SCORE_MAX: u32 = 4;
-/// The rounds that must end without a new fault. The first does not count as clean, because it began earlier.
+/// How many probe rounds must end without a new fault. The first does not count as clean, because it began before the
+/// fault.
 const ROUNDS: u64 = 2;
 
 #[derive(Debug)]
 pub struct SelfCheck {
     probe_interval: Duration,
-    failure: Option<Failure>,
+    failure: Option<FailedSelfCheck>,
 }
 
 #[derive(Debug)]
-struct Failure {
+struct FailedSelfCheck {
     reason: Reason,
     /// The failure is over when this many probe rounds have ended.
     clean_round: u64,
-    /// The failure expires then in any case, because there may be no member to probe.
+    /// When the failure expires at the latest, because there may be no member to probe.
     until: Instant,
 }
 
@@ -31,21 +32,29 @@ impl SelfCheck {
         Self { probe_interval, failure: None }
     }
 
-    /// `late` is true if the event loop has stalled since the last call.
+    /// Ends a failure that is over, and looks for a new fault. `late` is true if the event loop has stalled since the last
+    /// call.
     pub fn update(&mut self, now: Instant, evidence: &Evidence, late: bool) {
-        self.failure.take_if(|failure| evidence.rounds >= failure.clean_round || failure.until <= now);
+        if let Some(failure) = &self.failure
+            && (evidence.rounds >= failure.clean_round || failure.until <= now)
+        {
+            self.failure = None;
+        }
+
         // The newest fault replaces the previous one.
         if let Some(reason) = Self::find_fault(evidence, late) {
             // Lifeguard stretches the rounds by the score.
             let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
             let until = now + self.probe_interval.saturating_mul(rounds);
-            self.failure = Some(Failure { reason, clean_round: evidence.rounds + ROUNDS, until });
+            self.failure = Some(FailedSelfCheck { reason, clean_round: evidence.rounds + ROUNDS, until });
         }
     }
 
     fn find_fault(evidence: &Evidence, late: bool) -> Option<Reason> {
         let Evidence { score, others, unsendable, namesake, unreachable_at, .. } = *evidence;
-        if let Some(addr) = unreachable_at.filter(|_| namesake.is_none()) {
+        if namesake.is_none()
+            && let Some(addr) = unreachable_at
+        {
             return Some(Reason::NotReached { addr });
         }
 

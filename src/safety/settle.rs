@@ -31,9 +31,11 @@ impl Settle {
         Self { phase: Phase::First(until), had_majority: None }
     }
 
-    /// `joined` is true if every configured peer was reached and at least one other member is known.
+    /// Starts or ends a wait. `joined` is true if every configured peer was reached and at least one other member is known.
     pub fn update(&mut self, now: Instant, joined: bool, majority: bool) {
-        let is_back = self.had_majority.replace(majority) == Some(false) && majority;
+        let is_back = majority && self.had_majority == Some(false);
+        self.had_majority = Some(majority);
+
         match self.phase {
             Phase::First(until) if joined || until <= now => self.phase = Phase::Done,
             Phase::Again(until) if until <= now => self.phase = Phase::Done,

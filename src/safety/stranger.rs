@@ -11,7 +11,7 @@ pub enum AddressOwner {
     Known,
     /// Peers report it as failed, and this node never saw it alive.
     ReportedFailed,
-    /// It is not in the member list.
+    /// The server is not in the member list.
     Unknown,
 }
 
@@ -23,6 +23,7 @@ pub fn check(published: &[Address], owner: impl Fn(&Address) -> AddressOwner, de
     // A single failed server may go, or a new server could never replace the dead half of a pair.
     let must_stay = |it: &&Address| it.node != strangers[0].node || owner(it) == AddressOwner::Unknown;
     if let Some(found) = strangers.iter().find(must_stay) {
-        (decision.desired, decision.guard) = (None, Some(Reason::Stranger { node: found.node.clone() }));
+        decision.desired = None;
+        decision.guard = Some(Reason::Stranger { node: found.node.clone() });
     }
 }

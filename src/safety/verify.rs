@@ -17,7 +17,7 @@ use crate::time::Instant;
 
 /// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
-/// The same for a node that cannot start its checks, and in an overload. The probes then take the place of checks.
+/// The interval between probes that replace checks: of a node that cannot start its checks, and in an overload.
 pub const UNTRIED_EVERY: Duration = Duration::from_secs(10);
 /// The most healthy servers that an answer is compared with.
 pub const HEALTHY_PEERS_MAX: usize = 3;
@@ -26,9 +26,10 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before retrying a probe that could not be started.
 pub const UNTRIED_RETRY: Duration = Duration::from_secs(2);
 
-/// The sites on one port that are probed at once.
+/// How many sites on one port are probed at once.
 const SITES_AT_ONCE: usize = 4;
-/// A probe that fails sooner has not kept the others waiting, so they can have their own turn.
+/// How long a failed probe must have waited to count as silent. A quicker failure delays no other site, so it is not
+/// shared.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// Identifies one connection of a probe.
@@ -39,7 +40,7 @@ pub type ProbeId = u32;
 pub enum Key {
     /// An index into the configured witnesses.
     Witness(usize),
-    /// The same, while the deadtime rule watches the other node of a pair.
+    /// An index into the witnesses, for the deadtime rule's probes while it watches the other node of a pair.
     PairWitness(usize),
     /// The public endpoint of an app on another node. Each purpose has its own probe and result.
     Node { app: Box<str>, node: Rc<str>, purpose: Purpose },
@@ -80,7 +81,7 @@ pub struct Wanted {
     pub targets: Rc<[Target]>,
     /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers; see `Comparison`.
     pub healthy_peers: Rc<[Target]>,
-    /// If set, the targets are only ports, and this is their request. One for each would take 2 KB for every site.
+    /// The request for all targets, which are then only ports. A request in each target would take 2 KB per site.
     pub request: Option<Rc<super::Verify>>,
     pub every: Duration,
 }
@@ -93,15 +94,20 @@ impl Wanted {
         }
     }
 
-    /// Drops the own copy of each list that `other` has too. The sites on one port mostly have the same.
+    /// Uses the allocation of `other` for each list that is equal in both. The sites on one port mostly have equal lists.
     fn share_lists(&mut self, other: &Self) {
-        for (own, its) in
-            [(&mut self.targets, &other.targets), (&mut self.healthy_peers, &other.healthy_peers)]
-        {
-            if own == its {
-                *own = its.clone();
-            }
+        if self.targets == other.targets {
+            self.targets = other.targets.clone();
         }
+        if self.healthy_peers == other.healthy_peers {
+            self.healthy_peers = other.healthy_peers.clone();
+        }
+    }
+
+    /// Whether the results for this endpoint stay valid for `new`. The interval and the healthy servers may differ.
+    fn is_same_probe(&self, new: &Self) -> bool {
+        (&self.key, self.since, &self.request) == (&new.key, new.since, &new.request)
+            && self.targets == new.targets
     }
 
     fn has_port_of(&self, other: &Self) -> bool {
@@ -129,56 +135,56 @@ pub struct LastProbe {
     pub answered: bool,
 }
 
-struct Entry {
+struct ProbeEntry {
     wanted: Wanted,
     last: Option<LastProbe>,
     /// When the last answered probe ended.
     answered_at: Option<Instant>,
-    /// When the first one began.
+    /// When the first answered probe began.
     first_answered: Option<Instant>,
     /// The start time of the latest probe, if none of its connections could be started.
     unsendable_at: Option<Instant>,
     /// A run is waiting for a probe that begins at or after this time.
     asked: Option<Instant>,
-    /// The last result is from its own probe, which waited in vain for any answer.
+    /// The last probe waited in vain for any answer. It is false if the result was shared from another site.
     was_silent: bool,
     /// The last probe has found an open port, and got no reply to its HTTPS request.
     was_only_open: bool,
-    /// It has got the same 5xx status as from the healthy servers.
+    /// The last probe got the same 5xx status as a healthy server gives.
     shared_error: bool,
-    /// The page has lacked the text.
+    /// The last probe got a page without the expected text.
     lacked_text: bool,
-    /// The same for all entries that differ only in the app.
+    /// The index of the first entry that differs from this one only in the app.
     group: usize,
-    phase: Phase,
+    phase: ProbePhase,
 }
 
-enum Phase {
+enum ProbePhase {
     Waiting {
         at: Instant,
     },
     Running {
         began: Instant,
         until: Instant,
-        open: Vec<Connection>,
+        open: Vec<OpenConnection>,
         comparison: Comparison,
         /// The number of connections that could be started. Some addresses may always be unreachable from here, such as
         /// IPv6 ones. The probe has no result only if this is zero.
         made: usize,
         /// A run is waiting for this probe.
-        counts: bool,
+        is_awaited: bool,
     },
 }
 
-struct Connection {
+struct OpenConnection {
     id: ProbeId,
-    stage: Stage,
+    kind: ConnectionKind,
 }
 
-enum Stage {
+enum ConnectionKind {
     /// The target is not HTTPS.
     Plain,
-    /// This request follows if the port accepts the connection.
+    /// A plain connection. If the port accepts it, this HTTPS request follows.
     BeforeHttps(Target),
     Https,
 }
@@ -191,17 +197,19 @@ struct Steps {
 }
 
 impl Steps {
-    fn connect(&mut self, target: &Target) -> Connection {
-        match target.addr().filter(|_| target.is_https()) {
-            Some(addr) => self.start(Target::Tcp(addr), Stage::BeforeHttps(target.clone())),
-            None => self.start(target.clone(), Stage::Plain),
+    fn connect(&mut self, target: &Target) -> OpenConnection {
+        match target.addr() {
+            Some(addr) if target.is_https() => {
+                self.start(Target::Tcp(addr), ConnectionKind::BeforeHttps(target.clone()))
+            }
+            _ => self.start(target.clone(), ConnectionKind::Plain),
         }
     }
 
-    fn start(&mut self, target: Target, stage: Stage) -> Connection {
+    fn start(&mut self, target: Target, kind: ConnectionKind) -> OpenConnection {
         self.last_id = self.last_id.wrapping_add(1);
         self.queue.push_back(Step::Start { id: self.last_id, target });
-        Connection { id: self.last_id, stage }
+        OpenConnection { id: self.last_id, kind }
     }
 }
 
@@ -215,7 +223,7 @@ impl Steps {
 struct Comparison {
     /// The probed node's unexpected answers.
     wrong: Vec<Outcome>,
-    /// One of its addresses has given the right answer.
+    /// One of the probed node's addresses has given the expected answer.
     has_passed: bool,
     /// How many healthy servers have been asked, one at a time.
     asked: usize,
@@ -257,11 +265,13 @@ impl Comparison {
     fn handle_https(&mut self, outcome: Option<&Outcome>) -> bool {
         match outcome {
             Some(outcome) if !outcome.was_tried() => self.asked == 0,
-            // All such failures are alike, because this node's clock, trust store or link may be the cause. A healthy
-            // server that fails so is no proof against any answer.
+            // All such failures count as the same answer, because this node's clock, trust store or link may be the
+            // cause. If only the healthy server fails in this way, that says nothing about the probed node.
             None | Some(Outcome::Fail(_) | Outcome::Closed(_)) => {
-                let silence = Outcome::Wrong("".into());
-                (self.asked == 0 || self.wrong.contains(&silence)) && self.handle(&silence)
+                if self.asked > 0 && !self.wrong.contains(&no_reply()) {
+                    return false;
+                }
+                self.handle(&no_reply())
             }
             Some(answer) => self.handle(answer),
         }
@@ -274,11 +284,16 @@ impl Comparison {
     }
 }
 
+/// The outcome that a [`Comparison`] records for an HTTPS request that got no reply from an open port.
+fn no_reply() -> Outcome {
+    Outcome::Wrong("".into())
+}
+
 /// All probes. They use at most [`VERIFY_TRIES_MAX`] connections at once.
 #[derive(Default)]
 pub struct EndpointProbes {
     /// Sorted by key.
-    entries: Vec<Entry>,
+    entries: Vec<ProbeEntry>,
     steps: Steps,
 }
 
@@ -296,43 +311,37 @@ impl EndpointProbes {
             if new.targets.len() > VERIFY_TRIES_MAX {
                 new.targets = new.targets[..VERIFY_TRIES_MAX].to_vec().into();
             }
-            let same = |entry: &Entry| {
-                let old = &entry.wanted;
-                (&old.key, old.since, &old.request) == (&new.key, new.since, &new.request)
-                    && old.targets == new.targets
-            };
-            let entry = match before.iter().position(same).and_then(|at| before.remove(at)) {
+            let position = before.iter().position(|entry| entry.wanted.is_same_probe(&new));
+            let entry = match position.and_then(|at| before.remove(at)) {
                 Some(entry) => entry.renewed(new),
-                None => Entry {
-                    wanted: new,
-                    last: None,
-                    answered_at: None,
-                    first_answered: None,
-                    unsendable_at: None,
-                    asked: None,
-                    was_silent: false,
-                    was_only_open: false,
-                    shared_error: false,
-                    lacked_text: false,
-                    group: 0,
-                    phase: Phase::Waiting { at: now },
-                },
+                None => ProbeEntry::new(now, new),
             };
             self.entries.insert(place, entry);
         }
+
+        self.group_by_port();
+        for gone in before {
+            self.steps.queue.extend(gone.phase.aborts());
+        }
+        self.start_due(now);
+    }
+
+    /// Puts the entries that differ only in the app into one group, and lets them share their lists of targets.
+    fn group_by_port(&mut self) {
         let mut groups: Vec<usize> = Vec::new();
         for index in 0..self.entries.len() {
-            let is_alike =
-                |&first: &usize| self.entries[first].wanted.has_port_of(&self.entries[index].wanted);
-            let first = groups.iter().copied().find(is_alike);
-            groups.extend(first.is_none().then_some(index));
-            self.entries[index].group = first.unwrap_or(index);
-            if let Ok([first, entry]) = self.entries.get_disjoint_mut([first.unwrap_or(index), index]) {
+            let wanted = &self.entries[index].wanted;
+            let first = groups.iter().copied().find(|&first| self.entries[first].wanted.has_port_of(wanted));
+            if first.is_none() {
+                groups.push(index);
+            }
+
+            let group = first.unwrap_or(index);
+            self.entries[index].group = group;
+            if let Ok([first, entry]) = self.entries.get_disjoint_mut([group, index]) {
                 entry.wanted.share_lists(&first.wanted);
             }
         }
-        before.into_iter().for_each(|gone| self.steps.queue.extend(gone.phase.aborts()));
-        self.start_due(now);
     }
 
     /// Ensures that each failed node of `app` gets a probe that begins at or after `since`. Repeating the call changes
@@ -354,21 +363,25 @@ impl EndpointProbes {
 
     /// Takes a connection's outcome. Returns true if its probe ended.
     pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
-        let place = |(index, entry): (usize, &Entry)| {
+        let place = |(index, entry): (usize, &ProbeEntry)| {
             Some((index, entry.phase.open().iter().position(|it| it.id == id)?))
         };
         let Some((index, at)) = self.entries.iter().enumerate().find_map(place) else { return false };
         let Some(entry) = self.entries.get_mut(index) else { return false };
-        let Phase::Running { until, open, made, comparison, .. } = &mut entry.phase else { return false };
-        let serves = match open.remove(at).stage {
-            Stage::BeforeHttps(target) if outcome.passed() => {
-                open.push(self.steps.start(target, Stage::Https));
+        let ProbePhase::Running { until, open, made, comparison, .. } = &mut entry.phase else {
+            return false;
+        };
+        let serves = match open.remove(at).kind {
+            ConnectionKind::BeforeHttps(target) if outcome.passed() => {
+                open.push(self.steps.start(target, ConnectionKind::Https));
                 *until = now + PROBE_TIMEOUT;
                 return false;
             }
-            Stage::Https => comparison.handle_https(Some(outcome)),
-            Stage::Plain | Stage::BeforeHttps(_) => {
-                *made = made.saturating_sub(usize::from(comparison.asked == 0 && !outcome.was_tried()));
+            ConnectionKind::Https => comparison.handle_https(Some(outcome)),
+            ConnectionKind::Plain | ConnectionKind::BeforeHttps(_) => {
+                if comparison.asked == 0 && !outcome.was_tried() {
+                    *made = made.saturating_sub(1);
+                }
                 comparison.handle(outcome)
             }
         };
@@ -383,9 +396,10 @@ impl EndpointProbes {
         is_over
     }
 
-    /// An answer to the probe of a suspect replaces an older result of the probe that the safety rules go on reading.
+    /// Copies the answer of a suspect to its [`Purpose::Failed`] entry if that has an older result. The safety rules read
+    /// that entry.
     fn share_answer(&mut self, index: usize) {
-        let Entry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
+        let ProbeEntry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
         let Key::Node { app, node, purpose: Purpose::Alarm | Purpose::Suspect(_) } = &wanted.key else {
             return;
         };
@@ -398,20 +412,21 @@ impl EndpointProbes {
 
     /// Ends the due probes of the other sites on a port, once several were silent together and none has answered.
     fn share_silence(&mut self, now: Instant, index: usize) {
-        let Entry { was_silent: true, last: Some(LastProbe { began, .. }), group, .. } = self.entries[index]
+        let ProbeEntry { was_silent: true, last: Some(LastProbe { began, .. }), group, .. } =
+            self.entries[index]
         else {
             return;
         };
         let mut sites = self.entries.iter().filter(|entry| entry.group == group);
         let is_silent =
-            |entry: &&Entry| entry.was_silent && entry.last.is_some_and(|last| last.ended >= began);
+            |entry: &&ProbeEntry| entry.was_silent && entry.last.is_some_and(|last| last.ended >= began);
         if sites.clone().filter(is_silent).count() < SITES_AT_ONCE
             || sites.any(|it| it.answered_at >= Some(began))
         {
             return;
         }
         for entry in self.entries.iter_mut().filter(|it| it.group == group && it.wanted.since <= began) {
-            let is_due = !matches!(entry.phase, Phase::Waiting { at } if at > now);
+            let is_due = !matches!(entry.phase, ProbePhase::Waiting { at } if at > now);
             if is_due && entry.last.is_none_or(|last| last.began < began) && entry.asked <= Some(began) {
                 self.steps.queue.extend(entry.phase.aborts());
                 entry.set_result(LastProbe { began, ended: now, answered: false });
@@ -423,7 +438,7 @@ impl EndpointProbes {
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
         let mut ended = false;
         for index in 0..self.entries.len() {
-            if matches!(self.entries[index].phase, Phase::Running { until, .. } if until <= now) {
+            if matches!(self.entries[index].phase, ProbePhase::Running { until, .. } if until <= now) {
                 ended |= self.advance(now, index);
             }
         }
@@ -435,13 +450,14 @@ impl EndpointProbes {
     /// returns true.
     fn advance(&mut self, now: Instant, index: usize) -> bool {
         let Some(entry) = self.entries.get_mut(index) else { return false };
-        let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
-        let is_alike =
-            open.iter().any(|it| matches!(it.stage, Stage::Https)) && comparison.handle_https(None);
+        let ProbePhase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
+        let is_known_to_serve =
+            open.iter().any(|it| matches!(it.kind, ConnectionKind::Https)) && comparison.handle_https(None);
         let next =
             entry.wanted.healthy_peers.get(comparison.asked).map(|peer| entry.wanted.with_request(peer));
-        let Some(target) = &next.filter(|_| !is_alike && !comparison.wrong.is_empty()) else {
-            let serves = is_alike || comparison.serves();
+        let needs_comparison = !is_known_to_serve && !comparison.wrong.is_empty();
+        let (true, Some(target)) = (needs_comparison, &next) else {
+            let serves = is_known_to_serve || comparison.serves();
             self.steps.queue.extend(entry.end(now, serves));
             self.share_silence(now, index);
             return true;
@@ -458,9 +474,9 @@ impl EndpointProbes {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        let ends = |entry: &Entry| match entry.phase {
-            Phase::Running { until, .. } => Some(until),
-            Phase::Waiting { .. } => None,
+        let ends = |entry: &ProbeEntry| match entry.phase {
+            ProbePhase::Running { until, .. } => Some(until),
+            ProbePhase::Waiting { .. } => None,
         };
         // A probe that has no room needs no deadline, because it starts when another one ends.
         let next = self.next_waiting().filter(|(_, index)| self.has_room(*index)).map(|(at, _)| at);
@@ -515,22 +531,22 @@ impl EndpointProbes {
         self.witnesses().filter(|entry| entry.unsendable_at.is_some() || entry.last.is_none()).count()
     }
 
-    fn witnesses(&self) -> impl Iterator<Item = &Entry> {
+    fn witnesses(&self) -> impl Iterator<Item = &ProbeEntry> {
         self.entries.iter().filter(|entry| matches!(entry.wanted.key, Key::Witness(_)))
     }
 
-    fn entry(&self, key: &Key) -> Option<&Entry> {
+    fn entry(&self, key: &Key) -> Option<&ProbeEntry> {
         let at = self.entries.binary_search_by(|entry| entry.wanted.key.cmp(key)).ok()?;
         self.entries.get(at)
     }
 
     /// Returns the due time and index of the earliest waiting probe whose port has room. Silent sites let others go first.
     fn next_waiting(&self) -> Option<(Instant, usize)> {
-        let running = self.entries.iter().filter(|entry| matches!(entry.phase, Phase::Running { .. }));
+        let running = self.entries.iter().filter(|entry| matches!(entry.phase, ProbePhase::Running { .. }));
         let running: Vec<usize> = running.map(|entry| entry.group).collect();
         let is_free = |group| running.iter().filter(|&&its| its == group).count() < SITES_AT_ONCE;
-        let rank = |(index, entry): (usize, &Entry)| match entry.phase {
-            Phase::Waiting { at } if is_free(entry.group) => Some((at, entry.was_silent, index)),
+        let rank = |(index, entry): (usize, &ProbeEntry)| match entry.phase {
+            ProbePhase::Waiting { at } if is_free(entry.group) => Some((at, entry.was_silent, index)),
             _ => None,
         };
         self.entries.iter().enumerate().filter_map(rank).min().map(|(at, _, index)| (at, index))
@@ -551,19 +567,37 @@ impl EndpointProbes {
             let Some(entry) = self.entries.get_mut(index) else { return };
             let targets = entry.wanted.targets.iter().map(|target| entry.wanted.with_request(target));
             let open = targets.map(|target| self.steps.connect(&target)).collect();
-            let (made, counts) = (entry.wanted.targets.len(), entry.asked.is_some());
+            let made = entry.wanted.targets.len();
+            let is_awaited = entry.asked.is_some();
             let (until, comparison) = (now + PROBE_TIMEOUT, Comparison::default());
-            entry.phase = Phase::Running { began: now, until, open, comparison, made, counts };
+            entry.phase = ProbePhase::Running { began: now, until, open, comparison, made, is_awaited };
         }
     }
 }
 
-impl Entry {
+impl ProbeEntry {
+    fn new(now: Instant, wanted: Wanted) -> Self {
+        Self {
+            wanted,
+            last: None,
+            answered_at: None,
+            first_answered: None,
+            unsendable_at: None,
+            asked: None,
+            was_silent: false,
+            was_only_open: false,
+            shared_error: false,
+            lacked_text: false,
+            group: 0,
+            phase: ProbePhase::Waiting { at: now },
+        }
+    }
+
     fn end(&mut self, now: Instant, answered: bool) -> Vec<Step> {
-        let phase = core::mem::replace(&mut self.phase, Phase::Waiting { at: now });
-        let Phase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };
-        self.unsendable_at = (made == 0).then_some(began);
-        if self.unsendable_at.is_some() {
+        let phase = core::mem::replace(&mut self.phase, ProbePhase::Waiting { at: now });
+        let ProbePhase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };
+        if made == 0 {
+            self.unsendable_at = Some(began);
             // An old answer stays valid. An old failure must not justify a removal.
             self.last = self.last.filter(|last| last.answered);
             // An observer may lack a route for good, and nothing waits for its result.
@@ -571,11 +605,11 @@ impl Entry {
                 Key::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. } => self.wanted.every,
                 _ => UNTRIED_RETRY,
             };
-            self.phase = Phase::Waiting { at: now + pause };
+            self.phase = ProbePhase::Waiting { at: now + pause };
             return phase.aborts();
         }
         self.set_result(LastProbe { began, ended: now, answered });
-        let has_no_reply = comparison.wrong.iter().all(|it| *it == Outcome::Wrong("".into()));
+        let has_no_reply = comparison.wrong.iter().all(|outcome| *outcome == no_reply());
         self.was_only_open = has_no_reply && !comparison.wrong.is_empty() && !comparison.has_passed;
         self.shared_error = comparison.shares_error;
         self.lacked_text = comparison.lacks_text && !comparison.has_passed;
@@ -589,7 +623,7 @@ impl Entry {
         self.unsendable_at = None;
         self.asked = self.asked.filter(|&asked| asked > began);
         let next = self.asked.unwrap_or((began + self.wanted.every).max(now));
-        self.phase = Phase::Waiting { at: next };
+        self.phase = ProbePhase::Waiting { at: next };
         self.last = Some(result);
         if answered {
             self.answered_at = Some(now);
@@ -599,7 +633,7 @@ impl Entry {
 
     /// Takes a new interval and new healthy servers. A shorter interval counts from the last probe.
     fn renewed(mut self, wanted: Wanted) -> Self {
-        if let (Phase::Waiting { at }, Some(last)) = (&mut self.phase, self.last)
+        if let (ProbePhase::Waiting { at }, Some(last)) = (&mut self.phase, self.last)
             && wanted.every < self.wanted.every
         {
             *at = (*at).min(last.began + wanted.every);
@@ -614,25 +648,25 @@ impl Entry {
     /// Schedules a probe unless one began at or after `since`.
     fn ask(&mut self, now: Instant, since: Instant) -> Vec<Step> {
         match &mut self.phase {
-            Phase::Running { began, counts, .. } if *began >= since => *counts = true,
+            ProbePhase::Running { began, is_awaited, .. } if *began >= since => *is_awaited = true,
             // Let it finish first, because another run is waiting for it.
-            Phase::Running { counts: true, .. } => self.asked = self.asked.max(Some(since)),
-            Phase::Running { .. } => {
+            ProbePhase::Running { is_awaited: true, .. } => self.asked = self.asked.max(Some(since)),
+            ProbePhase::Running { .. } => {
                 self.asked = Some(since);
-                return core::mem::replace(&mut self.phase, Phase::Waiting { at: now }).aborts();
+                return core::mem::replace(&mut self.phase, ProbePhase::Waiting { at: now }).aborts();
             }
-            Phase::Waiting { at } if self.last.is_none_or(|last| last.began < since) => {
+            ProbePhase::Waiting { at } if self.last.is_none_or(|last| last.began < since) => {
                 *at = (*at).min(now);
                 self.asked = self.asked.max(Some(since));
             }
-            Phase::Waiting { .. } => {}
+            ProbePhase::Waiting { .. } => {}
         }
         Vec::new()
     }
 }
 
-impl Phase {
-    fn open(&self) -> &[Connection] {
+impl ProbePhase {
+    fn open(&self) -> &[OpenConnection] {
         if let Self::Running { open, .. } = self { open } else { &[] }
     }
 

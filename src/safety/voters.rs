@@ -25,7 +25,7 @@ pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub struct Voter<'a> {
     pub name: &'a Rc<str>,
-    /// It is this node, or it is running and was heard from since the start.
+    /// The member is this node, or it is running and was heard from since the start.
     pub alive: bool,
     pub suspect: bool,
     pub left: bool,
@@ -39,7 +39,7 @@ pub struct View<'a> {
     pub me: &'a str,
     /// Sorted by name.
     pub members: &'a [Voter<'a>],
-    /// The configuration's `members`, and its `join` entries other than this node.
+    /// The nodes that the configuration expects: its `members`, and its `join` entries other than this node.
     pub expected: &'a [Box<str>],
     /// Delivery's First run rule no longer applies. Until then the initial voters do not shrink.
     pub first_run_done: bool,
@@ -47,6 +47,7 @@ pub struct View<'a> {
     pub is_published: &'a dyn Fn(&str) -> bool,
 }
 
+/// The result of a count of the voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
     pub alive: usize,
@@ -55,8 +56,8 @@ pub struct Votes {
     pub voters: usize,
     /// The voters that are not alive, including `join` entries that were never reached. Sorted.
     pub missing: Vec<Rc<str>>,
-    /// The `join` entries among the missing that are also there by name. Such a server has two votes until it answers,
-    /// which errs on the safe side. Reports count it once.
+    /// The addresses in `missing` whose servers are also listed there by name. Such a server has two votes until it
+    /// answers, which errs on the safe side. Reports count it once.
     pub doubles: Vec<Rc<str>>,
     /// A voter that was never seen alive.
     pub never_seen: Option<Rc<str>>,
@@ -70,25 +71,31 @@ impl Votes {
     pub fn may_withdraw(&self) -> bool {
         !self.is_half() || self.lowest_name_missing
     }
+
     pub fn has_majority(&self) -> bool {
         self.alive * 2 > self.voters
     }
-    /// A node that is cut off sees its peers fail one by one. The last ones, still only suspected, must not give it a
-    /// majority to remove the first.
+
+    /// Whether the live voters are a majority even without the suspects. A node that is cut off sees its peers fail one by
+    /// one. The last ones, still only suspected, must not give it a majority to remove the first.
     pub fn has_unsuspected_majority(&self) -> bool {
         (self.alive - self.suspects.min(self.alive)) * 2 > self.voters
     }
+
     pub fn is_half(&self) -> bool {
         self.alive * 2 == self.voters
     }
+
     /// The number of voters for a report.
     pub fn servers(&self) -> usize {
         self.voters - self.doubles.len()
     }
+
     /// Whether servers are missing, and none of them has ever joined.
     pub fn awaits_new_servers(&self) -> bool {
         !self.doubles.is_empty()
     }
+
     /// Lists the first few missing voters for a message.
     pub fn missing_text(&self) -> Box<str> {
         let named = self.missing.iter().filter(|name| !has(&self.doubles, name));
@@ -127,6 +134,7 @@ fn without<'a>(
     })
 }
 
+/// Adds `name` unless the list has it. `shared` is an existing allocation of that name, if there is one.
 fn insert(names: &mut Names, name: &str, shared: Option<&Rc<str>>) {
     if let Err(at) = place(names, name) {
         Rc::make_mut(names).insert(at, shared.cloned().unwrap_or_else(|| name.into()));
@@ -154,21 +162,23 @@ packed! {
 
 #[derive(Debug, Default)]
 pub struct Voters {
-    /// `None` until the first stable majority. All expected or known nodes vote until then.
+    /// The nodes that have a vote. It is `None` until the first stable majority, and all expected or known nodes vote until
+    /// then.
     voters: Option<Names>,
     /// The nodes that were ever seen alive.
     seen: Names,
     /// The nodes that left or were forgotten while `voters` was `None`.
     dropped: Names,
-    /// The live nodes. `since` is when this list last changed, or its unsuspected nodes became a majority.
+    /// The live nodes.
     alive: Names,
+    /// When `alive` last changed, or its unsuspected nodes became a majority. It is `None` without such a majority.
     since: Option<Instant>,
     /// When the voters change next, if nothing else happens.
     due: Option<Instant>,
 }
 
 impl Voters {
-    /// Ignores an empty list of voters, which could never have a majority.
+    /// Restores the voters from the state file. An empty list is ignored, because it could never have a majority.
     pub fn restore(saved: Saved) -> Self {
         let shared = |names: Names| Rc::new(sorted_set(names.to_vec()));
         let voters = saved.voters.filter(|names| !names.is_empty()).map(shared);
@@ -203,23 +213,16 @@ impl Voters {
         for left in view.members.iter().filter(|member| member.left && **member.name != *view.me) {
             self.drop(left.name);
         }
-        let inherits = self.inherit(now, view);
+        let next_transfer = self.inherit(now, view);
         if let Some(voters) = &mut self.voters {
             insert(voters, view.me, None);
         }
-        debug_assert!(view.members.is_sorted_by_key(|member| member.name));
-        let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
-        if !alive.clone().eq(self.alive.iter()) {
-            (self.alive, self.since) = (Rc::new(alive.cloned().collect()), None);
-        }
-        if !self.dropped.is_empty() {
-            self.alive.iter().for_each(|name| remove(&mut self.dropped, name));
-        }
-        let new: Vec<Rc<str>> = without(&self.alive, &**self.seen).cloned().collect();
-        new.iter().for_each(|name| insert(&mut self.seen, name, Some(name)));
+        self.update_alive(view);
+
         let mut votes = self.count(view);
         // A suspect may be on the other side of a partition, and a suspicion can last longer than `STABLE`.
         self.since = self.since.or(Some(now)).filter(|_| votes.has_unsuspected_majority());
+
         let grows =
             self.voters.as_ref().is_some_and(|voters| without(voters, &**self.alive).next().is_none());
         let stable = if grows { STABLE_GROWING } else { STABLE };
@@ -230,14 +233,44 @@ impl Voters {
             self.dropped = Names::default();
             votes = self.count(view);
         }
+
         self.forget_unknown(view);
-        for names in self.voters.iter_mut().chain([&mut self.seen]).filter(|names| **names == self.alive) {
-            *names = self.alive.clone();
-        }
-        let follows = self.voters.as_ref() != Some(&self.alive);
-        let due = self.since.map(|since| since + stable).filter(|&at| follows && at > now);
-        self.due = earliest([due, inherits]);
+        self.share_equal_lists();
+
+        let is_change_pending = self.voters.as_ref() != Some(&self.alive);
+        let change_at = self.since.map(|since| since + stable).filter(|&at| is_change_pending && at > now);
+        self.due = earliest([change_at, next_transfer]);
         votes
+    }
+
+    /// Updates the list of live nodes. They all count as seen, and none as dropped.
+    fn update_alive(&mut self, view: &View<'_>) {
+        debug_assert!(view.members.is_sorted_by_key(|member| member.name));
+        let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
+        if !alive.clone().eq(self.alive.iter()) {
+            self.alive = Rc::new(alive.cloned().collect());
+            self.since = None;
+        }
+
+        if !self.dropped.is_empty() {
+            for name in self.alive.iter() {
+                remove(&mut self.dropped, name);
+            }
+        }
+
+        let new: Vec<Rc<str>> = without(&self.alive, &**self.seen).cloned().collect();
+        for name in &new {
+            insert(&mut self.seen, name, Some(name));
+        }
+    }
+
+    /// Lets `voters` and `seen` use the allocation of `alive` if they have the same names.
+    fn share_equal_lists(&mut self) {
+        for names in self.voters.iter_mut().chain([&mut self.seen]) {
+            if *names == self.alive {
+                *names = self.alive.clone();
+            }
+        }
     }
 
     /// Passes a failed member's vote to its successor at the same address. Returns when the next transfer is due.
@@ -245,7 +278,7 @@ impl Voters {
     /// Without this, renaming both servers of a pair would lose the majority forever. An existing voter inherits
     /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
     fn inherit(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
-        let mut again = None;
+        let mut next_transfer = None;
         for &Voter { name: old, replaced_by, .. } in view.members {
             let Some((new, since)) = replaced_by else { continue };
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
@@ -254,7 +287,7 @@ impl Voters {
             }
             let at = since + STABLE;
             if at > now {
-                again = earliest([again, Some(at)]);
+                next_transfer = earliest([next_transfer, Some(at)]);
                 continue;
             }
             self.drop(old);
@@ -262,7 +295,7 @@ impl Voters {
                 insert(voters, new, Some(new));
             }
         }
-        again
+        next_transfer
     }
 
     pub fn was_seen_alive(&self, name: &str) -> bool {
@@ -274,11 +307,11 @@ impl Voters {
     }
 
     fn count(&self, view: &View<'_>) -> Votes {
-        let voters = self.voters.clone().unwrap_or_else(|| self.first(view));
+        let voters = self.voters.clone().unwrap_or_else(|| self.initial_voters(view));
         let missing: Vec<Rc<str>> = without(&voters, &**self.alive).cloned().collect();
         // An unseen node may have lost its vote before the first handler was configured. The first run must still wait
         // for it.
-        let awaited = if view.first_run_done { voters.clone() } else { self.first(view) };
+        let awaited = if view.first_run_done { voters.clone() } else { self.initial_voters(view) };
         let suspects = view.members.iter().filter(|m| m.alive && m.suspect && has(&voters, m.name)).count();
         let lowest_missing = missing.first().filter(|&name| voters.first() == Some(name));
         Votes {
@@ -293,8 +326,8 @@ impl Voters {
         }
     }
 
-    /// With `nodes`, each server that this node has never heard of is expected by its name and by its address. It is
-    /// empty unless all that are missing form such pairs.
+    /// Computes [`Votes::doubles`]. With `nodes`, each server that this node has never heard of is expected both by its
+    /// name and by its address. The result is empty unless all missing voters form such pairs.
     fn doubles(&self, view: &View<'_>, missing: &[Rc<str>]) -> Vec<Rc<str>> {
         let unknown = without(missing, view.members.iter().map(|member| member.name));
         let mut addresses = Vec::from_iter(unknown.filter(|name| !has(&self.seen, name)).cloned());
@@ -304,13 +337,17 @@ impl Voters {
         if count == missing.len() && count == 2 * addresses.len() { addresses } else { Vec::new() }
     }
 
-    /// Returns the initial voters.
-    fn first(&self, view: &View<'_>) -> Names {
+    /// The voters before the first stable majority: all expected or known nodes, except those that left or were forgotten.
+    fn initial_voters(&self, view: &View<'_>) -> Names {
         let heard_of = view.members.iter().filter(|member| !member.left).map(|member| member.name.clone());
         let mut names = Rc::new(heard_of.collect());
         let expected = view.expected.iter().map(|name| &**name);
-        expected.chain([view.me]).for_each(|name| insert(&mut names, name, None));
-        self.dropped.iter().for_each(|name| remove(&mut names, name));
+        for name in expected.chain([view.me]) {
+            insert(&mut names, name, None);
+        }
+        for name in self.dropped.iter() {
+            remove(&mut names, name);
+        }
         names
     }
 
@@ -321,6 +358,8 @@ impl Voters {
         let unknown = without(&self.seen, view.members.iter().map(|member| member.name));
         let unknown = unknown.filter(|name| !votes(name) && !is_expected(name));
         let unknown: Vec<Rc<str>> = unknown.filter(|name| !(view.is_published)(name)).cloned().collect();
-        unknown.iter().for_each(|name| remove(&mut self.seen, name));
+        for name in &unknown {
+            remove(&mut self.seen, name);
+        }
     }
 }

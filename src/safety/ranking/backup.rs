@@ -22,16 +22,17 @@ pub struct Backup {
     pub copy_retention: Duration,
 }
 
-/// In `copy`, this begins a program that tells the age of the operator's own copy.
+/// The prefix of a `copy` entry that names a program, which reports the age of the operator's own copy.
 pub const AGE_PREFIX: &str = "age:";
 
 /// How the data gets to the read-only standbys.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Copying {
-    /// The operator sees to it.
+    /// The operator copies the data, and picored knows nothing about it.
     Unknown,
-    /// The same, and a program tells its age.
+    /// The operator copies the data, and a program reports the age of the copy.
     Watched,
+    /// picored makes the copies.
     Made,
 }
 
@@ -46,7 +47,7 @@ names! {
 /// A server's claim to a place. The fields are compared in this order, and the smallest claim wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Precedence {
-    /// Only min_up keeps it.
+    /// Only the min_up rule keeps the server in the set.
     is_broken: bool,
     /// Case `backup-broken`: among the broken servers that the choice has left, a published one keeps its place.
     is_useless_switch: bool,
@@ -72,8 +73,12 @@ impl Backup {
         }
     }
 
+    /// The first entry of `prefer`, if only one server is published at a time.
     pub fn named_primary(&self) -> Option<&str> {
-        self.prefer.first().filter(|_| self.publish_max == 1).map(|name| &**name)
+        if self.publish_max != 1 {
+            return None;
+        }
+        self.prefer.first().map(|name| &**name)
     }
 
     /// Moves the surplus servers from the desired set to `decision.backups`, the best first.

@@ -24,9 +24,9 @@ pub struct Chooser<'a> {
     pub incumbents: &'a [Address],
     pub policy: &'a AppPolicy,
     pub node_down_after: Duration,
-    /// Otherwise a server that seems dead may only be on the other side of a split.
+    /// This node sees a majority. Without one, a server that seems dead may only be on the other side of a split.
     pub has_majority: bool,
-    /// The servers without a picored that an answer publishes again.
+    /// The servers without a running picored that are published again if they answer a probe.
     pub recalled: &'a [Rc<str>],
     /// The site has just been down.
     pub follows_outage: bool,
@@ -41,6 +41,7 @@ enum Choice {
     Publish,
 }
 
+/// Chooses the desired set for one job.
 pub fn decide(chooser: &Chooser<'_>) -> Decision {
     let (set, mut decision) = chooser.each_address();
     let good = chooser.count_good(&set);
@@ -73,7 +74,9 @@ pub fn withdrawal(chooser: &Chooser<'_>, me: &str) -> Option<Addresses> {
     let rest: Addresses = published.iter().filter(|address| !is_own(address)).cloned().collect();
     let is_enough =
         !rest.is_empty() && chooser.count_good(&rest) >= chooser.policy.min_up.of(chooser.instances);
-    (rest.len() < published.len() && is_enough && chooser.last_ipv4(&rest).is_empty()).then_some(rest)
+
+    let removes_any = rest.len() < published.len();
+    if removes_any && is_enough && chooser.last_ipv4(&rest).is_empty() { Some(rest) } else { None }
 }
 
 impl Chooser<'_> {
@@ -134,7 +137,7 @@ impl Chooser<'_> {
         // Case `hold-up`: a member that has returned waits for `hold_up`, doubled for each flap.
         let flaps = self.flaps_of(instance);
         let stable_at = instance.absences.returned.map(|at| at + flap::hold(self.policy.hold_up, flaps));
-        // Case `hold-behind`: one with an old copy waits until it can have learnt that.
+        // Case `hold-behind`: a member with an old copy waits until it has had time to notice that itself.
         let informed_at = instance.is_behind.then(|| instance.since + copies::LEARNING_TIME);
 
         let until = stable_at.max(informed_at);
@@ -152,7 +155,8 @@ impl Chooser<'_> {
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
-    /// Case `hold-up-last`: nobody waits while no published server stays, or fewer than `publish_max`.
+    /// Case `hold-up-last`: whether there is a free place in DNS, so that a returning server need not wait. There is one if
+    /// no published server stays, or fewer than `publish_max` do.
     fn has_free_place(&self) -> bool {
         let stays = |it: &&Instance| {
             it.is_in(self.published.unwrap_or_default())
@@ -162,7 +166,8 @@ impl Chooser<'_> {
         self.instances.iter().filter(stays).take(places).count() < places
     }
 
-    /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.
+    /// The choice for a failed member. It is removed only after `node_down_after`, and only if its app does not answer
+    /// either.
     fn choose_failed(&self, instance: &Instance) -> Choice {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
         match instance.probe {
@@ -192,7 +197,7 @@ impl Chooser<'_> {
         Choice::Hold(reason, None)
     }
 
-    /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
+    /// Whether the instance counts for `min_up`: it is alive and up, or has no checks but still answers.
     pub(super) fn counts_as_up(&self, instance: &Instance) -> bool {
         instance.is_good() || instance.serves_unchecked()
     }
@@ -232,7 +237,7 @@ impl Chooser<'_> {
         if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.counts_as_up(it)) {
             return Vec::new();
         }
-        // A server that is down gets its turn even if it is the last.
+        // A server that has the turn counts too, because one that is down gets its turn even if it is the last with IPv4.
         let candidates = self.addresses_of(&|it| it.is_in_service() || it.has_turn);
         let mut kept = addresses::difference(&candidates, set);
         kept.retain(|it| it.addr.is_ipv4() && self.published.is_none_or(|old| contains(old, it.addr)));
@@ -281,15 +286,19 @@ impl Chooser<'_> {
         }
     }
 
-    /// No run writes a lost address, even if it counts as published: after overlapping runs, that is only a guess. Nor is it
-    /// removed unless another is added, because the server may only be behind a firewall. One in `chosen` has a new owner.
+    /// Returns `set` without the addresses that their servers have lost, or `None` if there must be no run.
+    ///
+    /// No run writes a lost address, even if it counts as published, because after overlapping runs that is only a guess. A
+    /// run removes it only if it also adds another address, because the server may only be behind a firewall. An address in
+    /// `chosen` has a new owner, and is not lost.
     fn without_lost(&self, set: Vec<Address>, chosen: &[Address]) -> Option<Vec<Address>> {
         let lost = addresses::difference(&self.addresses_of(&Instance::has_lost_address), chosen);
         let rest = addresses::difference(&set, &lost);
         let adds = !addresses::difference(&rest, self.published.unwrap_or_default()).is_empty();
-        (rest.len() == set.len() || adds).then_some(rest)
+        if rest.len() == set.len() || adds { Some(rest) } else { None }
     }
 
+    /// The sorted addresses of the instances for which `counts` is true.
     fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
         let choose = |it: &Instance| if counts(it) { Choice::Publish } else { Choice::Remove };
         let all = choices(self.instances, &choose).into_iter();

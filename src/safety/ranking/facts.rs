@@ -13,25 +13,25 @@ use crate::safety::addresses::{Address, contains};
 use crate::safety::copies::Version;
 use crate::view;
 
-/// How long a new file may take to reach all servers.
+/// How long a new configuration file may take to reach all servers.
 pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What this node's pings and probes have found about one server.
 #[derive(Clone, Copy)]
 pub struct Probed {
-    /// By the verify rule.
+    /// The result of the verify rule's probe.
     pub result: Probe,
-    /// Its port has accepted the connection, and its HTTPS request got no reply.
+    /// The server's port has accepted the connection, but the HTTPS request got no reply.
     pub is_only_open: bool,
-    /// It has given the same 5xx status as the healthy servers.
+    /// The server has given the same 5xx status as the healthy servers.
     pub shares_error: bool,
-    /// Its page has lacked the text.
+    /// The server's page has lacked the check's text.
     pub lacks_text: bool,
     /// An earlier probe was answered, within the time for which a check's success counts.
     pub has_recent_success: bool,
-    /// By the deadtime rule.
+    /// The deadtime rule has found the server silent.
     pub is_silent: bool,
-    /// It sends from a new address, and does not answer at the old one.
+    /// The server sends from a new address, and does not answer at the old one.
     pub has_moved: bool,
 }
 
@@ -51,7 +51,7 @@ impl Ranking<'_> {
             if server.stage == Stage::New && *server.node == *self.me {
                 server.stage = Stage::Ready;
             }
-            // Case `unheard-primary`: until it knows that its data is the newest, it is neither added nor removed.
+            // Case `unheard-primary`: until a primary knows that its data is the newest, it is neither added nor removed.
             if matches!(server.stage, Stage::New | Stage::Unheard) && server.app == AppState::Up {
                 server.app = AppState::Unknown;
             }
@@ -102,7 +102,8 @@ impl Ranking<'_> {
         addrs
     }
 
-    /// A published server whose states cannot be learnt is probed like one that cannot start its checks.
+    /// Whether `server` is published, but its long tags do not arrive. It is then probed like a server that cannot start
+    /// its checks.
     fn needs_probe_for_tags(&self, server: &Instance) -> bool {
         self.policy.verify.is_some()
             && self.membership.member(&server.node).is_some_and(Member::has_overdue_tags)
@@ -134,11 +135,11 @@ impl Ranking<'_> {
         }
         // Case `forced-reachable`: `picored app up` overrides the outside rule.
         let is_unreachable = self.unreachable.contains(&server.node) && server.is_up() && !server.forced;
-        is_unreachable.then_some(Fault::Unreachable)
+        if is_unreachable { Some(Fault::Unreachable) } else { None }
     }
 
     fn probe_of(&self, server: &Instance, probed: Probed, memory: &Memory) -> Probe {
-        // Case `busy-unchecked`: in an overload, a server without its picored gets its 60 s after a success too.
+        // Case `busy-unchecked`: in an overload, a server without its picored also stays for 60 s after a success.
         if memory.is_overloaded && probed.has_recent_success {
             return probed.result.min(Probe::Pending);
         }
@@ -197,8 +198,9 @@ impl Ranking<'_> {
     }
 }
 
+/// The addresses that `set` has for `node`, or `None` if there are none.
 fn published_for(node: &str, set: &[Address]) -> Option<Vec<IpAddr>> {
     let addrs =
         Vec::from_iter(set.iter().filter(|address| *address.node == *node).map(|address| address.addr));
-    (!addrs.is_empty()).then_some(addrs)
+    if addrs.is_empty() { None } else { Some(addrs) }
 }

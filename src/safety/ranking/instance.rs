@@ -21,55 +21,59 @@ pub struct Instance {
     pub member: State,
     /// The state in the node's last `a.APP` tag.
     pub app: AppState,
+    /// The operator has set the app's state, so its checks do not count.
     pub forced: bool,
-    /// Why its state stays unknown, so that only a probe can tell whether it serves.
+    /// Why the app's state stays unknown, so that only a probe can tell whether it serves.
     pub untried: Option<Untried>,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
-    /// Its server has the turn for a release or a reboot.
+    /// The server has the turn for a release or a reboot.
     pub has_turn: bool,
     pub(in crate::safety) place: Option<KeptPlace>,
     /// When the member entered its state.
     pub since: Instant,
     pub absences: Absences,
-    /// See `steadiness.rs`.
+    /// The number of the server's last failure. See `steadiness.rs`.
     pub last_failure: Option<u32>,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
-    /// The one of several that a failed server seems to have left; see [`view::new_address`]. It is rare, so it is boxed.
+    /// The address that a failed server with several addresses seems to have left; see [`view::new_address`]. It is rare,
+    /// so it is boxed.
     pub old_address: Option<Box<IpAddr>>,
     pub(in crate::safety) report: SelfReport,
-    /// These two are from its [`Position`].
+    /// The stage from the server's [`Position`].
     pub stage: Stage,
+    /// When the server's last complete copy began, from its [`Position`].
     pub copied_at: u32,
 
     // The rest is this node's evidence, from `facts.rs`.
     pub fault: Option<Fault>,
-    /// It is the primary, and the standbys are read-only.
+    /// The server is the primary, and the standbys are read-only.
     pub is_only_writer: bool,
     /// Another server has a newer copy of the site.
     pub(in crate::safety) is_behind: bool,
-    /// Any handler may have published it.
+    /// Some handler may have published the server.
     pub(in crate::safety) is_published: bool,
-    /// Its node has failed less than `node_down_after` ago.
+    /// The server's node failed less than `node_down_after` ago.
     pub(in crate::safety) has_just_vanished: bool,
-    /// What the verify rule has found, while its node does not check it.
+    /// The result of the verify rule's probe. It matters while the server's own node does not check the app.
     pub(in crate::safety) probe: Probe,
-    /// That probe has found an open port, and no more.
+    /// The verify rule's probe has found an open port, but no sign that the app works.
     pub(in crate::safety) is_only_open: bool,
 }
 
+/// Why a running node announces no check result for an app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Untried {
-    /// Its node cannot start a check.
+    /// The node cannot start a check.
     NoResources,
-    /// Its node's file no longer has the app.
+    /// The node's configuration no longer has the app.
     Dropped,
-    /// Its node's long tags do not arrive here.
+    /// The node's long tags do not arrive here.
     TagsMissing,
 }
 
-/// Of several results for one node, the first in this order counts.
+/// The result of probing a node's public endpoint. Of several results for one node, the first in this order counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Probe {
     Answered,
@@ -105,7 +109,7 @@ impl Instance {
         }
     }
 
-    /// The verdict by its latest checks. Reports get it through `ServerStatus`.
+    /// The verdict by the server's latest checks, without damping. Reports get it through `ServerStatus`.
     pub fn reported_verdict(&self) -> Verdict {
         let verdict = match (self.verdict(), self.report.latest) {
             (verdict, _) if !verdict.fails_some_requests() => verdict,
@@ -128,7 +132,8 @@ impl Instance {
         }
     }
 
-    /// A probe speaks only for a server that is published, and has not said that it is down.
+    /// The verdict on a server that sends no check results. A probe counts only if the server is published, and has not
+    /// said that it is down.
     fn by_its_probe(&self) -> Verdict {
         let failed = if self.member.is_running() { Verdict::Down } else { Verdict::Dead };
         if !self.is_published || !self.may_still_serve() {
@@ -153,7 +158,7 @@ impl Instance {
         self.addrs.iter().any(|&addr| contains(set, addr))
     }
 
-    /// `None` too if its node is not running.
+    /// The strain that the server announces. It is `None` if its node is not running.
     pub fn strain(&self) -> Option<Strain> {
         self.report.strain
     }
@@ -179,7 +184,8 @@ impl Instance {
         self.member == State::Suspect || self.report.latest == Some(Latest::JustFailed)
     }
 
-    /// Maintenance that another node has set ends what a turn has kept.
+    /// Whether the server keeps its place during its turn, in the given way. It does not if another node has put it into
+    /// maintenance.
     pub(in crate::safety) fn keeps_place(&self, place: KeptPlace) -> bool {
         self.place == Some(place) && self.withdrawn_by.is_none()
     }
@@ -250,12 +256,12 @@ impl Instance {
         self.old_address.as_ref().is_some_and(|old| !self.addrs.contains(old))
     }
 
-    /// Whether it has said so. The address may be a stranger's by now.
+    /// Whether the server has announced that it has lost its address. Someone else may have that address by now.
     pub(super) fn has_lost_address(&self) -> bool {
         self.report.finding == Some(Verdict::Unreachable)
     }
 
-    /// Whether its role keeps all visitors from it.
+    /// Whether the server's stage as a primary or standby forbids it to get visitors. See [`Stage::bar`].
     pub fn is_barred(&self) -> bool {
         self.stage.bar().is_some()
     }
@@ -269,16 +275,17 @@ impl Instance {
         self.app == AppState::Maint || self.withdrawn_by.is_some()
     }
 
-    /// It has not left and is not in maintenance, though it may be down.
+    /// Whether the server has not left and is not in maintenance. It may still be down.
     pub fn is_in_service(&self) -> bool {
         self.member != State::Left && !self.in_maintenance()
     }
 
+    /// Whether the server's configuration no longer has the app.
     pub fn has_dropped(&self) -> bool {
         self.untried == Some(Untried::Dropped)
     }
 
-    /// Its node is running, but has no check result yet.
+    /// Whether the server's node is running, but has no check result yet.
     pub fn awaits_check(&self) -> bool {
         self.member.is_running() && self.app == AppState::Unknown && self.untried.is_none()
     }
@@ -312,7 +319,9 @@ impl Instance {
         let mut found = Vec::with_capacity(members.size_hint().0);
         let mut withdrawn = Vec::new();
         for member in members {
-            found.extend(Self::announced(app, member).or_else(|| untagged(member)));
+            if let Some(instance) = Self::announced(app, member).or_else(|| untagged(member)) {
+                found.push(instance);
+            }
             if member.state.is_running() {
                 withdrawn.extend(view::withdrawn_by(app, member));
             }
@@ -332,8 +341,11 @@ impl Instance {
     /// `member`'s instance of `app`, if its tags show one or have not arrived.
     pub fn announced(app: &str, member: &Member) -> Option<Self> {
         let tags = member.tags();
-        let assumed = (member.knowledge() == Knowledge::Partial).then_some(AppState::Unknown.as_str());
-        let word = tags.get(Name::App(app)).or(assumed)?;
+        let word = match tags.get(Name::App(app)) {
+            Some(word) => word,
+            None if member.knowledge() == Knowledge::Partial => AppState::Unknown.as_str(),
+            None => return None,
+        };
         // A state from a later version counts as unknown, so it neither adds nor removes an address.
         let (state, forced) = view::parse_state(word).unwrap_or((AppState::Unknown, word.ends_with('!')));
         // Case `stale-tags`: a running member that is known only from the state file has no result yet.
@@ -347,7 +359,7 @@ impl Instance {
             && addrs.contains(&gossip);
 
         let position = Position::read(member, app);
-        // Version 0.8 has only this tag.
+        // Version 0.8 announces no position, only the tag `w.w.APP`.
         let is_unproven = position == Position::default() && tags.has(Name::Writable(app));
 
         Some(Self {
@@ -356,9 +368,9 @@ impl Instance {
             forced,
             has_turn: tags.has(Name::Until),
             place: KeptPlace::read(member, app),
-            untried: (word == view::UNTRIED && member.heard).then_some(Untried::NoResources),
+            untried: if word == view::UNTRIED && member.heard { Some(Untried::NoResources) } else { None },
             last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
-            old_address: has_moved.then(|| gossip.into()),
+            old_address: if has_moved { Some(Box::new(gossip)) } else { None },
             report: SelfReport::read(member, app),
             ..Self::plain(member, if is_stale { AppState::Unknown } else { state }, addrs)
         })
@@ -369,6 +381,7 @@ impl Instance {
         Self { untried: Some(Untried::Dropped), ..Self::plain(member, AppState::Unknown, addrs) }
     }
 
+    /// An instance with this state and these addresses, and with neither further tags nor evidence.
     pub(crate) fn plain(member: &Member, app: AppState, addrs: Vec<IpAddr>) -> Self {
         Self {
             node: member.name.clone(),

@@ -25,7 +25,7 @@ pub use publish::{Job, Scope};
 use site::{Need, SiteState};
 pub use verdict::{Rank, Verdict};
 
-use super::max_remove::History;
+use super::max_remove::RemovalHistory;
 use super::voters::Voters;
 use super::{Address, Addresses, AppPolicy, Config, Decision, Reason};
 use crate::membership::{Member, Membership};
@@ -34,9 +34,11 @@ use crate::time::{Instant, earliest};
 /// Everything that one pass knows about an app.
 pub struct Ranking<'a> {
     pub now: Instant,
-    /// This node, and when its process has started.
+    /// This node's name.
     pub me: &'a str,
+    /// When this node's process started.
     pub started: Instant,
+    /// The app's name.
     pub name: &'a str,
     pub policy: &'a AppPolicy,
     pub config: &'a Config,
@@ -51,13 +53,15 @@ pub struct Ranking<'a> {
     pub is_forced: bool,
     /// What any handler may have published.
     pub published: Option<Addresses>,
-    /// What the app's first shared job has published, and what it may have.
+    /// The addresses that the app's first shared job has published.
     pub shared_set: Option<&'a [Address]>,
+    /// The addresses that the app's first shared job may have published.
     pub incumbents: Option<Addresses>,
     /// The last desired set.
     pub last: Option<Addresses>,
     /// The servers that the outside rule has removed.
     pub unreachable: Vec<Rc<str>>,
+    /// Returns what this node's pings and probes have found about a server.
     pub probed: Box<dyn Fn(&Instance) -> Probed + 'a>,
     /// Whether a member is a picored that has neither this app nor a handler for it.
     pub lacks_app: fn(&Member, &str) -> bool,
@@ -66,17 +70,18 @@ pub struct Ranking<'a> {
 /// What a node remembers about an app's other servers. [`standing::Standing`] is what it remembers about itself.
 #[derive(Default)]
 pub struct Memory {
+    /// When the servers whose configuration no longer has the app leave DNS. See [`ROLLOUT_TIME`].
     drop_is_intended_at: Option<Instant>,
     /// The failed members that have been seen serving since their failure.
     seen_serving: Vec<Rc<str>>,
-    /// Those of them that an answer would publish again.
+    /// The members in `seen_serving` that the site needs back. Each is published again if it answers a probe.
     pub recalled: Vec<Rc<str>>,
     /// The site was overloaded in the last pass.
     pub is_overloaded: bool,
     outage: outage::LastOutage,
     pub primary: Option<Rc<str>>,
-    /// For max_remove, by handler.
-    removals: Vec<(Box<str>, History)>,
+    /// The max_remove rule's history for each handler.
+    removals: Vec<(Box<str>, RemovalHistory)>,
 }
 
 /// The result of a pass for one app.
@@ -86,8 +91,9 @@ pub struct Ranked {
     pub need: Need,
     /// The site's state for reports.
     pub site: SiteState,
-    /// All jobs' decisions together, and by handler those that differ from that.
+    /// The decisions of all jobs, combined.
     pub overall: Decision,
+    /// The decisions that differ from `overall`, each with the name of its handler.
     pub differing: Vec<(Box<str>, Decision)>,
 }
 
@@ -107,7 +113,8 @@ impl Ranking<'_> {
         Ranked { need, site, servers, overall, differing }
     }
 
-    /// Returns the need for this server and the state for reports, and notes what the choice must know of the site.
+    /// Returns how much the site needs this server, and the site's state for reports. Also stores in `memory` what the
+    /// choice must know about the site.
     fn judge_site(&self, servers: &[Instance], memory: &mut Memory) -> (Need, SiteState) {
         let site = self.site(servers);
         let state = site.state();

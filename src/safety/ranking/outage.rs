@@ -17,7 +17,7 @@ use crate::safety::AllDown;
 use crate::safety::addresses::{self, Address, sorted, union};
 use crate::time::Instant;
 
-/// How long the servers get after an outage of the site to work off the requests that have waited. With more, a
+/// How long the servers get after an outage of the site to work off the requests that have waited. If it were longer, a
 /// server that hangs could stay for over 90 s beside slow ones, which take over 70 s to prove that they serve.
 const BACKLOG_TIME: Duration = Duration::from_secs(15);
 
@@ -52,7 +52,7 @@ impl LastOutage {
 pub struct OutageSigns {
     pub begins_to_fail: bool,
     pub recovers: bool,
-    /// It recovers, or fails at an open port.
+    /// Another server recovers, or fails at an open port.
     pub may_recover: bool,
 }
 
@@ -93,15 +93,16 @@ impl Chooser<'_> {
             return true;
         }
 
-        // Case `no-sound-server`: while none that is up is sound, one that fails at an open port stays. That lasts for 60 s
-        // after its last success, or for 15 s after an outage of the site.
-        let may_share = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
+        // Case `no-sound-server`: a server that fails at an open port stays while no server that is up is sound. That lasts
+        // for 60 s after its last success, or for 15 s after an outage of the site.
+        let may_share_fault = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
         let mut good = self.instances.iter().filter(|other| self.counts_as_up(other));
         let is_better = |other: &Instance| other.is_sound() && other.reported_verdict() < server.verdict();
-        may_share && good.clone().next().is_some() && !good.any(is_better)
+        may_share_fault && good.clone().next().is_some() && !good.any(is_better)
     }
 
-    /// While no server is up, all of the best rank are published. Returns `None` if that changes nothing.
+    /// The set to publish while no server is up, which has all servers of the best rank. Returns `None` if that changes
+    /// nothing.
     pub(super) fn best_rank(&self) -> Option<Vec<Address>> {
         let published = self.published?;
         let verdict = self.best_verdict(published)?;
@@ -127,7 +128,7 @@ impl Chooser<'_> {
 
         let added = sorted(best.iter().copied().flat_map(Instance::addresses).collect());
         let set = union(&added, &addresses::difference(published, &sorted(gone)));
-        (set != published).then_some(set)
+        if set == published { None } else { Some(set) }
     }
 
     /// The verdict whose servers are added. There is none while a server may still serve, or is about to.
@@ -144,12 +145,14 @@ impl Chooser<'_> {
             Rank::Mismatch => Some(Verdict::Mismatch),
             // Case `rank-failing`: servers that give errors replace those that do not answer.
             Rank::Failing => Some(Verdict::Failing),
-            // Case `all-silent`: servers that do not answer are added only while no published one may serve unheard.
+            // Case `all-silent`: servers that do not answer are added only if every published one is known to be down.
             Rank::Dead if are_all_down => Some(Verdict::Down),
             _ => None,
         }
     }
 
+    /// Whether a server of a worse rank stays published beside those of the best rank. `has_all_best` is true if none of
+    /// the best is left out.
     fn stays_beside_best(&self, worse: &Instance, has_all_best: bool) -> bool {
         // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
         if worse.verdict().rank() == Rank::Excluded {

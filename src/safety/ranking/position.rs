@@ -10,17 +10,18 @@ names! {
     pub enum Stage {
         #[default]
         Ready = "ok",
-        /// It has no state, its file names it as the primary, and it has met no other server yet.
+        /// The server has no state, its configuration names it as the primary, and it has met no other server yet.
         New = "new",
         /// The primary has booted, and has not heard every standby since.
         Unheard = "unheard",
-        /// The same, but it publishes itself once. A standby that is alive will take the name back.
+        /// The primary has not heard every standby since its boot, and publishes itself once as a test. A promoted standby
+        /// that is alive will take the name back.
         Trial = "trial",
         /// A standby has data that this primary lacks.
         Behind = "behind",
         /// The primary refuses writes, because a standby is making its last copy.
         Frozen = "frozen",
-        /// That standby.
+        /// The standby is making its last copy before it becomes the primary.
         Promoting = "promoting",
         /// A standby before its first copy, or a primary that has lost its state.
         NoData = "no-data",
@@ -30,7 +31,7 @@ names! {
 }
 
 impl Stage {
-    /// Why the server must get no visitors, if that is so. It follows the server's name.
+    /// Why the server must get no visitors, or `None` if it may get some. The text follows the server's name.
     pub fn bar(self) -> Option<&'static str> {
         match self {
             Self::Behind => Some("has older data than a standby"),
@@ -55,7 +56,7 @@ pub struct Position<'a> {
     /// When a standby's last complete copy began, in Unix time, or 0.
     pub copied_at: u64,
     pub stage: Stage,
-    /// The server that the primary's file has named since its promotion, or empty.
+    /// The server that the primary's configuration now names as the primary instead, or empty if there is none.
     pub successor: &'a str,
 }
 

@@ -9,19 +9,23 @@ use crate::membership::{Knowledge, State};
 use crate::safety::Decision;
 
 impl Ranking<'_> {
-    /// The primary, if the standbys are read-only. There is none while its term is lost.
+    /// The primary, if the standbys are read-only. There is none while no member holds the highest term.
     pub(super) fn only_writer(&self) -> Option<&str> {
-        let named = self.policy.named_primary().filter(|_| self.policy.has_read_only_standby())?;
+        if !self.policy.has_read_only_standby() {
+            return None;
+        }
+        let named = self.policy.named_primary()?;
         if let Some(writer) = writer(self.membership, self.name) {
             return Some(&writer.name);
         }
 
         let is_unknown =
             self.membership.member(named).is_some_and(|member| member.knowledge() == Knowledge::Partial);
-        (is_unknown || highest_term(self.membership, self.name) == 0).then_some(named)
+        if is_unknown || highest_term(self.membership, self.name) == 0 { Some(named) } else { None }
     }
 
-    /// Without `prefer` it is the published server. One that has failed keeps the title until it returns as a backup.
+    /// The app's primary. Without `prefer`, that is the published server. A failed primary remains the primary until it
+    /// returns as a backup.
     pub(super) fn primary(
         &self,
         servers: &[Instance],

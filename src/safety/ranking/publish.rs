@@ -16,13 +16,13 @@ use crate::time::earliest;
 pub struct Job<'a> {
     pub handler: &'a str,
     pub scope: Scope,
-    /// What its last successful run published.
+    /// The addresses that the job's last successful run published.
     pub published: Option<Addresses>,
-    /// That, and the doubtful addresses.
+    /// The addresses in `published`, and those for which it is unknown whether they are published.
     pub possibly_published: Option<Addresses>,
     /// `picored sync` is in effect.
     pub is_manual: bool,
-    /// It was given with `--force`.
+    /// `picored sync --force` is in effect.
     pub is_forced: bool,
 }
 
@@ -57,7 +57,8 @@ impl Ranking<'_> {
                 stranger::check(&published, |address| self.owner(servers, address), &mut decision);
             }
             // `sync --force` skips the rule, which also clears the history. A switch to a backup must not be held up.
-            if let Some(percent) = self.config.max_remove.filter(|_| !job.is_forced)
+            if let Some(percent) = self.config.max_remove
+                && !job.is_forced
                 && self.policy.backup.is_none()
                 && let Some(published) = self.without_forgotten(servers, job.published.clone())
             {
@@ -72,7 +73,8 @@ impl Ranking<'_> {
         decisions
     }
 
-    /// The decisions of all jobs together, for `status`, `holds` and the log. There need not be any.
+    /// The decisions of all jobs combined, for `status`, `holds` and the log. If the app has no job, this makes a decision
+    /// of its own.
     pub fn overall(
         &self,
         servers: &[Instance],
@@ -96,7 +98,7 @@ impl Ranking<'_> {
             &eligible
         };
 
-        // Its record is from before the boot, so it would only publish itself again.
+        // A primary that has not heard its standbys has a record from before its boot, and would only publish itself again.
         if servers.iter().any(|server| *server.node == *self.me && server.stage == Stage::Unheard) {
             return Decision { guard: Some(Reason::UnheardStandby), ..Decision::default() };
         }
@@ -123,8 +125,10 @@ impl Ranking<'_> {
         if decision.desired == published {
             decision.desired.clone_from(&published); // shares the allocation
         }
-        if let Some(job) = job.filter(|_| self.may_withdraw) {
-            // Not the doubtful addresses: two nodes that withdraw at once would keep adding each other again.
+        if self.may_withdraw
+            && let Some(job) = job
+        {
+            // The doubtful addresses are left out, or two nodes that withdraw at once would keep adding each other again.
             decision.withdrawal =
                 withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
         }
@@ -137,23 +141,22 @@ impl Ranking<'_> {
     /// Case `backup-agreement`: with `publish_max`, nodes that each decide about themselves count every good server as
     /// published. One that has returned does not know that, and would not wait for `hold_up` as the others do.
     fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
-        let good = servers.iter().filter(|it| it.is_good());
-        let good = || addresses::sorted(good.flat_map(Instance::addresses).collect());
         match job {
-            None if self.policy.backup.is_some() => Some(good().into()),
+            None if self.policy.backup.is_some() => Some(good_addresses(servers).into()),
             None => self.last.clone(),
             // The record shows only this server. The last decision tells which other one keeps its place while it
             // restarts.
             Some(job) if job.scope == Scope::OwnAddresses && self.policy.backup.is_some() => {
                 let before =
                     self.last.clone().or(job.possibly_published.clone().filter(|set| !set.is_empty()))?;
-                Some(union(&good(), &before).into())
+                Some(union(&good_addresses(servers), &before).into())
             }
             Some(job) => job.possibly_published.clone(),
         }
     }
 
-    /// If a job publishes only its own addresses, assume that the other nodes publish theirs as desired.
+    /// The set that all nodes together have published. If a job publishes only its own addresses, this assumes that the
+    /// other nodes publish theirs as desired.
     fn of_all_nodes(&self, scope: Scope, published: Addresses, decision: &Decision) -> Addresses {
         let (Scope::OwnAddresses, Some(desired)) = (scope, &decision.desired) else { return published };
         let others: Vec<Address> = desired.iter().filter(|it| *it.node != *self.me).cloned().collect();
@@ -184,6 +187,11 @@ impl Ranking<'_> {
     }
 }
 
+fn good_addresses(servers: &[Instance]) -> Vec<Address> {
+    let good = servers.iter().filter(|server| server.is_good());
+    addresses::sorted(good.flat_map(Instance::addresses).collect())
+}
+
 /// Explains why healthy instances with a private address are left out.
 fn hold_private(decision: &mut Decision, private: &[&Instance]) {
     for instance in private.iter().filter(|instance| instance.is_good()) {
@@ -193,7 +201,7 @@ fn hold_private(decision: &mut Decision, private: &[&Instance]) {
     }
 }
 
-/// An address is desired if any handler should publish it.
+/// Combines the decisions of two jobs. An address is desired if either of them desires it.
 fn combine(first: Decision, second: Decision) -> Decision {
     let desired = match (&first.desired, &second.desired) {
         (Some(a), Some(b)) if a != b => Some(union(a, b).into()),

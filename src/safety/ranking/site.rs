@@ -28,9 +28,10 @@ names! {
     }
 }
 
+/// An app on all its servers.
 pub struct Site<'a> {
     instances: &'a [Instance],
-    /// Those that are meant to serve visitors.
+    /// The instances that are meant to serve visitors.
     servers: Vec<&'a Instance>,
 }
 
@@ -41,9 +42,10 @@ pub struct Need {
     /// Too few other servers are well.
     pub is_short: bool,
     pub strained: Strained,
-    /// Most servers would be under strain or waver, if this one were among them.
+    /// Most servers would count as under strain, if this server and those whose last check was slow or failed were
+    /// included.
     pub is_crowded: bool,
-    /// A server in one of the places of `publish_max` is under strain, and none there is well without strain.
+    /// The app has `publish_max`, a published server is under strain, and no published server is well and free of strain.
     pub has_loaded_places: bool,
     /// No server ranks above those that lack the text, so the checks go by the status alone.
     pub ignores_text: bool,
@@ -71,12 +73,14 @@ impl Ranking<'_> {
         Site::new(servers, &unvisited)
     }
 
+    /// Whether the app has `publish_max`, and that many published servers are well.
     fn has_well_places(&self, servers: &[Instance]) -> bool {
         let well =
             servers.iter().filter(|server| server.verdict() == Verdict::Well && self.has_in_dns(server));
         self.policy.backup.as_ref().is_some_and(|backup| well.count() >= backup.publish_max)
     }
 
+    /// How much the site needs this node's server.
     pub(super) fn own_need(&self, site: &Site<'_>) -> Need {
         let local = site.instances.iter().find(|server| *server.node == *self.me);
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
@@ -93,8 +97,10 @@ impl Ranking<'_> {
         Need { site: self.doubted(need.site), strained, has_loaded_places, ignores_text, ..need }
     }
 
-    /// Once the servers without the text are up, all other rules order them among themselves. Only a server with the text
-    /// ends that. To begin it, this node must be able to act, and no server may be about to pass.
+    /// Whether the checks should go by the status alone, because no usable server's page has the text.
+    ///
+    /// The servers without the text then count as up, and all other rules rank them as usual. Only a server with the text
+    /// ends this. It begins only if this node may act, and no server may be about to pass its checks.
     fn ignores_text(&self, site: &Site<'_>) -> bool {
         let lacking = || site.servers.iter().filter(|server| server.report.lacks_text);
         if !lacking().any(|server| server.member.is_running() || server.serves_unchecked()) {
@@ -116,7 +122,8 @@ impl Ranking<'_> {
         !has_better && (has_begun || self.may_act.is_ok())
     }
 
-    /// A suspect is not added to DNS, so one that is out serves nobody until it is heard again.
+    /// Whether `server` is suspected and out of DNS, while another server is published. A suspect is not added to DNS, so
+    /// it serves nobody until it is heard again.
     fn is_out_on_suspicion(&self, site: &Site<'_>, server: &Instance) -> bool {
         server.member == State::Suspect
             && !self.has_in_dns(server)
@@ -168,7 +175,8 @@ impl Ranking<'_> {
 }
 
 impl<'a> Site<'a> {
-    /// The `unvisited` servers have only private addresses, are barred, or are backups that are not needed.
+    /// Creates the site. Good servers in `unvisited` do not count as serving: they have only private addresses, are barred,
+    /// or are backups that are not needed.
     pub fn new(instances: &'a [Instance], unvisited: &[&Instance]) -> Self {
         let is_meant =
             |server: &&Instance| server.is_in_service() && !(server.is_good() && unvisited.contains(server));
@@ -204,7 +212,10 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Case `pending-neutral`: a pending server neither brings `server` in nor relieves it. It is usually a restart of picored.
+    /// How much the site needs `server`.
+    ///
+    /// Case `pending-neutral`: another server whose verdict is pending does not change whether `server` is needed. The
+    /// cause is usually a restart of picored.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
@@ -251,23 +262,23 @@ impl<'a> Site<'a> {
 }
 
 impl Need {
-    /// The site cannot do with its well servers, or is likely not to.
+    /// Whether the well servers are too few for the site, or probably are.
     pub fn is_high(self) -> bool {
         self.is_short || self.strained == Strained::Most
     }
 
-    /// Visitors lose requests until another server comes.
+    /// Whether visitors lose requests until another server is published.
     pub fn is_urgent(self) -> bool {
         self.site == SiteState::Down || (self.site == SiteState::Overloaded && self.is_high())
     }
 
-    /// The need is high, and visitors have felt it.
+    /// Whether too few other servers are well, or most are under strain and visitors already lose requests.
     pub fn is_proven(self) -> bool {
         self.is_short || (self.strained == Strained::Most && self.site == SiteState::Overloaded)
     }
 }
 
-/// Whether `min_up` other servers count.
+/// Whether the site has enough servers without `server`: `counts` is true for at least `min_up` others.
 ///
 /// Case `needs-ipv4`: one of them must have IPv4 if `server` has.
 pub fn can_do_without(
@@ -280,13 +291,13 @@ pub fn can_do_without(
     others.clone().count() >= policy.min_up.of(all) && others.any(|other| other.can_replace(server))
 }
 
-/// Whether another server may send its visitors there on purpose, for a turn or by refusing them.
+/// Whether `server` is fit to take the visitors of another server that begins its turn, or refuses them.
 pub fn takes_more_visitors(server: &Instance) -> bool {
     server.member == State::Alive && server.is_good() && !server.is_overloaded()
 }
 
-/// The same for the turn of a server that may be under strain itself. That can leave its visitors to one that is no
-/// worse, because its command may be the repair.
+/// Whether `other` may take the visitors of a server that begins its turn. If that server `is_strained`, another one under
+/// strain will do, because the turn's command may be the repair.
 pub fn relieves(other: &Instance, is_strained: bool) -> bool {
     takes_more_visitors(other)
         || (is_strained && other.member == State::Alive && other.strain().is_some() && other.fault.is_none())

@@ -1,7 +1,8 @@
-//! Step 2: this server judges itself. It is in while it is well, or impaired and needed.
+//! Step 2: this server judges itself. It is *in*, and so wants to be published, while it is well, or while it is impaired
+//! but the site needs it.
 //!
-//! It announces the result as `up` or `down`. So the damping has one memory, whichever node runs the handler, and older
-//! versions publish the same servers.
+//! The server announces the result as `up` or `down`. So the state of the damping is kept in one place, whichever node runs
+//! the handler, and older versions publish the same servers.
 
 use core::time::Duration;
 
@@ -12,9 +13,10 @@ use super::verdict::Verdict;
 use crate::check::{self, AppState, Findings, Held, Strain, Trend};
 use crate::time::{Instant, earliest};
 
-/// For how many calm times a server stays after load has last needed it: 15 minutes by default.
+/// How long a server stays in after load has last needed it, in multiples of `calm_time`: 15 minutes by default.
 const STAY: u32 = 3;
-/// The same if the site has needed it again as soon as it had left: 4 hours.
+/// How long a server stays in if the site needed it again right after it had left, in multiples of `calm_time`: 4 hours by
+/// default.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
 /// What this server has found about itself.
@@ -22,9 +24,9 @@ const STAY_AFTER_RELAPSE: u32 = 48;
 pub struct OwnFacts<'a> {
     pub config: &'a check::Config,
     pub checks: Findings,
-    /// By its checks, or by the operator.
+    /// The app's state, as its checks or the operator have set it.
     pub state: AppState,
-    /// It serves the app, and the operator has not set its state.
+    /// This server serves the app, and the operator has not set its state.
     pub follows_checks: bool,
     pub has_old_copy: bool,
 }
@@ -46,32 +48,38 @@ impl<'a> OwnFacts<'a> {
 pub struct Situation {
     pub need: Need,
     pub outage: OutageSigns,
-    /// Otherwise this node may be cut off, and the others well.
+    /// The node rules let this node act. If they do not, it may be cut off while the other servers are well.
     pub may_act: bool,
     pub is_unpublished: bool,
     pub is_desired: bool,
 }
 
+/// What this server remembers in order to decide whether it announces one app as `up`.
 #[derive(Default)]
 pub struct Standing {
     pub situation: Situation,
+    /// Keeps this server in although it fails checks.
     pub despite_failures: Damping,
+    /// Keeps this server in although it has an old copy of the site.
     pub despite_copy: Damping,
-    /// When it last had visitors, or was needed for them.
+    /// When this server last had visitors, or was needed for them.
     used_at: Instant,
-    /// A calm time after [`Need::has_loaded_places`]. The load may only be on its way to the next server.
+    /// The end of the `calm_time` after [`Need::has_loaded_places`] was last true. Until then, the load may only be moving
+    /// to the next server.
     loaded_until: Option<Instant>,
 }
 
-/// Keeps a server in for a while after the need has ended. The others may be well only because it carries its part.
+/// Keeps a server in for a while after the need has ended. The others may be well only because it carries its share of the
+/// load.
 #[derive(Default)]
 pub struct Damping {
     is_in: bool,
-    /// It is needed now, and there are signs of load.
+    /// The server is needed now, and there are signs of load.
     carries_load: bool,
     stays_until: Option<Instant>,
-    /// A need before this time shows that it has left too early.
+    /// The end of the time in which a new need shows that the server has left too early.
     on_trial_until: Option<Instant>,
+    /// The server was needed again before `on_trial_until`, so its next stay is longer.
     has_relapsed: bool,
 }
 
@@ -79,13 +87,14 @@ pub struct Damping {
 #[derive(Clone, Copy, PartialEq)]
 enum Demand {
     Needed,
-    /// It stays as it is.
+    /// The server stays in if it is in, and out if it is out.
     Indifferent,
-    /// It leaves when its stay is over.
+    /// The server is not needed, and leaves when its stay is over.
     Spare,
-    /// It gets visitors in an overload, so its stay ends early. They will show whether it is well.
+    /// The server passes its checks and gets visitors in an overload, so its stay ends early. The visitors will show
+    /// whether it is well.
     Trial,
-    /// It is well again, or no help at all. Its checks alone decide.
+    /// The server is well again, or of no help at all. Its checks alone decide.
     Void,
 }
 
@@ -114,7 +123,9 @@ impl Standing {
         let is_load =
             facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
         let calm_time = facts.config.calm_time();
-        self.loaded_until.take_if(|until| *until <= now);
+        if self.loaded_until.is_some_and(|until| until <= now) {
+            self.loaded_until = None;
+        }
         if need.has_loaded_places {
             self.loaded_until = Some(now + calm_time);
             self.despite_failures.prolong_trial(now, calm_time);
@@ -132,7 +143,7 @@ impl Standing {
         if !checks.still_answers {
             return Demand::Void;
         }
-        // Case `idle-backup`: a backup that fails after a calm time without visitors does not fail from load.
+        // Case `idle-backup`: if a backup fails after it has had no visitors for `calm_time`, load is not the cause.
         if checks.state == AppState::Down && now.since(self.used_at) > config.calm_time() {
             return Demand::Void;
         }
@@ -157,7 +168,7 @@ impl Standing {
         {
             return Demand::Needed;
         }
-        // Case `passing-stays`: a server that passes between its failures stays as it is, until it is calm.
+        // Case `passing-stays`: a server that passes between its failures stays in or out, until those failures are forgotten.
         if checks.state != AppState::Down {
             return Demand::Indifferent;
         }
@@ -182,7 +193,7 @@ impl Standing {
         self.situation.is_unpublished && !self.situation.is_desired
     }
 
-    /// Whether the site cannot wait for the rest of the app's hold.
+    /// Whether the app's wait after a recovery ends early, because the site cannot wait or the server is in DNS anyway.
     pub(in crate::safety) fn ends_hold(&self, checks: Findings) -> bool {
         let Situation { need, outage, may_act, is_desired, .. } = self.situation;
 
@@ -212,18 +223,27 @@ impl Standing {
         }
     }
 
-    /// The other tags.
+    /// The tags in which this server says more about the app than `a.APP` does.
     pub fn report(&self, facts: OwnFacts<'_>) -> SelfReport {
-        let finding = self.finding(facts).filter(|_| facts.follows_checks);
-        let strain = self.strain(facts, finding).filter(|_| facts.follows_checks);
-        let lacks_text = facts.checks.lacks_text && facts.follows_checks;
-        SelfReport { finding, strain, latest: self.latest(facts, finding), lacks_text }
+        if !facts.follows_checks {
+            return SelfReport { latest: self.latest(facts, None), ..SelfReport::default() };
+        }
+
+        let finding = self.finding(facts);
+        SelfReport {
+            finding,
+            strain: self.strain(facts, finding),
+            latest: self.latest(facts, finding),
+            lacks_text: facts.checks.lacks_text,
+        }
     }
 
-    /// What the next process resumes. It would report an overload for a published server that has recovered.
+    /// The strain that the state file keeps for the next process. There is none for a server that has recovered and stays
+    /// in DNS, because the next process would report an overload.
     pub fn strain_to_save(&self, facts: OwnFacts<'_>) -> Option<Strain> {
         let report = self.report(facts);
-        report.strain.filter(|_| !(report.latest == Some(Latest::Well) && self.situation.is_desired))
+        let has_recovered = report.latest == Some(Latest::Well) && self.situation.is_desired;
+        if has_recovered { None } else { report.strain }
     }
 
     fn finding(&self, facts: OwnFacts<'_>) -> Option<Verdict> {
@@ -238,8 +258,9 @@ impl Standing {
             None if has_failed && (checks.gives_errors || (checks.still_answers && checks.has_trouble)) => {
                 Verdict::Failing
             }
-            // Without the tag, its copy would be taken for the reason.
-            None if has_failed => return has_old_copy.then_some(Verdict::Down),
+            // Without this finding, the peers would take the old copy for the reason why the app is down.
+            None if has_failed && has_old_copy => Verdict::Down,
+            None if has_failed => return None,
             _ if has_old_copy => Verdict::OldCopy,
             Some(Held::ForHoldUp) => Verdict::Recovered,
             Some(Held::ForFlaps) => Verdict::Flapping,
@@ -252,7 +273,8 @@ impl Standing {
             _ if self.is_out_for_copy(facts) => None,
             _ if self.despite_failures.is_in => Some(Strain::Kept),
             Some(Verdict::Flaky) => Some(Strain::Flaky),
-            _ => facts.checks.is_strained.then_some(Strain::Suspected),
+            _ if facts.checks.is_strained => Some(Strain::Suspected),
+            _ => None,
         }
     }
 
@@ -261,12 +283,13 @@ impl Standing {
         let is_down = checks.state == AppState::Down;
 
         match self.state(facts) {
-            AppState::Maint => (is_down && checks.has_just_failed).then_some(Latest::Failing),
+            AppState::Maint if is_down && checks.has_just_failed => Some(Latest::Failing),
+            AppState::Maint => None,
             _ if !facts.follows_checks => None,
             state if finding.is_some_and(Verdict::fails_some_requests) => trend_of(facts, state),
             AppState::Up | AppState::Unknown if checks.has_just_failed => Some(Latest::JustFailed),
-            AppState::Up => checks.is_busy.then_some(Latest::Busy),
-            AppState::Unknown => None,
+            AppState::Up if checks.is_busy => Some(Latest::Busy),
+            AppState::Up | AppState::Unknown => None,
             // It is an old copy, or waits for `hold_up`.
             AppState::Down if !is_down || checks.held.is_some() => None,
             AppState::Down if checks.is_closed => Some(Latest::Closed),
@@ -289,7 +312,8 @@ impl Standing {
     }
 }
 
-/// Single results of a server under strain say nothing, and would keep changing its tags.
+/// The value of `w.l.APP` for a server under strain. It follows the trend of the checks, because single results say nothing
+/// and would keep changing the tags.
 fn trend_of(facts: OwnFacts<'_>, state: AppState) -> Option<Latest> {
     match facts.checks.trend {
         Trend::Mixed => None,
@@ -300,6 +324,7 @@ fn trend_of(facts: OwnFacts<'_>, state: AppState) -> Option<Latest> {
     }
 }
 
+/// Whether the site is better off with this server than without it, although it fails some requests.
 fn is_worth_its_failures(OwnFacts { config, checks, .. }: OwnFacts<'_>, need: Need) -> bool {
     if !config.keeps_overloaded {
         return need.is_short && checks.is_flaky && config.removes_flaky;
@@ -309,7 +334,7 @@ fn is_worth_its_failures(OwnFacts { config, checks, .. }: OwnFacts<'_>, need: Ne
 }
 
 impl Damping {
-    /// For a server that was in when picored stopped. It stays until the new process has seen the site.
+    /// The damping of a server that was in when picored stopped. It stays in until the new process has seen the site.
     pub fn resumed(until: Instant) -> Self {
         Self { is_in: true, stays_until: Some(until), ..Self::default() }
     }

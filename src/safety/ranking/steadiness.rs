@@ -5,10 +5,10 @@
 
 use super::instance::Instance;
 
-/// Stands for the number while a failure lasts.
+/// The number that a server announces while its failure lasts. It sorts last.
 const FAILING: u32 = u32::MAX;
 
-/// The number of this node's instance. A new server has none until it has heard the others.
+/// The number of this server's last failure. A new server has none until it has heard the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LastFailure(pub Option<u32>);
 
@@ -17,8 +17,8 @@ impl LastFailure {
         self.0 = Some(FAILING);
     }
 
-    /// The instance is up, and `instances` are current. A new server has proved nothing yet, so it comes last too, unless
-    /// none has ever failed.
+    /// Takes the next number if this server has just recovered. `instances` must be current. A new server has proved
+    /// nothing yet, so it also takes the next number, unless no server has ever failed.
     pub fn handle_up(&mut self, instances: &[Instance]) {
         if matches!(self.0, None | Some(FAILING)) {
             let numbers = instances.iter().filter_map(|instance| instance.last_failure);
@@ -32,8 +32,8 @@ impl LastFailure {
     }
 }
 
-/// Returns a function that gives each node's place. All are equal while a running one has no number, because an older
-/// version chooses by name, and all nodes must choose alike.
+/// Returns a function that gives the number of each node's last failure. All get the same number while a running node
+/// announces none, because an older version chooses by name, and all nodes must choose alike.
 pub fn order(instances: &[Instance]) -> impl Fn(&str) -> u32 {
     let is_agreed = instances.iter().all(|it| it.last_failure.is_some() || !it.member.is_running());
     move |node| match instances.binary_search_by(|instance| (*instance.node).cmp(node)) {

@@ -10,34 +10,36 @@ use crate::tags::{Entry, Name, Tags};
 /// What a server says about one of its apps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SelfReport {
-    /// `w.q.APP`: its verdict on itself, from `recovered` to `unreachable`, unless `a.APP` says it all.
+    /// `w.q.APP`: the server's verdict on itself, from `recovered` to `unreachable`. It is absent if `a.APP` says it all.
     pub(in crate::safety) finding: Option<Verdict>,
-    /// `w.s.APP`: it fails repeatedly or answers late, and still passes some checks.
+    /// `w.s.APP`: the server fails repeatedly or answers late, and still passes some checks.
     pub strain: Option<Strain>,
-    /// `w.l.APP`.
+    /// `w.l.APP`: what the server's latest checks say, where its verdict hides that.
     pub(in crate::safety) latest: Option<Latest>,
-    /// `w.b.APP`: its last page has lacked the text, whatever its checks have found since.
+    /// `w.b.APP`: the server's last page has lacked the text, whatever its checks have found since.
     pub(in crate::safety) lacks_text: bool,
 }
 
 names! {
     /// What a server's latest checks say, where its verdict hides that.
     pub enum Latest {
-        /// It does not count as down, but its last check has failed.
+        /// The server does not count as down, but its last check has failed.
         JustFailed = "pending",
-        /// It counts as well, but its last check took much longer than usual.
+        /// The server counts as well, but its last check took much longer than usual.
         Busy = "busy",
-        /// It is down, and has had a success within the last 60 s.
+        /// The server is down, and has had a success within the last 60 s.
         JustDown = "just-down",
-        /// It counts as down, but its last check has passed.
+        /// The server counts as down, but its last check has passed.
         Passing = "passing",
-        /// It is down, and its port is closed.
+        /// The server is down, and its port is closed.
         Closed = "down",
-        /// It fails all checks, in maintenance or under strain.
+        /// The server is in maintenance or under strain, and fails all checks.
         Failing = "failing",
-        /// It counts as strained, but passes. Reports give it one of these three verdicts.
+        /// The server counts as strained, but passes its checks and announces `up`.
         Well = "well",
+        /// The server counts as strained, but passes its checks. It does not announce `up` yet.
         Recovered = "recovered",
+        /// The server counts as strained, but passes its checks. It has an old copy of the site.
         OldCopy = "old-copy",
     }
 }
@@ -54,22 +56,30 @@ impl SelfReport {
 
         Self {
             finding,
-            strain: strain.filter(|_| member.state.is_running() && member.heard),
+            strain: if member.state.is_running() && member.heard { strain } else { None },
             latest: tags.get(Name::Latest(app)).and_then(Latest::parse),
             lacks_text: tags.has(Name::MissingText(app)),
         }
     }
 
-    /// Of a server that has lost all its addresses. Its checks no longer matter.
+    /// The report of a server that has lost all its addresses. Its checks no longer matter.
     pub fn without_address() -> Self {
         Self { finding: Some(Verdict::Unreachable), ..Self::default() }
     }
 
     pub fn write(self, app: &str, tags: &mut Vec<Entry>) {
-        tags.extend(self.finding.map(|finding| Name::Finding(app).with(finding.as_str())));
-        tags.extend(self.strain.map(|strain| Name::Strain(app).with(strain.as_str())));
-        tags.extend(self.latest.map(|latest| Name::Latest(app).with(latest.as_str())));
-        tags.extend(self.lacks_text.then(|| Name::MissingText(app).with("1")));
+        if let Some(finding) = self.finding {
+            tags.push(Name::Finding(app).with(finding.as_str()));
+        }
+        if let Some(strain) = self.strain {
+            tags.push(Name::Strain(app).with(strain.as_str()));
+        }
+        if let Some(latest) = self.latest {
+            tags.push(Name::Latest(app).with(latest.as_str()));
+        }
+        if self.lacks_text {
+            tags.push(Name::MissingText(app).with("1"));
+        }
     }
 }
 
@@ -92,18 +102,21 @@ fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> 
 names! {
     /// `w.t.APP`: the server was the only published one when its turn began, and keeps that place.
     pub enum KeptPlace {
-        /// It has left DNS, and takes the standby's visitors until its command begins.
+        /// The server has left DNS, and takes the standby's visitors until its command begins.
         Serves = "serves",
-        /// The turn is quick, so it stays in DNS.
+        /// The turn is quick, so the server stays in DNS.
         Stays = "stays",
-        /// It is published again as soon as it is up.
+        /// The server is published again as soon as it is up.
         Returns = "returns",
     }
 }
 
 impl KeptPlace {
     pub(super) fn read(member: &Member, app: &str) -> Option<Self> {
-        Self::parse(member.tags().get(Name::Place(app)).filter(|_| member.state.is_running())?)
+        if !member.state.is_running() {
+            return None;
+        }
+        Self::parse(member.tags().get(Name::Place(app))?)
     }
 
     pub fn entry(self, app: &str) -> Entry {
@@ -112,8 +125,8 @@ impl KeptPlace {
 }
 
 names! {
-    /// `w.o.NODE`: why the runner holds that server out. A node does not see its own absences, so its reports and its
-    /// copy rule need to be told.
+    /// `w.o.NODE`: why the runner does not publish that server yet. A node does not see its own absences, so it needs this
+    /// tag for its reports and for the copy rule.
     pub enum HeldOut {
         JustBack = "back",
         Flaps = "flaps",

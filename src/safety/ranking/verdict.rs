@@ -3,33 +3,33 @@
 use crate::encoding::names::names;
 
 names! {
-    /// The best comes first.
+    /// How a server is. The variants are ordered from best to worst.
     #[derive(PartialOrd, Ord)]
     pub enum Verdict {
         Well = "well",
-        /// Its picored does not check it, but it answers at its public address.
+        /// The server's picored does not check the app, but the app answers at its public address.
         Unchecked = "unchecked",
-        /// A check or a probe has yet to tell.
+        /// The result of a check or a probe is still awaited.
         Pending = "pending",
-        /// It passes again, and waits for `hold_up`.
+        /// The server passes its checks again, and waits for `hold_up`.
         Recovered = "recovered",
-        /// It waits longer, because it has failed several times.
+        /// The server passes its checks again, but waits longer than `hold_up`, because it has failed several times.
         Flapping = "flapping",
-        /// It has missed a release.
+        /// The server has missed a release.
         OldCopy = "old-copy",
-        /// It has failed during an overload, and still answers.
+        /// The server has failed checks during an overload, and still answers.
         Strained = "strained",
         Slow = "slow",
         Flaky = "flaky",
-        /// It answers with a 2xx status, but without the text that its check looks for.
+        /// The server answers with a 2xx status, but without the text that its check looks for.
         Mismatch = "mismatch",
-        /// It is down, but gives errors, or gave a right answer a moment ago.
+        /// The server is down, but it answers with errors, or had a success a moment ago.
         Failing = "failing",
-        /// Its app does not answer its checks.
+        /// The app does not answer its checks.
         Down = "down",
-        /// By the outside rule, or because it has lost its address.
+        /// The outside rule has found the server unreachable, or the server has lost its address.
         Unreachable = "unreachable",
-        /// Neither its node nor its app answers.
+        /// Neither the node nor the app answers.
         Dead = "dead",
         ForcedDown = "forced-down",
         Maintenance = "maintenance",
@@ -37,18 +37,19 @@ names! {
     }
 }
 
+/// A group of verdicts that count as equally good. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     Well,
     Unknown,
-    /// It serves, but is published only while the site needs it.
+    /// The server serves, but is published only while the site needs it.
     Impaired,
-    /// It is published only while no server has the text.
+    /// The server's page lacks the check's text. It is published only while no server has the text.
     Mismatch,
-    /// It is published only while no server is up.
+    /// The server is published only while no server is up.
     Failing,
     Dead,
-    /// By the operator.
+    /// The operator has taken the server out.
     Excluded,
 }
 
@@ -67,7 +68,7 @@ impl Verdict {
         }
     }
 
-    /// Follows "the server is". Every report has these words.
+    /// The verdict as all reports print it, after "the server is".
     pub fn words(self) -> &'static str {
         match self {
             Self::Well => "up",
@@ -87,7 +88,7 @@ impl Verdict {
         }
     }
 
-    /// Whether it fails at an open port, and does not only hang.
+    /// Whether the server gives wrong answers, as opposed to hanging or having a closed port.
     pub fn answers_wrongly(self) -> bool {
         matches!(self, Self::Mismatch | Self::Failing)
     }

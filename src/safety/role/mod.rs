@@ -15,17 +15,20 @@ use crate::encoding::packed::packed;
 use crate::membership::{Knowledge, Member, Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
-use wait::Wait;
+use wait::{NameStatus, StandbyWait};
 
-/// A server without state takes this term if its file names it. Any data in the cluster is of a higher one.
+/// The provisional term of a server that has no state, but whose configuration names it as the primary. Any data in the
+/// cluster has a higher term.
 const TERM_OF_NEW: u64 = 1;
-/// It gets this one once it knows that there is no such data. A promotion begins a term with the date.
+/// The term of a new primary once it knows that no other server has data. Later terms come from promotions, which number
+/// them by the date.
 const FIRST_TERM: u64 = 2;
-/// How often a primary counts its serial up, if picored does not make the copies.
+/// How often a primary increments its serial, if picored does not make the copies.
 const TICK: Duration = Duration::from_secs(300);
-/// A promotion that is not renewed for this long has ended, and the primary takes writes again.
+/// How long a promotion lasts unless it is renewed. After that, the primary takes writes again.
 pub const PROMOTION_LEASE: Duration = Duration::from_secs(20);
-/// A primary that has booted waits this long to learn whether its data is there. Then it goes on, because the inspection may be broken.
+/// How long a primary waits after a boot to learn whether its data is there. Then it goes on, because the inspection may be
+/// broken.
 const INSPECTION_MAX: Duration = Duration::from_secs(60);
 
 names! {
@@ -42,17 +45,20 @@ names! {
 }
 
 objects! {
-    /// What the state file has, beside the term.
+    /// The part of a [`Role`] that the state file keeps. [`Role::term`] is saved separately.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct SavedRole {
-        /// The primary that the file has last named.
+        /// The primary that the configuration named last.
         pub named: Box<str>,
-        /// The file has changed to name this server, and the promotion is still to come.
+        /// The configuration has changed to name this server as the primary, and the promotion is still to come.
         pub is_called: bool,
-        /// These four are the fields of its [`Position`].
+        /// See [`Position::successor`].
         pub successor: Box<str>,
+        /// See [`Position::term`].
         pub term: u64,
+        /// See [`Position::serial`].
         pub serial: u64,
+        /// See [`Position::copied_at`].
         pub copied_at: u64,
         /// On the primary: the serial of the last copy that each standby has got.
         pub served: Vec<(Rc<str>, u64)>,
@@ -70,28 +76,31 @@ packed! {
     }
 }
 
+/// This server's role in one app: the primary, or a read-only standby.
 #[derive(Default)]
 pub struct Role {
-    /// Set while this server takes itself for the primary.
+    /// This server's term, while it considers itself the primary.
     pub term: Option<u64>,
     pub saved: SavedRole,
     pub stage: Stage,
     /// Counts the times that this primary has stopped its writes.
     pub freezes: u64,
+    /// When the lease of this standby's promotion ends. See [`PROMOTION_LEASE`].
     pub promoting_until: Option<Instant>,
-    wait: Wait,
+    wait: StandbyWait,
+    /// When the primary next increments its serial. See [`TICK`].
     next_tick: Instant,
     /// Set once the primary has begun to wait for the inspection of its data.
     inspection_until: Option<Instant>,
 }
 
-/// What a pass knows.
+/// The input of [`Role::update`], which each pass collects.
 pub struct Facts<'a> {
     pub now: Instant,
     pub unix_secs: u64,
     pub me: &'a str,
     pub app: &'a str,
-    /// The first in `prefer`.
+    /// The primary that the configuration names, which is the first entry of `prefer`.
     pub named: &'a str,
     pub copying: Copying,
     pub membership: &'a Membership,
@@ -110,7 +119,8 @@ impl Role {
         Self { term, saved, ..Self::default() }
     }
 
-    /// Anything may have happened while the machine was off, and its disk may be an old snapshot.
+    /// Makes a primary wait for its standbys, and for an inspection of its data. Anything may have happened while the
+    /// machine was off, and its disk may be an old snapshot.
     pub fn handle_boot(&mut self) {
         self.saved.is_waiting = self.term.is_some();
         if self.term.is_some() && self.saved.data_check == DataCheck::Intact {
@@ -124,24 +134,36 @@ impl Role {
         }
     }
 
-    /// `answer` has the servers that the name servers give, and is empty if they do not tell.
+    /// Takes the result of a DNS lookup of the site. `answer` lists the servers that the name points to, and is empty if
+    /// the lookup does not show them.
     pub fn handle_look_up(&mut self, now: Instant, me: &str, answer: &[&str], membership: &Membership) {
         let is_missing = |name: &&str| !membership.member(name).is_some_and(is_heard);
-        let is_taken = !answer.contains(&me) && answer.iter().any(is_missing);
-        self.wait.handle_look_up(now, (!answer.is_empty()).then_some(is_taken));
+        let result = if answer.is_empty() {
+            NameStatus::Hidden
+        } else if !answer.contains(&me) && answer.iter().any(is_missing) {
+            NameStatus::Taken
+        } else {
+            NameStatus::Free
+        };
+        self.wait.handle_look_up(now, result);
     }
 
     pub fn update(&mut self, facts: &Facts<'_>) {
-        self.promoting_until.take_if(|until| *until <= facts.now);
+        if self.promoting_until.is_some_and(|until| until <= facts.now) {
+            self.promoting_until = None;
+        }
         self.follow_file(facts);
         self.follow_terms(facts);
 
         let stage = if self.term.is_some() { self.lead(facts) } else { self.stand_by(facts) };
-        self.freezes += u64::from(stage == Stage::Frozen && self.stage != stage);
+        if stage == Stage::Frozen && self.stage != Stage::Frozen {
+            self.freezes += 1;
+        }
         self.stage = stage;
     }
 
-    /// Only a change of `prefer` asks for a promotion. An old file, or a new server's, does not.
+    /// Applies the primary that the configuration names. Only a change of `prefer` asks for a promotion. An outdated file,
+    /// or the file of a new server, does not.
     fn follow_file(&mut self, &Facts { me, named, .. }: &Facts<'_>) {
         let saved = &mut self.saved;
         let has_changed = !saved.named.is_empty() && *saved.named != *named;
@@ -149,7 +171,9 @@ impl Role {
         if has_changed {
             saved.is_called = named == me && self.term.is_none();
             saved.successor = if self.term.is_some() && named != me { named.into() } else { "".into() };
-            self.term.take_if(|term| *term == TERM_OF_NEW);
+            if self.term == Some(TERM_OF_NEW) {
+                self.term = None;
+            }
         }
         if *saved.named != *named {
             saved.named = named.into();
@@ -160,13 +184,13 @@ impl Role {
         }
     }
 
+    /// Resigns if another server has a higher term. On a standby, carries out a requested promotion that needs no last
+    /// copy.
     fn follow_terms(&mut self, facts: &Facts<'_>) {
-        let own = self.term.unwrap_or(0);
-        let outranks = |other: &Member| match position::term_of(other, facts.app) {
-            Some(term) => (term, &*other.name) > (own, facts.me),
-            None => Position::read(other, facts.app).term > own,
-        };
-        if self.term.is_some() && facts.others().any(outranks) {
+        if self
+            .term
+            .is_some_and(|own_term| facts.others().any(|other| facts.is_outranked_by(other, own_term)))
+        {
             self.resign(facts.unix_secs);
             self.saved.successor = "".into();
         }
@@ -178,13 +202,15 @@ impl Role {
         if writer.is_some_and(|writer| writer.term > self.saved.term) {
             self.saved.successor = "".into();
         }
-        self.saved.is_called |= facts.named == facts.me && writer.is_some_and(|it| it.successor == facts.me);
-        // Otherwise the copy's child makes the last copy first.
+        self.saved.is_called |=
+            facts.named == facts.me && writer.is_some_and(|writer| writer.successor == facts.me);
+        // If picored makes the copies, the promotion waits until its child has made the last one.
         if self.saved.is_called && facts.copying != Copying::Made {
             self.promote(facts.membership, facts.app, facts.unix_secs);
         }
     }
 
+    /// Updates the state of a primary, and returns its stage.
     fn lead(&mut self, facts: &Facts<'_>) -> Stage {
         self.saved.is_proven = false;
         self.saved.is_called = false;
@@ -206,8 +232,8 @@ impl Role {
             self.saved.term = FIRST_TERM;
         }
         let mut running = facts.others().filter(|other| other.state.is_running() && other.heard).peekable();
-        let has_audience = running.peek().is_some() && facts.copying != Copying::Made;
-        if has_audience && facts.can_save && self.next_tick <= facts.now {
+        let is_read_by_standbys = running.peek().is_some() && facts.copying != Copying::Made;
+        if is_read_by_standbys && facts.can_save && self.next_tick <= facts.now {
             self.saved.serial = self.last_serial() + 1;
             self.next_tick = facts.now + TICK;
         }
@@ -216,11 +242,16 @@ impl Role {
         if running.any(is_promoting) { Stage::Frozen } else { Stage::Ready }
     }
 
+    /// Whether the primary still waits for the inspection of its data. The first call starts the time limit.
     fn awaits_inspection(&mut self, facts: &Facts<'_>) -> bool {
-        self.saved.data_check == DataCheck::Pending
-            && facts.now < *self.inspection_until.get_or_insert(facts.now + INSPECTION_MAX)
+        if self.saved.data_check != DataCheck::Pending {
+            return false;
+        }
+        let until = *self.inspection_until.get_or_insert(facts.now + INSPECTION_MAX);
+        facts.now < until
     }
 
+    /// Returns the stage of a primary that still waits to hear its standbys, or `None` once the wait is over.
     fn wait_for_standbys(&mut self, facts: &Facts<'_>) -> Option<Stage> {
         if !self.saved.is_waiting {
             return None;
@@ -235,16 +266,19 @@ impl Role {
         let stage = if has_heard_all { None } else { self.wait.update(facts) };
         if stage.is_none() {
             self.saved.is_waiting = false;
-            self.wait = Wait::default();
+            self.wait = StandbyWait::default();
         }
         stage
     }
 
+    /// Updates the state of a standby, and returns its stage.
     fn stand_by(&mut self, facts: &Facts<'_>) -> Stage {
         let saved = &mut self.saved;
         let writer = facts.writer();
 
-        if let Some(writer) = writer.filter(|_| facts.copying != Copying::Made)
+        // If picored does not make the copies, a standby repeats the primary's term and serial.
+        if facts.copying != Copying::Made
+            && let Some(writer) = writer
             && let Some(term) = position::term_of(writer, facts.app).filter(|term| *term >= FIRST_TERM)
         {
             (saved.term, saved.serial) =
@@ -263,7 +297,7 @@ impl Role {
         }
     }
 
-    /// Whether the standby has data that this primary has lost, or has never given it. A power cut may lose one tick.
+    /// Whether the standby has data that this primary has lost, or has never given it.
     fn is_behind(&self, standby: &str, position: Position<'_>) -> bool {
         if self.saved.data_check == DataCheck::Emptied
             && position.term >= FIRST_TERM
@@ -272,6 +306,7 @@ impl Role {
             return true;
         }
         let served = self.saved.served.iter().find(|(node, _)| **node == *standby);
+        // A power cut may lose the last increment of the serial, so the standby may be ahead by one.
         let known = served.map_or(0, |(_, serial)| *serial).max(self.saved.serial + 1);
         self.term == Some(position.term) && position.serial > known
     }
@@ -295,7 +330,8 @@ impl Role {
         Some(serial)
     }
 
-    /// The term begins with the date, because a former primary may have been forgotten.
+    /// Makes this server the primary. The new term is at least the Unix time, because a former primary and its term may
+    /// have been forgotten.
     pub fn promote(&mut self, membership: &Membership, app: &str, unix_secs: u64) {
         let term = position::highest_term(membership, app).saturating_add(1).max(unix_secs);
         let saved =
@@ -304,10 +340,11 @@ impl Role {
     }
 
     pub fn resign(&mut self, unix_secs: u64) {
-        if self.term.take() >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
+        let former_term = self.term.take();
+        if former_term >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
             self.saved.copied_at = unix_secs;
         }
-        // It must not stand in for the new primary before it has a copy.
+        // A server whose data is gone must not stand in for the new primary before it has a copy.
         if self.saved.data_check == DataCheck::Emptied {
             self.saved.copied_at = 0;
         }
@@ -315,7 +352,7 @@ impl Role {
         self.saved.served.clear();
         self.saved.is_waiting = false;
         self.saved.data_check = DataCheck::Intact;
-        self.wait = Wait::default();
+        self.wait = StandbyWait::default();
     }
 
     pub fn position(&self) -> Position<'_> {
@@ -324,7 +361,7 @@ impl Role {
         Position { term, serial, copied_at, stage: self.stage, successor }
     }
 
-    /// Whether the name servers must tell who has the name.
+    /// Whether this server needs a DNS lookup to learn which server the site's name points to.
     pub fn needs_look_up(&self) -> bool {
         matches!(self.stage, Stage::Unheard | Stage::Trial)
     }
@@ -339,7 +376,15 @@ impl<'a> Facts<'a> {
         self.membership.members().filter(|member| *member.name != *self.me)
     }
 
-    /// This server's own tags may be a pass behind.
+    /// Whether `other` has a higher term than `own_term`, or data from one. Between equal terms, the greater name wins.
+    fn is_outranked_by(&self, other: &Member, own_term: u64) -> bool {
+        match position::term_of(other, self.app) {
+            Some(term) => (term, &*other.name) > (own_term, self.me),
+            None => Position::read(other, self.app).term > own_term,
+        }
+    }
+
+    /// The primary, unless that is this server. This server's own tags may be one pass out of date.
     fn writer(&self) -> Option<&'a Member> {
         position::writer(self.membership, self.app).filter(|writer| *writer.name != *self.me)
     }

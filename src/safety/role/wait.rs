@@ -1,7 +1,7 @@
 //! How long a primary waits, after a boot, for a standby that it cannot hear.
 //!
-//! A dead standby and a broken route look the same, and the standby may have been promoted. Only DNS reaches both. So the
-//! primary publishes itself once, and takes writes if nobody has taken the name back.
+//! A dead standby and a broken route look the same, and the standby may have been promoted. Both servers can still reach
+//! DNS. So the primary publishes itself once, as a *trial*, and takes writes if no other server takes the name back.
 
 use core::time::Duration;
 
@@ -9,44 +9,51 @@ use super::Facts;
 use crate::safety::ranking::position::Stage;
 use crate::time::Instant;
 
-/// After a provider's outage, the routes return within this time.
+/// The wait before the first trial. After a provider's outage, the routes return within this time.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(100);
-/// It is longer than `LOOKOUT_REST` in `delivery/job/resync.rs`, so that a promoted standby answers each trial.
+/// The time between two trials. It is longer than `LOOKOUT_REST` in `delivery/job/resync.rs`, so that a promoted standby
+/// reacts to each trial.
 const TRIALS_APART: Duration = Duration::from_secs(15 * 60);
-/// A primary that has lost its name notices that within 30 s, and its provider may take a minute.
+/// How long no unheard server must have had the name before the wait ends. A promoted standby notices within 30 s that it
+/// has lost the name, and its DNS provider may take another minute.
 const UNCONTESTED_FOR: Duration = Duration::from_secs(90);
 
 #[derive(Default)]
-pub struct Wait {
-    /// `None` until the first update.
+pub struct StandbyWait {
+    /// When the next trial is due. It is `None` until the first update.
     trial_at: Option<Instant>,
     has_tried: bool,
-    last_answer: Option<Answer>,
+    last_answer: Option<NameStatus>,
     /// When an unheard server last had the name, or may have had it.
     taken_at: Option<Instant>,
 }
 
+/// What a DNS lookup shows about the site's name.
 #[derive(Clone, Copy, PartialEq)]
-enum Answer {
+pub enum NameStatus {
+    /// The name points to a server that this one cannot hear, and not to this one.
     Taken,
+    /// The name points to this server, or only to servers that it hears.
     Free,
-    /// As behind Cloudflare's proxy.
+    /// The answer does not show the servers, as behind Cloudflare's proxy.
     Hidden,
 }
 
-impl Wait {
-    pub fn handle_look_up(&mut self, now: Instant, is_taken: Option<bool>) {
-        self.last_answer = Some(match is_taken {
-            Some(true) => Answer::Taken,
-            Some(false) => Answer::Free,
-            None => Answer::Hidden,
-        });
-        if is_taken.unwrap_or(!self.has_tried) {
+impl StandbyWait {
+    pub fn handle_look_up(&mut self, now: Instant, status: NameStatus) {
+        self.last_answer = Some(status);
+
+        let may_be_taken = match status {
+            NameStatus::Taken => true,
+            NameStatus::Free => false,
+            NameStatus::Hidden => !self.has_tried,
+        };
+        if may_be_taken {
             self.taken_at = Some(now);
         }
     }
 
-    /// Returns `None` once the wait is over. Each look-up is followed by an update.
+    /// Returns the primary's stage, or `None` once the wait is over. Call it after each lookup.
     pub fn update(&mut self, facts: &Facts<'_>) -> Option<Stage> {
         let now = facts.now;
         let trial_at = self.trial_at.get_or_insert(now + FIRST_TRIAL_AFTER);
@@ -58,14 +65,13 @@ impl Wait {
 
         let is_uncontested = self.taken_at.is_none_or(|at| now.since(at) >= UNCONTESTED_FOR);
         let is_over = match self.last_answer {
-            None | Some(Answer::Taken) => false,
-            Some(Answer::Free) => is_uncontested || (facts.may_act && facts.has_majority),
-            Some(Answer::Hidden) => facts.may_act && (is_uncontested || facts.has_majority),
+            None | Some(NameStatus::Taken) => false,
+            Some(NameStatus::Free) => is_uncontested || (facts.may_act && facts.has_majority),
+            Some(NameStatus::Hidden) => facts.may_act && (is_uncontested || facts.has_majority),
         };
-        match is_over {
-            true => None,
-            false if *trial_at <= now => Some(Stage::Trial),
-            false => Some(Stage::Unheard),
+        if is_over {
+            return None;
         }
+        Some(if *trial_at <= now { Stage::Trial } else { Stage::Unheard })
     }
 }

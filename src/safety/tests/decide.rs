@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::safety::addresses::contains;
-use crate::safety::max_remove::{History, WINDOW};
+use crate::safety::max_remove::{RemovalHistory, WINDOW};
 use crate::safety::ranking::Untried;
 use crate::safety::ranking::choice::withdrawal;
 
@@ -215,7 +215,7 @@ fn a_node_withdraws_only_itself_and_only_if_enough_good_ones_are_left() {
 }
 
 /// Returns the desired set after a `max_remove` of 50 %.
-fn limit(history: &mut History, now: u64, published: &[u8], desired: &[u8]) -> Addresses {
+fn limit(history: &mut RemovalHistory, now: u64, published: &[u8], desired: &[u8]) -> Addresses {
     let mut decision = Decision { desired: Some(set(desired)), ..Decision::default() };
     history.limit(at(now), 50, &set(published), &mut decision);
     assert_eq!(decision.guard.is_some(), decision.desired != Some(set(desired)));
@@ -224,7 +224,7 @@ fn limit(history: &mut History, now: u64, published: &[u8], desired: &[u8]) -> A
 
 #[test]
 fn max_remove_limits_removals_within_five_minutes() {
-    let history = &mut History::default();
+    let history = &mut RemovalHistory::default();
     assert_eq!(limit(history, 10, &[1, 2, 3, 4], &[1, 2, 3]), set(&[1, 2, 3]));
     assert_eq!(limit(history, 20, &[1, 2, 3], &[1, 2]), set(&[1, 2]));
     assert_eq!(limit(history, 30, &[1, 2], &[1]), set(&[1, 2]), "3 of 4 would exceed 50 %");
@@ -242,7 +242,7 @@ fn max_remove_limits_removals_within_five_minutes() {
 
 #[test]
 fn too_many_removals_at_once_are_held_indefinitely_but_additions_pass() {
-    let history = &mut History::default();
+    let history = &mut RemovalHistory::default();
     for now in [10, 400, 4_000] {
         assert_eq!(limit(history, now, &[1, 2, 3, 4], &[1, 5]), set(&[1, 2, 3, 4, 5]));
     }
@@ -250,7 +250,7 @@ fn too_many_removals_at_once_are_held_indefinitely_but_additions_pass() {
 
 #[test]
 fn removals_by_other_nodes_count_and_are_not_undone() {
-    let history = &mut History::default();
+    let history = &mut RemovalHistory::default();
     limit(history, 0, &[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
     assert_eq!(limit(history, 10, &[1, 2], &[1, 2]), set(&[1, 2]));
     assert_eq!(limit(history, 20, &[1, 2], &[1]), set(&[1, 2]));
@@ -258,7 +258,7 @@ fn removals_by_other_nodes_count_and_are_not_undone() {
 
 #[test]
 fn many_small_removals_add_up() {
-    let (history, all) = (&mut History::default(), Vec::from_iter(1..=80));
+    let (history, all) = (&mut RemovalHistory::default(), Vec::from_iter(1..=80));
     for gone in 0..=40 {
         let left = limit(history, gone as u64, &all[gone..], &all[gone + 1..]).len();
         assert_eq!(left, (79 - gone).max(40));
