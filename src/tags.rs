@@ -26,7 +26,7 @@ pub enum Name<'a> {
     Observer(&'a str),
     /// The apps of this other node that the node has put into maintenance.
     Maint(&'a str),
-    /// The reason of that maintenance.
+    /// Why the node has put this other node into maintenance.
     MaintWhy(&'a str),
     /// When the maintenance that was set on the node itself ends, in seconds since 1970.
     MaintEnd,
@@ -36,7 +36,7 @@ pub enum Name<'a> {
     DnsDiffers(&'a str),
     /// The records of this handler's names that get no failover.
     Unmanaged(&'a str),
-    /// It changes when a dry run fails for another cause.
+    /// A hash that changes when a dry run fails for a new reason.
     RetestHash,
     /// When this app's certificate expires, in seconds since 1970, once that is near.
     Certificate(&'a str),
@@ -56,7 +56,7 @@ pub enum Name<'a> {
     Place(&'a str),
     /// What the node has found about this app, if it is impaired or failing.
     Finding(&'a str),
-    /// What its latest checks say, if that differs from the finding.
+    /// What this app's latest checks say, if that differs from the finding.
     Latest(&'a str),
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
@@ -74,21 +74,21 @@ pub enum Name<'a> {
     PacketLoss,
     /// Why the node cannot write its state file.
     Disk,
-    /// The handler that has closed the node's door.
+    /// The handler by which the node refuses its visitors; see `safety/fence.rs`.
     Door,
     /// Hashes of the settings that all nodes must share.
     Fingerprint,
-    /// Hashes of its `nodes`, its checks and its alerts.
+    /// Hashes of the node's `nodes` setting, its checks and its alerts.
     Setup,
-    /// When the settings or the secrets of one of its handlers last changed, in seconds since 1970.
+    /// When the settings or the secrets of one of the node's handlers last changed, in seconds since 1970.
     Changed,
-    /// No other server has reached this new one's web port yet.
+    /// The node is new, and no other server has reached its web port yet.
     Newcomer,
-    /// The server that would make this one's renewal of a certificate fail.
+    /// The server that would make this node's renewal of a certificate fail.
     Renewal,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
-    /// It differs between a member's processes, and so tells a server that was off from one that only paused.
+    /// A value that differs between a node's processes. It shows whether a server was off, or had only paused.
     Start,
     /// The node claims the turn of a rolling maintenance.
     Claim,
@@ -155,6 +155,7 @@ impl<'a> Name<'a> {
             .find(|known| known.is(name.as_bytes()))
     }
 
+    /// The tag with this name and `value`.
     pub fn with(self, value: &str) -> Entry {
         (self.to_string(), value.into())
     }
@@ -273,7 +274,8 @@ impl NameFilter {
         self.0 & Self::bit(start.first(), third) != 0
     }
 
-    /// The second byte is nearly always a dot.
+    /// The filter's bit for a name with this first and third byte. The second byte is left out, because it is nearly always
+    /// a dot.
     fn bit(first: Option<&u8>, third: Option<&u8>) -> u64 {
         let [first, third] = [*first.unwrap_or(&0), *third.unwrap_or(&0)];
         1 << (first.wrapping_mul(5).wrapping_add(third) % 64)
@@ -285,8 +287,9 @@ impl NameFilter {
 pub struct Tags<'a> {
     meta: &'a [u8],
     filter: NameFilter,
-    /// See [`Packed`].
+    /// The names and values of the long tags, one after the other. See [`Packed`].
     text: &'a str,
+    /// The position of each long tag in `text`, sorted by name.
     long: &'a [Bounds],
 }
 
@@ -297,19 +300,25 @@ pub struct Packed {
     bounds: Box<[Bounds]>,
 }
 
-/// Where a name begins in the text, where its value begins, and where that ends.
-type Bounds = [u32; 3];
+/// The position of one tag in the text of a [`Packed`]. The name ends where the value starts.
+#[derive(Clone, Copy, Debug)]
+struct Bounds {
+    name_start: u32,
+    value_start: u32,
+    end: u32,
+}
 
 impl Packed {
-    /// The first tag of a name wins.
+    /// Packs `tags`. Of several with the same name, the first wins.
     pub fn new<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Self {
         let tags = sorted(&mut tags.take(LONG_TAGS_COUNT_MAX));
         let mut text = String::with_capacity(tags.iter().map(|(name, value)| name.len() + value.len()).sum());
         let mut bounds = Vec::with_capacity(tags.len());
         for (name, value) in tags {
-            let (start, middle) = (text.len(), text.len() + name.len());
+            let name_start = text.len() as u32;
+            let value_start = (text.len() + name.len()) as u32;
             text.extend([name, value]);
-            bounds.push([start, middle, text.len()].map(|at| at as u32));
+            bounds.push(Bounds { name_start, value_start, end: text.len() as u32 });
         }
         Self { text: text.into(), bounds: bounds.into() }
     }
@@ -328,14 +337,14 @@ impl<'a> Tags<'a> {
         Self { meta, filter: NameFilter::ANY, text: "", long: &[] }
     }
 
-    /// The last duplicate wins, as in Go's map.
+    /// The value of a tag. The last duplicate wins, as in Go's map.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
         let (start, rest) = name.parts();
         if !self.filter.admits(start, rest) {
             return None;
         }
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
-            return name.is(key.as_bytes()).then_some(value);
+            return if name.is(key.as_bytes()) { Some(value) } else { None };
         }
         serf::tag_by_parts(self.meta, start, rest)
     }
@@ -349,7 +358,7 @@ impl<'a> Tags<'a> {
         self.starting(kind(""))
     }
 
-    /// The same for the subjects that begin like that of `first`.
+    /// Like [`Tags::each`], but only for the subjects that begin with the subject of `first`.
     pub fn starting(self, first: Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
         let (start, rest) = first.parts();
         let subject =
@@ -366,12 +375,12 @@ impl<'a> Tags<'a> {
         serf::tags(self.meta).chain(self.long.iter().map(move |bounds| self.at(bounds)))
     }
 
-    /// Whether they are those of a picored that reads no long tags.
+    /// Whether the tags are from a version of picored that cannot read long tags.
     pub fn predate_long_tags(self) -> bool {
         self.predate(4)
     }
 
-    /// Whether they are those of a picored before version 0.`minor`.
+    /// Whether the tags are from a version of picored before 0.`minor`.
     pub fn predate(self, minor: u32) -> bool {
         let own = self.get(Name::Version).and_then(|version| version.strip_prefix("0.")?.split_once('.'));
         own.is_some_and(|(own, _)| own.parse().is_ok_and(|own: u32| own < minor))
@@ -387,16 +396,19 @@ impl<'a> Tags<'a> {
         &self.long[self.long.partition_point(|bounds| is_before(self.at(bounds).0))..]
     }
 
-    fn at(self, &[start, middle, end]: &Bounds) -> (&'a str, &'a str) {
-        (&self.text[start as usize..middle as usize], &self.text[middle as usize..end as usize])
+    fn at(self, &Bounds { name_start, value_start, end }: &Bounds) -> (&'a str, &'a str) {
+        (
+            &self.text[name_start as usize..value_start as usize],
+            &self.text[value_start as usize..end as usize],
+        )
     }
 }
 
-/// The tag `t.long`: the hash of the member's long tags, and `!` if they are needed.
+/// The tag `t.long`, which announces long tags. It has their hash, followed by `!` if they are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Announcement {
     hash: u32,
-    /// The metadata lacks more than explanations.
+    /// The metadata lacks tags that decide what is published, and not only explanations.
     pub is_needed: bool,
 }
 
@@ -411,12 +423,14 @@ impl Announcement {
         Name::Long.with(&format!("{:08x}{mark}", Fnv::start().write(long).hash()))
     }
 
+    /// Whether `long` are the encoded tags that this announces.
     pub fn is_of(self, long: &[u8]) -> bool {
         self.hash == Fnv::start().write(long).hash()
     }
 }
 
-/// Scripts for Serf split a member's tags at commas. Free text therefore has this look-alike in their place.
+/// A character that looks like a comma, and replaces commas in free text. Scripts for Serf split a member's tags at real
+/// ones.
 const COMMA: &str = "\u{201A}";
 
 /// Free text as the value of a `w.*` tag.
@@ -436,7 +450,7 @@ fn sorted<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a st
     sorted
 }
 
-/// Sorts them by name. The first entry of a name wins.
+/// Encodes the entries as metadata, sorted by name. Of several with the same name, the first wins.
 pub fn encode(entries: &[Entry]) -> Vec<u8> {
     serf::encode_tags(sorted(&mut entries.iter().map(|(name, value)| (&**name, &**value))).into_iter())
 }

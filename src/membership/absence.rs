@@ -1,21 +1,21 @@
-//! What a member's recent absences say about it. The safety rules hold and deadtime read that.
+//! What a member's recent absences say about it. The hold rule and the deadtime rule use this.
 
 use core::time::Duration;
 
 use crate::time::{Instant, flap};
 
-/// A shorter silence is no absence.
+/// The longest silence that does not count as an absence.
 const SILENCE_SHORT: Duration = Duration::from_secs(4);
-/// A longer silence is an outage, like a failure. Packet loss rarely causes one.
+/// The silence beyond which an absence counts as an outage, like a failure. Packet loss rarely causes such a long one.
 pub const SILENCE_LONG: Duration = Duration::from_secs(10);
-/// A server that pauses once tends to pause again within this time.
+/// How long after a pause a server is likely to pause again.
 const PAUSES_FOR: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Absences {
     /// When the last absence ended.
     pub returned: Option<Instant>,
-    /// When the last one ended that its process outlived: the server had paused, or was cut off.
+    /// When the last absence ended that the member's process survived, because the server had only paused or was cut off.
     pub paused: Option<Instant>,
     /// When the last outage ended.
     pub(super) recovered: Option<Instant>,
@@ -24,19 +24,27 @@ pub struct Absences {
 }
 
 impl Absences {
-    /// The member is back after `silence`, which is [`Duration::MAX`] if it had failed.
+    /// Records that the member is back after `silence`, which is [`Duration::MAX`] if it had failed.
     pub(super) fn handle_return(&mut self, now: Instant, silence: Duration, is_new_process: bool) {
         if silence <= SILENCE_SHORT {
             return;
         }
-        let (is_outage, follows) = (silence > SILENCE_LONG, self.had_outage(now));
-        self.flaps = if follows { self.flaps.saturating_add(is_outage.into()) } else { 0 };
+
+        let is_outage = silence > SILENCE_LONG;
+        if !self.had_outage(now) {
+            self.flaps = 0;
+        } else if is_outage {
+            self.flaps = self.flaps.saturating_add(1);
+        }
+
         self.returned = Some(now);
-        self.recovered = is_outage.then_some(now).or(self.recovered);
+        if is_outage {
+            self.recovered = Some(now);
+        }
         self.paused = (!is_new_process).then_some(now).or(self.paused);
     }
 
-    /// Whether a silence is probably just another pause. A server that flaps gets no such credit.
+    /// Whether a new silence is probably just another pause. It is never so for a server that flaps.
     pub fn may_be_pausing(&self, now: Instant) -> bool {
         self.paused.is_some_and(|at| now.since(at) < PAUSES_FOR) && !(self.flaps > 0 && self.had_outage(now))
     }

@@ -13,13 +13,13 @@ use crate::wire::{Alive, Ping};
 
 /// The most enquiries that run at once.
 const ENQUIRIES_MAX: usize = 8;
-/// Pings that a member must leave unanswered before another address gets its name.
+/// How many pings a member must leave unanswered before another address gets its name.
 const CHALLENGE_PINGS: u32 = 3;
 /// The minimum pause before a peer's claim triggers the same ping or push/pull again.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
 /// The pause before we ping a member again that has moved to another cluster.
 pub(super) const FOREIGN_AGAIN: Duration = Duration::from_secs(60);
-/// A node that the cluster knows is pinged about once per probe interval, and at least this often.
+/// The longest time between two pings to a node that the cluster knows. The usual time is about one probe interval.
 const PING_GAP_MAX: Duration = Duration::from_secs(60);
 /// How long another server's claim to our name counts. Every push/pull repeats the claim, and push/pulls are six
 /// minutes apart in the largest clusters.
@@ -41,23 +41,22 @@ pub(super) struct Enquiry {
     pub addr: SocketAddr,
     pub seq: u32,
     pub deadline: Instant,
-    purpose: Purpose,
+    purpose: EnquiryPurpose,
 }
 
 impl Enquiry {
     fn challenges(&self, node: &str) -> bool {
-        *self.node == *node && matches!(self.purpose, Purpose::Challenge { .. })
+        *self.node == *node && matches!(self.purpose, EnquiryPurpose::Challenge { .. })
     }
 
     fn has_unanswered_challenge(&self, node: &str) -> bool {
-        let silent = |left| left < CHALLENGE_PINGS - 1;
         *self.node == *node
-            && matches!(self.purpose, Purpose::Challenge { pings_left, .. } if silent(pings_left))
+            && matches!(self.purpose, EnquiryPurpose::Challenge { pings_left, .. } if pings_left < CHALLENGE_PINGS - 1)
     }
 }
 
 #[derive(Debug)]
-enum Purpose {
+enum EnquiryPurpose {
     /// Checks whether a failed or forgotten member is back.
     Revival,
     /// Another address claims the member's name. It gets the name if these pings and a full probe all fail.
@@ -107,15 +106,16 @@ impl Membership {
         if let Some(member) = self.table.members_mut().iter_mut().filter(is_due).min_by_key(|m| m.asked_at) {
             member.asked_at = Some(now);
             let (node, addr) = (member.name.clone(), member.addr);
-            self.enquire(now, node, addr, Purpose::Revival);
+            self.enquire(now, node, addr, EnquiryPurpose::Revival);
         }
     }
 
-    /// Without peers, only this can show that the address is back. Behind some routers it never does.
+    /// Pings this node at the address that it has abandoned. Without peers, only this ping can show that the address is
+    /// back. Behind some routers it is never answered.
     pub(super) fn ping_lost_address(&mut self, now: Instant) {
         if let Some(addr) = self.abandoned_address() {
             self.inbound.has_abandoned = true;
-            self.enquire(now, self.config.node.clone(), addr, Purpose::OwnAddress);
+            self.enquire(now, self.config.node.clone(), addr, EnquiryPurpose::OwnAddress);
         }
     }
 
@@ -126,7 +126,7 @@ impl Membership {
         let (node, addr) = (member.name.clone(), member.addr);
         let Some(claim) = OwnedAlive::new(alive) else { return };
         if let Some(enquiry) = self.enquiries.iter_mut().find(|enquiry| enquiry.node == node) {
-            if let Purpose::Challenge { claim: before, .. } = &mut enquiry.purpose
+            if let EnquiryPurpose::Challenge { claim: before, .. } = &mut enquiry.purpose
                 && before.addr.socket() == claim.addr.socket()
                 && before.incarnation < claim.incarnation
             {
@@ -134,14 +134,14 @@ impl Membership {
             }
             return;
         }
-        self.enquire(now, node, addr, Purpose::Challenge { pings_left: CHALLENGE_PINGS - 1, claim });
+        self.enquire(now, node, addr, EnquiryPurpose::Challenge { pings_left: CHALLENGE_PINGS - 1, claim });
     }
 
     /// A member announced the new address `to` from its old one. Pings the new address before switching to it.
     pub(super) fn follow(&mut self, now: Instant, alive: &Alive<'_>, to: SocketAddr) {
         if let Some(claim) = OwnedAlive::new(alive) {
             self.enquiries.retain(|enquiry| !enquiry.challenges(alive.node));
-            self.enquire(now, alive.node.into(), to, Purpose::Move { claim });
+            self.enquire(now, alive.node.into(), to, EnquiryPurpose::Move { claim });
         }
     }
 
@@ -156,20 +156,21 @@ impl Membership {
         }
     }
 
+    /// Pings a member at `addr`, and applies its refutation `alive` only once it answers.
     pub(super) fn confirm_refutation(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) {
         if let Some(claim) = OwnedAlive::new(alive) {
             self.enquiries.retain(|enquiry| {
-                *enquiry.node != *alive.node || !matches!(enquiry.purpose, Purpose::Revival)
+                *enquiry.node != *alive.node || !matches!(enquiry.purpose, EnquiryPurpose::Revival)
             });
-            self.enquire(now, alive.node.into(), addr, Purpose::Refutation { claim });
+            self.enquire(now, alive.node.into(), addr, EnquiryPurpose::Refutation { claim });
         }
     }
 
     pub(super) fn enquire_revival(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr) {
-        self.enquire(now, node, addr, Purpose::Revival);
+        self.enquire(now, node, addr, EnquiryPurpose::Revival);
     }
 
-    fn enquire(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr, purpose: Purpose) {
+    fn enquire(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr, purpose: EnquiryPurpose) {
         if self.enquiries.len() >= ENQUIRIES_MAX || self.enquiries.iter().any(|enquiry| enquiry.node == node)
         {
             return;
@@ -185,15 +186,15 @@ impl Membership {
             let Enquiry { node, addr, purpose, .. } = self.enquiries.swap_remove(at);
             let is_alive = || self.table.get(&node).is_some_and(|m| m.state == State::Alive);
             match purpose {
-                Purpose::Revival | Purpose::Refutation { .. } | Purpose::OwnAddress => {}
-                Purpose::Move { claim } => self.follow_to(now, &node, &claim, false),
-                Purpose::Challenge { pings_left: 0, claim } if !is_alive() => {
+                EnquiryPurpose::Revival | EnquiryPurpose::Refutation { .. } | EnquiryPurpose::OwnAddress => {}
+                EnquiryPurpose::Move { claim } => self.follow_to(now, &node, &claim, false),
+                EnquiryPurpose::Challenge { pings_left: 0, claim } if !is_alive() => {
                     self.reassign_name(now, &node, addr, &claim);
                 }
-                Purpose::Challenge { pings_left, claim } => {
+                EnquiryPurpose::Challenge { pings_left, claim } => {
                     // After the last counted ping, keep pinging until the probe has a result.
                     let pings_left = pings_left.saturating_sub(1);
-                    self.enquire(now, node, addr, Purpose::Challenge { pings_left, claim });
+                    self.enquire(now, node, addr, EnquiryPurpose::Challenge { pings_left, claim });
                 }
             }
         }
@@ -217,19 +218,19 @@ impl Membership {
     pub(super) fn enquiry_answered(&mut self, now: Instant, at: usize) {
         let enquiry = self.enquiries.swap_remove(at);
         match enquiry.purpose {
-            Purpose::Revival => {
+            EnquiryPurpose::Revival => {
                 self.retention.record_answer(&enquiry.node);
                 // It does not know that we consider it dead. The push/pull makes it refute that.
                 self.sync_with(now, enquiry.addr);
             }
-            Purpose::Challenge { .. } => self.ask_for_table(now, &enquiry.node),
-            Purpose::Move { claim } => self.follow_to(now, &enquiry.node, &claim, true),
-            Purpose::Refutation { claim } => self.handle_alive(now, &claim.of(&enquiry.node), None),
-            Purpose::OwnAddress => self.inbound.has_address = true,
+            EnquiryPurpose::Challenge { .. } => self.ask_for_table(now, &enquiry.node),
+            EnquiryPurpose::Move { claim } => self.follow_to(now, &enquiry.node, &claim, true),
+            EnquiryPurpose::Refutation { claim } => self.handle_alive(now, &claim.of(&enquiry.node), None),
+            EnquiryPurpose::OwnAddress => self.inbound.has_address = true,
         }
     }
 
-    /// The member answered a probe, so it keeps its name.
+    /// Lets `node` keep its name, because it has answered a probe.
     pub(super) fn end_challenge(&mut self, now: Instant, node: &str) {
         let before = self.enquiries.len();
         self.enquiries.retain(|enquiry| !enquiry.challenges(node));

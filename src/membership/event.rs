@@ -9,27 +9,27 @@ use crate::encoding::names::names;
 /// What happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// New, or back from failed or left.
+    /// A member is new, or is back after it had failed or left.
     Joined { node: Rc<str>, returned: bool },
-    /// It did not answer a probe. `from` is the first accuser that this node heard of.
+    /// A member did not answer a probe. `from` is the first accuser that this node heard of.
     Suspected { node: Rc<str>, from: Rc<str> },
     /// A suspect refuted the suspicion.
     Recovered { node: Rc<str> },
-    /// It was declared dead by the node `from`.
+    /// A member was declared dead by the node `from`.
     Failed { node: Rc<str>, from: Rc<str> },
-    /// It said goodbye, or it is dead and there is a leave intent about it.
+    /// A member said goodbye, or it is dead and there is a leave intent about it.
     Left { node: Rc<str> },
-    /// Its metadata changed.
+    /// A member's metadata changed.
     Updated { node: Rc<str> },
-    /// It came back at another address.
+    /// A member came back at another address.
     Moved { node: Rc<str>, from: SocketAddr, to: SocketAddr },
-    /// It was removed from the table, by `forget_after`, by an operator, or to make room.
+    /// A member was removed from the table, by `forget_after`, by an operator, or to make room.
     Forgotten { node: Rc<str> },
     /// Another address claims this name.
     Conflict { node: Rc<str>, addr: SocketAddr },
     /// A member of another cluster was refused.
     ForeignCluster { node: Rc<str>, cluster: Box<str>, addr: SocketAddr },
-    /// Its long tags changed, or a peer supplied newer tags of a failed member. Serf has no such event.
+    /// A member's long tags changed, or a peer supplied newer tags of a failed member. Serf has no such event.
     LastTags { node: Rc<str> },
     /// A push/pull listed an unknown failed member, which is now in the table.
     FoundFailed { node: Rc<str> },
@@ -51,7 +51,7 @@ pub enum Event {
     PacketLossOver,
     /// An operator's ping or join ended.
     Tried { id: TryId, result: Tried },
-    /// The table is full, so this node was refused.
+    /// The table is full, so `node` was refused.
     TableFull { node: Rc<str> },
     /// A query asked for a key change; `changed` is false if there was nothing to do. Store the keys, then call
     /// [`super::Membership::handle_keys_stored`] to answer the query.

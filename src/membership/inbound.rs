@@ -4,7 +4,7 @@
 //! believe a refutation from an unknown source only once the member answers at its address. The node itself notices that
 //! it is accused again and again, but never pinged.
 //!
-//! A firewall looks the same, so the node takes its address for lost until it has evidence against that: an ack that was
+//! A firewall looks the same, so the node treats its address as lost until it has evidence against that: an ack that was
 //! sent to that address, or the answer to a ping of its own.
 
 use core::net::{IpAddr, SocketAddr};
@@ -15,20 +15,22 @@ use crate::time::Instant;
 use crate::wire::stream::{PushPull, WireState};
 use crate::wire::{Alive, Claim, Ping};
 
-/// A node takes itself for unreachable after this many answered probes that each followed an accusation.
+/// How many answered probes, each after an accusation, make a node conclude that it is unreachable.
 const ACCUSED_PROBES: u32 = 3;
 
-/// The payloads of an ack to a picored that does not answer pings. They say whether the ack goes to its advertised address.
+/// The payload of an ack to a picored that does not answer pings, if the ack goes to its advertised address.
 const AT_ITS_ADDRESS: &[u8] = &[1];
+/// The payload of an ack to a picored that does not answer pings, if the ack goes to another address.
 const ELSEWHERE: &[u8] = &[0];
 
 /// What has happened since a peer last pinged this node.
 #[derive(Default)]
 pub(super) struct Inbound {
-    /// It was accused since its last answered probe.
+    /// This node has been accused since its last answered probe.
     is_accused: bool,
+    /// The number of answered probes that followed an accusation.
     accused_probes: u32,
-    /// The probes that only TCP has answered.
+    /// The number of probes that only TCP has answered.
     tcp_probes: u32,
     /// See [`Membership::await_ping`].
     is_ping_awaited: bool,
@@ -36,7 +38,7 @@ pub(super) struct Inbound {
     pub has_address: bool,
     /// A peer that cannot ping this node has seen it send from another address.
     was_seen_elsewhere: bool,
-    /// It has been without its address and without peers, or has restarted without its address.
+    /// This node has been without its address and without peers, or has restarted without its address.
     pub has_abandoned: bool,
 }
 
@@ -45,18 +47,19 @@ impl Inbound {
         self.is_accused |= claim.node == me;
     }
 
-    /// For a node that had lost its address when picored stopped.
+    /// The state of a node that had lost its address when picored stopped.
     pub fn lost() -> Self {
         Self { accused_probes: ACCUSED_PROBES, has_abandoned: true, ..Self::default() }
     }
 
-    /// `payload` is that of the ack.
+    /// Records that one of this node's probes was answered, by an ack with this `payload`.
     pub fn handle_answered_probe(&mut self, payload: &[u8]) {
         if payload == AT_ITS_ADDRESS || payload == ELSEWHERE {
             self.has_address = payload == AT_ITS_ADDRESS;
             self.was_seen_elsewhere = payload == ELSEWHERE;
         }
-        if core::mem::take(&mut self.is_accused) {
+        if self.is_accused {
+            self.is_accused = false;
             self.accused_probes = self.accused_probes.saturating_add(1);
         }
     }
@@ -66,21 +69,22 @@ impl Membership {
     /// This node's advertised address, while the peers cannot reach it there.
     pub fn unreachable_at(&self) -> Option<SocketAddr> {
         let is_unreachable = self.inbound.accused_probes >= ACCUSED_PROBES && self.has_running_peers();
-        is_unreachable.then_some(self.config.advertise)
+        if is_unreachable { Some(self.config.advertise) } else { None }
     }
 
     /// This node's advertised address, if the peers could not reach it there and nothing shows that it still leads here.
-    /// That outlasts the peers, and a restart.
+    /// The address stays lost after the peers have gone, and after a restart.
     pub fn lost_address(&self) -> Option<SocketAddr> {
         let Inbound { accused_probes, was_seen_elsewhere, has_address, .. } = self.inbound;
         let is_unreached = accused_probes >= ACCUSED_PROBES || was_seen_elsewhere;
-        (is_unreached && !has_address).then_some(self.config.advertise)
+        if is_unreached && !has_address { Some(self.config.advertise) } else { None }
     }
 
-    /// The same from the moment when no peer runs. Until then the peers probe the address, and decide about it. One that
-    /// restarts has forgotten what it found.
+    /// The lost address, from the moment when no peer runs. Until then the peers probe the address, and decide about it. It
+    /// stays abandoned when a peer returns, because a restarted peer has forgotten what it had found.
     pub fn abandoned_address(&self) -> Option<SocketAddr> {
-        self.lost_address().filter(|_| self.inbound.has_abandoned || !self.has_running_peers())
+        let addr = self.lost_address()?;
+        if self.inbound.has_abandoned || !self.has_running_peers() { Some(addr) } else { None }
     }
 
     /// Takes the operator's word that an abandoned address leads here again, until a peer finds otherwise.
@@ -97,17 +101,18 @@ impl Membership {
         }
     }
 
-    /// Only the next ping from a peer ends [`Membership::awaits_ping`].
+    /// Makes [`Membership::awaits_ping`] true until the next ping from a peer.
     pub fn await_ping(&mut self) {
         self.inbound.is_ping_awaited = true;
     }
 
-    /// False while no peer is alive that could send it.
+    /// Whether this node still waits for a ping. It does not while no peer is alive that could send one.
     pub fn awaits_ping(&self) -> bool {
         self.inbound.is_ping_awaited && self.running_peers().any(|peer| peer.state == State::Alive)
     }
 
-    /// Without UDP, only the table of `node` can show that this node is accused.
+    /// Records that `node` has answered a probe by TCP. After several such answers, this fetches its table, because without
+    /// UDP nothing else shows that this node is accused.
     pub(super) fn note_tcp_answer(&mut self, now: Instant, node: &str, payload: &[u8]) {
         self.inbound.handle_answered_probe(payload);
         self.inbound.tcp_probes = self.inbound.tcp_probes.saturating_add(1);
@@ -117,7 +122,8 @@ impl Membership {
         }
     }
 
-    /// A ping that names no node comes from `doctor`, which may have been given another address.
+    /// Records that a peer has reached this node, and from which address it sends. A ping that names no node is ignored,
+    /// because it comes from `doctor`, which may have been given another address.
     pub(super) fn note_ping(&mut self, from: SocketAddr, ping: &Ping<'_>) {
         if *ping.node != *self.config.node || *ping.source.node == *self.config.node {
             return;
@@ -152,8 +158,8 @@ impl Membership {
         true
     }
 
-    /// The same for the table of `from`. UDP may be blocked, so this also asks the members by TCP. A reply from a
-    /// member's own address and port needs no further proof.
+    /// Applies [`Membership::defer_refutation`] to the `table` that `from` has sent. UDP may be blocked, so this also asks
+    /// the members by TCP. A reply from a member's own address and port needs no further proof.
     pub(super) fn defer_refutations(&mut self, now: Instant, table: &mut PushPull<'_>, from: SocketAddr) {
         for node in table.nodes.iter_mut().filter(|node| node.state == WireState::Alive) {
             let is_own_reply = self.table.get(node.name).is_some_and(|member| member.addr == from);
@@ -162,13 +168,16 @@ impl Membership {
             }
 
             node.state = WireState::Unknown;
-            if let Some(member) = self.table.get(node.name).filter(|_| self.streams.has_spare()) {
+            if let Some(member) = self.table.get(node.name)
+                && self.streams.has_spare()
+            {
                 self.sync_with(now, member.addr);
             }
         }
     }
 
-    /// A member with several addresses, or behind NAT, may always send from another one than it advertises.
+    /// Whether a member advertises `ip`, or is alive and pings from it. A member with several addresses, or behind NAT, may
+    /// always send from another address than it advertises.
     fn is_known_source(&self, ip: IpAddr) -> bool {
         let sends_from_it = |member: &Member| member.state == State::Alive && member.pings_from == Some(ip);
         self.members().any(|member| member.addr.ip() == ip || sends_from_it(member))

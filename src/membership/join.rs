@@ -6,9 +6,9 @@
 use core::net::{IpAddr, SocketAddr};
 
 use super::member::{Member, WireAddr};
-use super::streams::Cause;
+use super::streams::SyncCause;
 use super::target::{
-    Join, JoinEntry, JoinError, LeadsTo, Phase, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name,
+    Join, JoinEntry, JoinError, JoinPhase, LeadsTo, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name,
     other_addrs,
 };
 use super::{Action, Changeable, Config, Event, Membership, ResolveId, Target};
@@ -23,7 +23,8 @@ pub(super) struct Joins {
     pub targets: Vec<Join>,
     /// Addresses from the state file that have not been tried yet. Each is tried once.
     pub restored: Vec<SocketAddr>,
-    /// Like every join, the first of them waits for a timeout. By then this node's tags allow for the restored members.
+    /// When to contact the first addresses in `restored`. Like every join, this waits for the next timeout, by which time
+    /// this node's tags take the restored members into account.
     pub rejoin_at: Option<Instant>,
     /// A member or a target changed during this input, so [`Membership::review_joins`] must run.
     pub needs_review: bool,
@@ -66,24 +67,28 @@ impl Membership {
         if self.leaving.is_some() {
             return;
         }
-        if self.joins.rejoin_at.take().is_some() {
+        if self.joins.rejoin_at.is_some() {
+            self.joins.rejoin_at = None;
             for _ in 0..REJOINS_AT_ONCE {
                 self.rejoin_next(now);
             }
         }
         let count = self.joins.targets.len();
-        let mut open = self.joins.targets.iter().filter(|join| join.phase == Phase::Exchanging).count();
-        // Otherwise all nodes would ask the same servers, and dead ones would keep the rest of the list waiting.
+        let mut open = self.joins.targets.iter().filter(|join| join.phase == JoinPhase::Exchanging).count();
+        // Start at a random target, or all nodes would ask the same servers, and dead ones would hold up the rest.
         let first = if count > limits::JOINS_MAX { self.rng.below(count) } else { 0 };
         for i in (first..count).chain(0..first) {
             if self.joins.targets[i].next_try().is_none_or(|at| at > now) {
                 continue;
             }
-            match open < limits::JOINS_MAX {
-                true => self.try_join(now, i),
-                false => self.joins.targets[i].phase = Phase::Waiting { until: now + RETRY_MIN },
+            if open < limits::JOINS_MAX {
+                self.try_join(now, i);
+            } else {
+                self.joins.targets[i].phase = JoinPhase::Waiting { until: now + RETRY_MIN };
             }
-            open += usize::from(self.joins.targets[i].phase == Phase::Exchanging);
+            if self.joins.targets[i].phase == JoinPhase::Exchanging {
+                open += 1;
+            }
         }
     }
 
@@ -91,20 +96,20 @@ impl Membership {
         let targets = &mut self.joins.targets;
         targets[i].next_addr = 0;
         let Target::Name { host, .. } = &targets[i].target else { return self.join_next_address(now, i) };
-        let resolving = targets.iter().filter(|join| matches!(join.phase, Phase::Resolving(_))).count();
+        let resolving = targets.iter().filter(|join| matches!(join.phase, JoinPhase::Resolving(_))).count();
         if resolving < limits::RESOLVES_MAX {
             let id = self.streams.next_id();
             self.actions.push_back(Action::Resolve { id, host: host.clone() });
-            targets[i].phase = Phase::Resolving(id);
+            targets[i].phase = JoinPhase::Resolving(id);
         } else {
-            targets[i].phase = Phase::Waiting { until: now + RETRY_MIN };
+            targets[i].phase = JoinPhase::Waiting { until: now + RETRY_MIN };
         }
     }
 
     /// A lookup ended. If `addresses` is empty, `error` says why. See also [`THIS_MACHINE`].
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin_input(now);
-        match self.joins.targets.iter().position(|join| join.phase == Phase::Resolving(id)) {
+        match self.joins.targets.iter().position(|join| join.phase == JoinPhase::Resolving(id)) {
             Some(i) => self.target_resolved(now, i, addresses, error),
             None => self.operator_join_resolved(now, id, addresses, error),
         }
@@ -129,7 +134,7 @@ impl Membership {
         self.joins.needs_review = true;
         match join.leads_to {
             LeadsTo::Others => self.join_next_address(now, i),
-            LeadsTo::ThisNode => join.phase = Phase::Idle,
+            LeadsTo::ThisNode => join.phase = JoinPhase::Idle,
             LeadsTo::ThisNodeSoFar => join.back_off(now, &mut self.rng),
         }
     }
@@ -171,14 +176,14 @@ impl Membership {
     /// after a success, because four nodes behind one name could otherwise form two pairs.
     fn join_next_address(&mut self, now: Instant, i: usize) {
         let join = &mut self.joins.targets[i];
-        join.phase = Phase::Idle;
+        join.phase = JoinPhase::Idle;
         while let Some(&to) = join.addrs.get(join.next_addr) {
             join.next_addr += 1;
             let is_there = |m: &Member| m.addr == to && m.is_known_to_run();
             if self.leaving.is_none() && !self.table.members().iter().any(is_there) {
-                self.joins.targets[i].phase = match self.push_pull(now, to, Cause::Target(i)) {
-                    true => Phase::Exchanging,
-                    false => Phase::Waiting { until: now + RETRY_MIN },
+                self.joins.targets[i].phase = match self.push_pull(now, to, SyncCause::Target(i)) {
+                    true => JoinPhase::Exchanging,
+                    false => JoinPhase::Waiting { until: now + RETRY_MIN },
                 };
                 return;
             }
@@ -192,7 +197,7 @@ impl Membership {
             self.announce_first_join();
         }
         self.join_next_address(now, i);
-        if error.is_some() && self.joins.targets[i].phase == Phase::Idle {
+        if error.is_some() && self.joins.targets[i].phase == JoinPhase::Idle {
             self.joins.targets[i].back_off(now, &mut self.rng);
         }
         self.joins.needs_review = true;
@@ -216,8 +221,8 @@ impl Membership {
 
     /// Detects that we connected to ourselves: the reply lists only this node. The address must match as well as the
     /// name, because a clone of this machine has the same name until an operator changes it.
-    pub(super) fn note_own_address(&mut self, cause: Cause, peer: SocketAddr, table: &PushPull<'_>) {
-        if let (Cause::Target(i), [node]) = (cause, &table.nodes[..])
+    pub(super) fn note_own_address(&mut self, cause: SyncCause, peer: SocketAddr, table: &PushPull<'_>) {
+        if let (SyncCause::Target(i), [node]) = (cause, &table.nodes[..])
             && self.is_this_node(node)
         {
             self.joins.targets[i].remove_own_address(peer);
@@ -235,8 +240,13 @@ impl Membership {
     /// If we refused all of the peer's members, this node would otherwise take itself for the whole cluster and
     /// publish only itself. If the peer's name belongs to another member, as on servers that kept their image's
     /// host name, the peer stays unknown here and its address would be removed.
-    pub(super) fn join_error(&self, cause: Cause, peer: SocketAddr, table: &PushPull<'_>) -> Option<&str> {
-        if !matches!(cause, Cause::Operator(_) | Cause::Target(_)) {
+    pub(super) fn join_error(
+        &self,
+        cause: SyncCause,
+        peer: SocketAddr,
+        table: &PushPull<'_>,
+    ) -> Option<&str> {
+        if !matches!(cause, SyncCause::Operator(_) | SyncCause::Target(_)) {
             return None;
         }
         let is_there = |node: &NodeState<'_>| {
@@ -249,11 +259,11 @@ impl Membership {
         }
         let mut others = table.nodes.iter().filter(|node| *node.name != *self.config.node).peekable();
         if others.peek().is_none() {
-            let Cause::Operator(_) = cause else { return None };
+            let SyncCause::Operator(_) = cause else { return None };
             let is_self = table.nodes.iter().all(|node| self.is_this_node(node));
             return Some(if is_self { IS_SELF } else { SAME_NAME });
         }
-        others.all(|node| self.table.get(node.name).is_none()).then_some(REFUSED)
+        if others.all(|node| self.table.get(node.name).is_none()) { Some(REFUSED) } else { None }
     }
 
     /// Starts a push/pull with the next member from the state file that has not been heard yet.
@@ -262,9 +272,8 @@ impl Membership {
             return;
         }
         while let Some(to) = self.joins.restored.pop() {
-            let is_silent = |m: &Member| m.addr == to && !m.heard && m.state.is_running();
-            if self.table.members().iter().any(is_silent) {
-                self.push_pull(now, to, Cause::Restored);
+            if self.table.members().iter().any(|member| member.addr == to && is_unheard(member)) {
+                self.push_pull(now, to, SyncCause::Restored);
                 return;
             }
         }
@@ -279,8 +288,7 @@ impl Membership {
     /// Whether every join target was reached at least once, and every running member from the state file was heard
     /// or has failed.
     pub fn is_joined(&self) -> bool {
-        let is_silent = |m: &Member| !m.heard && m.state.is_running();
-        !self.joins.targets.iter().any(Join::is_missing) && !self.table.members().iter().any(is_silent)
+        !self.joins.targets.iter().any(Join::is_missing) && !self.table.members().iter().any(is_unheard)
     }
 
     /// Applies new settings. Existing join targets keep their state, and new ones are tried at once.
@@ -311,6 +319,11 @@ impl Membership {
         }
         self.streams.move_joins(|at| places.get(at).copied().flatten());
     }
+}
+
+/// Whether the member was running according to the state file, and has not been heard since.
+fn is_unheard(member: &Member) -> bool {
+    !member.heard && member.state.is_running()
 }
 
 /// Returns the first member that is known to run, or else the first one.

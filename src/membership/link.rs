@@ -2,20 +2,21 @@
 //!
 //! A *gap* is a run of direct pings without an ack. An outage leaves one gap, and packet loss leaves many short ones.
 
-/// A gap of this many probes is an outage. At 30 % packet loss in both directions, one gap in a hundred is as long.
+/// The length of a gap, in probes, from which it is an outage. At 30 % packet loss in both directions, one gap in a hundred
+/// is that long.
 const OUTAGE_FROM: u8 = 8;
-/// An outage counts as this many lost pings. So does the open gap at most, because it may become one.
+/// The number of lost pings that an outage counts as. The open gap counts as no more, because it may become an outage.
 const OUTAGE_PINGS: u8 = 3;
-/// On a link that has had gaps lately, UDP counts as blocked only after this many probes.
+/// The number of detours in one gap after which UDP counts as blocked, on a link that has had gaps recently.
 const BLOCKED_DESPITE_LOSS_FROM: u8 = 24;
-/// The acks after which UDP counts as working again.
+/// The number of acks after which UDP counts as working again.
 const RESTORED_FROM: u8 = 4;
-/// The number of probes that "lately" stands for.
+/// The number of probes that count as recent.
 const LATELY: u32 = 20;
 
 /// How a probe ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(super) enum ProbeReply {
     Direct,
     /// Only a relay or TCP reached the member. So it was running, and the network has dropped a packet.
     Detour,
@@ -26,10 +27,11 @@ pub(super) enum Reply {
 pub struct Link {
     /// One bit for each probe without a direct ack; the lowest is the latest. The open gap is left out.
     lost: u64,
-    /// Those of them that were answered by a detour.
+    /// The bits of `lost` whose probes were answered by a detour.
     detours: u64,
-    /// The length of the open gap, and its detours.
+    /// The length of the open gap, which no ack has ended yet.
     gap: u8,
+    /// The number of probes in the open gap that were answered by a detour.
     gap_detours: u8,
     acks_since_outage: u8,
     is_udp_blocked: bool,
@@ -44,9 +46,9 @@ pub(super) struct Losses {
 }
 
 impl Link {
-    /// Returns whether a ping was lost, other than in an outage.
-    pub(super) fn handle_reply(&mut self, reply: Reply) -> bool {
-        if reply != Reply::Direct {
+    /// Records how a probe ended. Returns whether a ping was lost, other than in an outage.
+    pub(super) fn handle_reply(&mut self, reply: ProbeReply) -> bool {
+        if reply != ProbeReply::Direct {
             self.extend_gap(reply);
             return self.gap < OUTAGE_FROM;
         }
@@ -59,7 +61,7 @@ impl Link {
         false
     }
 
-    /// The member had failed or left, so its firewall may have changed.
+    /// Forgets that UDP was blocked. The member had failed or left, so its firewall may have changed.
     pub(super) fn handle_return(&mut self) {
         self.is_udp_blocked = false;
         self.gap_detours = 0;
@@ -70,7 +72,7 @@ impl Link {
         self.detours = 0;
     }
 
-    /// The member is reachable by TCP or through relays, but direct UDP pings go unanswered.
+    /// Whether the member is reachable by TCP or through relays, while direct UDP pings go unanswered.
     pub fn is_udp_blocked(&self) -> bool {
         self.is_udp_blocked
     }
@@ -93,12 +95,12 @@ impl Link {
         }
     }
 
-    fn extend_gap(&mut self, reply: Reply) {
+    fn extend_gap(&mut self, reply: ProbeReply) {
         self.gap = self.gap.saturating_add(1);
         if self.gap >= OUTAGE_FROM {
             self.acks_since_outage = 0;
         }
-        if reply == Reply::Detour {
+        if reply == ProbeReply::Detour {
             self.gap_detours = self.gap_detours.saturating_add(1);
         }
 

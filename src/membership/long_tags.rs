@@ -11,12 +11,14 @@ use crate::time::Instant;
 
 /// How long the old tags count. It allows for a lost SYN, or for asking a second member.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// After this time without them, the member is probed in place of its checks. A member that joins needs far less.
+/// How long the long tags may be missing before the member is probed in place of its checks. A member that joins needs far
+/// less.
 const OVERDUE_AFTER: Duration = Duration::from_secs(20);
-/// The pause between requests grows by this with each of them.
+/// The amount by which the pause between two requests grows with each request.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
+/// This node's copy of one member's long tags.
 #[derive(Clone, Debug)]
 pub(super) struct LongTags {
     /// The tags that count now.
@@ -28,50 +30,61 @@ pub(super) struct LongTags {
     requests: u32,
 }
 
+/// Whether the announced long tags have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Arrival {
     Arrived,
-    Awaited { until: Instant },
-    Missing { until: Instant },
+    /// The new tags are on their way, and the old ones count until this time.
+    Awaited {
+        until: Instant,
+    },
+    /// The old tags no longer count. The new ones are overdue at this time.
+    Missing {
+        until: Instant,
+    },
     Overdue,
 }
 
 /// How well this node knows a member's tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Knowledge {
-    /// All that decide what is published. Explanations may be cut.
+    /// All tags that decide what is published are current. Explanations may be cut.
     Current,
-    /// They are those from before the member's last change.
+    /// The tags are those from before the member's last change.
     Behind,
     /// A tag that is absent here may still exist.
     Partial,
 }
 
 impl LongTags {
-    /// Returns `None` if `meta` announces no long tags. `old` are the tags so far, and `before` their state.
-    /// `goes_on` is false if the member is new or was away, so that `old` says nothing about the present.
+    /// Creates the state for new metadata, or returns `None` if `meta` announces no long tags. `old` are the member's tags
+    /// so far, and `before` is their state. `is_same_process` is false if the member is new or was away, so that `old` says
+    /// nothing about the present.
     pub fn announced(
         now: Instant,
         meta: &[u8],
         old: Tags<'_>,
         before: Option<&Self>,
-        goes_on: bool,
+        is_same_process: bool,
     ) -> Option<Self> {
         let announced = Announcement::of(meta)?;
         let arrival = Arrival::Awaited { until: now + PATIENCE };
         let mut long =
             Self { packed: Packed::new(&mut old.all()), announced, arrival, ask_at: now, requests: 0 };
-        if let Some(before) = before.filter(|before| goes_on && !before.has_arrived()) {
+        if is_same_process
+            && let Some(before) = before
+            && !before.has_arrived()
+        {
             long.arrival = before.arrival;
         }
         let is_known = long.accept(&long.packed.encode());
-        if !is_known && (!goes_on || long.is_missing()) {
+        if !is_known && (!is_same_process || long.is_missing()) {
             long.fall_back(now, meta);
         }
         Some(long)
     }
 
-    /// Takes `bytes` if they are the announced tags, and returns whether they were news.
+    /// Stores `bytes` if they are the announced tags and were still missing. Returns whether it did.
     pub fn accept(&mut self, bytes: &[u8]) -> bool {
         let is_news = !self.has_arrived() && bytes.len() <= LONG_TAGS_MAX && self.announced.is_of(bytes);
         if is_news {
@@ -91,7 +104,8 @@ impl LongTags {
         true
     }
 
-    /// The metadata counts. For what it leaves out, the addresses and runs stay as they were, and the states are unknown.
+    /// Replaces the old tags with those in `meta`. Of the tags that `meta` leaves out, addresses and runs keep their old
+    /// values, and the apps' states become unknown.
     fn fall_back(&mut self, now: Instant, meta: &[u8]) {
         let kept = self.packed.tags().all().filter_map(|(name, value)| match Name::parse(name)? {
             _ if !self.announced.is_needed => None,
@@ -106,7 +120,7 @@ impl LongTags {
         }
     }
 
-    /// If a request is due: how many were made before it.
+    /// If a request for the tags is due, schedules the next one and returns how many were made before.
     pub fn poll_request(&mut self, now: Instant) -> Option<u32> {
         if self.has_arrived() || now < self.ask_at {
             return None;
@@ -116,13 +130,15 @@ impl LongTags {
         Some(self.requests - 1)
     }
 
-    /// The tags of a member that is gone come with the periodic push/pulls, if anybody has them.
+    /// When the next timeout or request is due. The missing tags of a member that is gone are not requested. They come with
+    /// the periodic push/pulls, if any node has them.
     pub fn deadline(&self, is_running: bool) -> Option<Instant> {
         match self.arrival {
             Arrival::Arrived => None,
             Arrival::Awaited { until } => Some(until.min(self.ask_at)),
-            Arrival::Missing { until } => is_running.then_some(until.min(self.ask_at)),
-            Arrival::Overdue => is_running.then_some(self.ask_at),
+            Arrival::Missing { .. } | Arrival::Overdue if !is_running => None,
+            Arrival::Missing { until } => Some(until.min(self.ask_at)),
+            Arrival::Overdue => Some(self.ask_at),
         }
     }
 

@@ -5,22 +5,23 @@
 
 use std::rc::Rc;
 
-use super::link::{Losses, Reply};
+use super::link::{Losses, ProbeReply};
 use super::{Event, Member, Membership};
 use crate::tags::Name;
 
 /// The number of probes that are judged, over all links. More than a quarter of them must be lost. A ping needs two
 /// packets, so that is 13 % packet loss. At 2 %, it happens by chance about once in a year.
 const PROBES: u32 = 40;
-/// In a larger cluster, each link still needs room for several gaps.
+/// The fewest probes that are judged on each link. In a larger cluster, each link still needs room for several gaps.
 const PROBES_PER_LINK_MIN: u32 = 12;
-/// Fewer gaps may be short outages.
+/// The fewest gaps that count as packet loss. Fewer may be short outages.
 const GAPS_MIN: u32 = 5;
-/// A member that keeps stalling or restarting leaves gaps too, but no detour reaches it then.
+/// How many lost pings must have been answered by a detour. A member that keeps stalling or restarting leaves gaps too, but
+/// no detour reaches it then.
 const DETOURS_MIN: u32 = 4;
-/// The alarm ends after this many probe rounds without a loss.
+/// The number of probe rounds without a loss after which the alarm ends.
 const CALM_ROUNDS: u32 = 100;
-/// Each lost ping takes back this many of them. So the alarm lasts while more than about 3 % of packets are lost.
+/// How many calm rounds each lost ping cancels. The alarm therefore lasts while more than about 3 % of packets are lost.
 const ROUNDS_PER_LOSS: u32 = 20;
 /// The value of `t.loss` if the node has found the loss on several links.
 const MOST_LINKS: &str = "*";
@@ -30,7 +31,7 @@ const MOST_LINKS: &str = "*";
 pub enum PacketLoss {
     #[default]
     Low,
-    /// With `only_peer` there was just one link to judge, so that member may be at fault instead.
+    /// The loss is heavy. If `only_peer` is set, there was just one link to judge, so that member may be at fault instead.
     Heavy { only_peer: Option<Rc<str>> },
 }
 
@@ -55,7 +56,7 @@ impl PacketLoss {
         }
     }
 
-    /// What a heavy loss was found by.
+    /// The text that says how a heavy loss was detected.
     pub fn evidence(only_peer: Option<&str>) -> String {
         match only_peer {
             Some(peer) => format!("on the link to {peer}; either of the two may be at fault"),
@@ -81,13 +82,13 @@ impl Membership {
         &self.loss.verdict
     }
 
-    /// Goes on with the verdict from before a restart.
+    /// Restores the verdict from before a restart.
     pub fn resume_packet_loss(&mut self, verdict: PacketLoss) {
         self.loss.verdict = verdict;
     }
 
     /// Records how a probe of `node` ended, and reports a lasting change once.
-    pub(super) fn note_reply(&mut self, node: &str, reply: Reply) {
+    pub(super) fn note_reply(&mut self, node: &str, reply: ProbeReply) {
         let Some(member) = self.table.get_mut(node) else { return };
         let was_blocked = member.link.is_udp_blocked();
         let is_lost = member.link.handle_reply(reply);
@@ -103,7 +104,7 @@ impl Membership {
         }
     }
 
-    /// A probe round begins.
+    /// Counts a probe round while the alarm is on, and ends the alarm after [`CALM_ROUNDS`].
     pub(super) fn count_calm_round(&mut self) {
         if self.loss.verdict == PacketLoss::Low {
             return;

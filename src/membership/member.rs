@@ -12,7 +12,7 @@ use super::suspicion::Suspicion;
 use crate::encoding::names::names;
 use crate::rng::Rng;
 use crate::tags::{Meta, Name, Tags};
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
 
@@ -38,7 +38,7 @@ impl State {
 pub(super) struct PreviousOwner {
     /// When the name was taken over.
     pub since: Instant,
-    /// Its last incarnation.
+    /// The previous owner's last incarnation.
     pub incarnation: u32,
     /// The last incarnation that the present owner of the name has announced itself.
     pub successor: u32,
@@ -50,7 +50,7 @@ pub struct Member {
     pub name: Rc<str>,
     /// Its advertised address.
     pub addr: SocketAddr,
-    /// It encodes its IPv4 address in 16 bytes. We must forward that form, because memberlist compares the bytes.
+    /// The member encodes its IPv4 address in 16 bytes. We must forward that form, because memberlist compares the bytes.
     pub(super) mapped: bool,
     pub incarnation: u32,
     /// The incarnation of the alive message that carried `meta`. Accusations raise only `incarnation`.
@@ -58,28 +58,29 @@ pub struct Member {
     pub state: State,
     /// When it entered that state.
     pub since: Instant,
-    /// It has been reported alive, or has answered, since this process started.
+    /// The member has been reported alive, or has answered, since this process started.
     pub heard: bool,
     pub absences: Absences,
-    pub(super) source: Source,
+    pub(super) source: MemberSource,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
     /// See [`Member::tags`].
     pub meta: Meta,
-    /// Set while `meta` announces long tags.
+    /// The member's long tags, while `meta` announces some.
     pub(super) long_tags: Option<Box<LongTags>>,
+    /// The member's protocol versions; see [`crate::wire::Vsn`].
     pub vsn: [u8; 6],
     pub link: Link,
     pub(super) previous_owner: Option<Box<PreviousOwner>>,
-    /// Set while it is suspect.
+    /// The running suspicion, while the member is suspect.
     pub(super) suspicion: Option<Box<Suspicion>>,
-    /// Serf's Lamport time of the last intent about it.
+    /// Serf's Lamport time of the last intent about the member.
     pub(super) intent_ltime: u64,
-    /// That intent was to leave.
+    /// The last intent about the member was a leave intent.
     pub(super) intent_leaves: bool,
     /// When the leave intent arrived. A newer alive message clears this.
     pub(super) leave_heard: Option<Instant>,
-    /// It sent its own dead message. A member that left only by a Serf intent is dead to memberlist, not left.
+    /// The member sent its own dead message. One that left only by a Serf intent is dead to memberlist, not left.
     pub(super) said_goodbye: bool,
     /// When it was last contacted out of turn. A time in the future postpones the next contact.
     pub(super) asked_at: Option<Instant>,
@@ -87,13 +88,13 @@ pub struct Member {
     pub failed_elsewhere: bool,
     /// The source of its last ping.
     pub pings_from: Option<IpAddr>,
-    /// Another address than its own, from which it has pinged since it stopped answering.
+    /// The address from which the member has pinged since it stopped answering, if that is not its advertised one.
     pub seen_at: Option<IpAddr>,
 }
 
 /// Where our knowledge of a member comes from. This decides whether push/pulls include it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum MemberSource {
     /// This node saw it alive.
     Own,
     /// It was running when the state file was written, and has not been heard since.
@@ -115,7 +116,7 @@ impl Member {
             since: now,
             heard: true,
             absences: Absences::default(),
-            source: Source::Own,
+            source: MemberSource::Own,
             unsendable: false,
             meta: [].into(),
             long_tags: None,
@@ -145,15 +146,17 @@ impl Member {
         self.long_tags.as_ref().map_or(Knowledge::Current, |long| long.knowledge())
     }
 
-    /// Whether it runs, and its long tags have stayed away for longer than a join takes.
+    /// Whether the member runs, and its long tags have been missing for longer than a join takes.
     pub fn has_overdue_tags(&self) -> bool {
         self.is_known_to_run() && self.long_tags.as_ref().is_some_and(|long| long.is_overdue())
     }
 
-    /// `goes_on`: the tags so far are those of the same process, which was not away.
-    pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], goes_on: bool) {
+    /// Replaces the metadata. `is_same_process` is true if the old tags are from the same process, and it has not been
+    /// away.
+    pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], is_same_process: bool) {
         if *self.meta != *meta {
-            let long = LongTags::announced(now, meta, self.tags(), self.long_tags.as_deref(), goes_on);
+            let long =
+                LongTags::announced(now, meta, self.tags(), self.long_tags.as_deref(), is_same_process);
             self.long_tags = long.map(Box::new);
             self.meta = meta.into();
         }
@@ -185,7 +188,7 @@ impl Member {
             (self.state, self.since) = (State::Alive, now);
         }
         (self.addr, self.mapped) = (to, addr.is_mapped());
-        (self.heard, self.source) = (true, Source::Own);
+        (self.heard, self.source) = (true, MemberSource::Own);
         (self.incarnation, self.meta_incarnation) = (alive.incarnation, alive.incarnation);
         (self.suspicion, self.said_goodbye, self.failed_elsewhere) = (None, false, false);
         self.seen_at = None;
@@ -200,6 +203,17 @@ impl Member {
     /// Whether it is running according to the cluster, and not just according to the state file.
     pub(super) fn is_known_to_run(&self) -> bool {
         self.state.is_running() && self.heard
+    }
+
+    /// When the member's suspicion or its long tags next need attention.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match (&self.suspicion, &self.long_tags) {
+            (None, None) => None,
+            (suspicion, long) => earliest([
+                suspicion.as_ref().map(|suspicion| suspicion.deadline()),
+                long.as_ref().and_then(|long| long.deadline(self.is_known_to_run())),
+            ]),
+        }
     }
 
     /// The address as it goes over the wire.
@@ -231,7 +245,8 @@ impl Member {
         }
     }
 
-    /// memberlist would still have it in its table: running, or gone for less than `dead_time`.
+    /// Whether memberlist would still have the member in its table: it is running, or has been gone for at most
+    /// `dead_time`.
     pub(super) fn is_current(&self, now: Instant, dead_time: Duration) -> bool {
         self.state.is_running() || now.since(self.since) <= dead_time
     }
@@ -273,7 +288,7 @@ impl WireAddr {
         SocketAddr::new(IpAddr::from(self.octets).to_canonical(), self.port)
     }
 
-    /// 16 bytes that hold an IPv4 address.
+    /// Whether this is an IPv4 address in the 16-byte form.
     pub fn is_mapped(self) -> bool {
         !self.is_short && self.socket().is_ipv4()
     }
@@ -281,18 +296,25 @@ impl WireAddr {
 
 /// All members, this node among them.
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct MemberTable {
     /// Sorted by name.
     members: Vec<Member>,
     /// The probe order: a permutation of the indexes of `members`.
     ring: Vec<u16>,
     /// The position of the next probe in `ring`.
     next: usize,
-    /// The cached result of [`Table::count_current`], keyed by time and table size.
-    current: Cell<Option<((Instant, usize), usize)>>,
+    current: Cell<Option<CachedCount>>,
 }
 
-impl Table {
+/// The last result of [`MemberTable::count_current`]. It is valid for the same time and the same size of the table.
+#[derive(Clone, Copy, Debug)]
+struct CachedCount {
+    at: Instant,
+    table_len: usize,
+    count: usize,
+}
+
+impl MemberTable {
     pub fn members(&self) -> &[Member] {
         &self.members
     }
@@ -312,16 +334,19 @@ impl Table {
     /// Counts the members that memberlist would still have in its table. The result is cached, because merging a table of
     /// suspects asks once for each of them.
     pub fn count_current(&self, now: Instant, dead_time: Duration) -> usize {
-        let key = (now, self.members.len());
-        if let Some((_, count)) = self.current.get().filter(|(known, _)| *known == key) {
-            return count;
+        let table_len = self.members.len();
+        if let Some(cached) = self.current.get()
+            && cached.at == now
+            && cached.table_len == table_len
+        {
+            return cached.count;
         }
         let count = self.members.iter().filter(|m| m.is_current(now, dead_time)).count();
-        self.current.set(Some((key, count)));
+        self.current.set(Some(CachedCount { at: now, table_len, count }));
         count
     }
 
-    /// Call this when a member comes back, so that [`Table::count_current`] counts again.
+    /// Call this when a member comes back, so that [`MemberTable::count_current`] counts again.
     pub fn invalidate_count(&mut self) {
         self.current.set(None);
     }
@@ -410,8 +435,8 @@ mod tests {
         Member::new(name, SocketAddr::from(([127, 0, 0, 1], 7946)), Instant::ZERO)
     }
 
-    fn table(names: &[&str]) -> (Table, Rng) {
-        let (mut table, mut rng) = (Table::default(), Rng::new(1));
+    fn table(names: &[&str]) -> (MemberTable, Rng) {
+        let (mut table, mut rng) = (MemberTable::default(), Rng::new(1));
         for name in names {
             table.insert(member(name), &mut rng);
         }
@@ -456,7 +481,7 @@ mod tests {
     fn the_search_ends_without_a_candidate() {
         let (mut table, mut rng) = table(&["a", "b"]);
         assert_eq!(table.next_to_probe(&mut rng, |_| false).0, None);
-        assert_eq!(Table::default().next_to_probe(&mut rng, |_| true), (None, false));
+        assert_eq!(MemberTable::default().next_to_probe(&mut rng, |_| true), (None, false));
     }
 
     #[test]

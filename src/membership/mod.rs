@@ -53,7 +53,7 @@ use std::rc::Rc;
 use crate::collections::queue;
 use crate::limits;
 use crate::rng::{Rng, Seed};
-use crate::time::{Instant, earliest};
+use crate::time::Instant;
 use crate::wire::Message;
 use crate::wire::packet::{self, Envelope};
 pub use absence::{Absences, SILENCE_LONG};
@@ -66,7 +66,7 @@ pub use event::{
 pub use link::Link;
 pub use long_tags::Knowledge;
 pub use loss::PacketLoss;
-use member::Table;
+use member::MemberTable;
 pub use member::{Member, State};
 pub use probe::Evidence;
 pub use rules::NotForgotten;
@@ -79,9 +79,9 @@ pub struct Membership {
     config: Config,
     envelope: Rc<Envelope>,
     rng: Rng,
-    table: Table,
+    table: MemberTable,
     retention: retention::Retention,
-    file: Option<saved::File>,
+    file: Option<saved::RestoredFile>,
 
     prober: probe::Prober,
     loss: loss::LossDetector,
@@ -120,7 +120,7 @@ impl Membership {
         };
         let mut membership = Self {
             envelope: Rc::new(envelope),
-            table: Table::default(),
+            table: MemberTable::default(),
             retention: retention::Retention::default(),
             file: None,
             prober: probe::Prober::new(now, config.timing.probe_interval, &mut rng),
@@ -197,14 +197,18 @@ impl Membership {
             Message::Nack { seq } => self.handle_nack(now, seq),
             Message::Suspect(claim) => self.handle_suspect(now, &claim),
             Message::Dead(claim) => self.handle_dead(now, &claim),
-            Message::Alive(alive) if self.defer_refutation(now, &alive, from) => {}
-            Message::Alive(alive) => self.handle_alive(now, &alive, None),
+            Message::Alive(alive) => {
+                let is_deferred = self.defer_refutation(now, &alive, from);
+                if !is_deferred {
+                    self.handle_alive(now, &alive, None);
+                }
+            }
             Message::User(payload) if self.serf.active => self.handle_user(now, payload),
             Message::User(payload) => self.pass_on_foreign(now, payload),
         }
     }
 
-    /// A datagram could not be sent. That counts against this machine, not against the recipient.
+    /// Records that a datagram could not be sent. That counts against this machine, not against the recipient.
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.begin_input(now);
         self.counters.send_errors += 1;
@@ -223,7 +227,8 @@ impl Membership {
         self.expire_enquiries(now);
         self.probe_when_due(now);
         self.expire_suspicions(now);
-        if self.outbox.next_gossip.take_if(|at| *at <= now).is_some() {
+        if self.outbox.next_gossip.is_some_and(|at| at <= now) {
+            self.outbox.next_gossip = None;
             self.gossip(now);
         }
         if self.sync.next_at <= now {
@@ -240,8 +245,8 @@ impl Membership {
 
     // Commands and outputs.
 
-    /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes.
-    /// `long` are the long tags, if it announces any.
+    /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes. `long` has the
+    /// encoded long tags, if `meta` announces any.
     pub fn set_meta(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
         self.begin_input(now);
         debug_assert!(meta.len() <= limits::META_MAX, "metadata is checked when the configuration is loaded");
@@ -327,7 +332,8 @@ impl Membership {
 
     /// Runs after every input.
     fn finish_input(&mut self, now: Instant) {
-        if core::mem::take(&mut self.joins.needs_review) {
+        if self.joins.needs_review {
+            self.joins.needs_review = false;
             self.review_joins(now);
         }
         self.report_pings();
@@ -336,15 +342,8 @@ impl Membership {
     }
 
     fn earliest_deadline(&self) -> Option<Instant> {
-        let of_member = |member: &Member| match (&member.suspicion, &member.long_tags) {
-            (None, None) => None,
-            (suspicion, long) => earliest([
-                suspicion.as_ref().map(|suspicion| suspicion.deadline()),
-                long.as_ref().and_then(|long| long.deadline(member.is_known_to_run())),
-            ]),
-        };
         self.members()
-            .filter_map(of_member)
+            .filter_map(Member::deadline)
             .chain(self.prober.deadlines())
             .chain(self.enquiries.iter().map(|enquiry| enquiry.deadline))
             // A leaving node starts no joins, so an overdue attempt must not keep waking it.

@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::join::IS_SELF;
-use super::streams::Cause;
+use super::probe::PickedRelay;
+use super::streams::SyncCause;
 use super::target::{is_own_name, other_addrs};
 use super::transmit::Outgoing;
 use super::{Action, Answer, Event, Membership, Pinged, ResolveId, SendError, Target, Tried, TryId};
@@ -99,11 +100,12 @@ impl Membership {
             return None;
         }
         self.begin_input(now);
-        let (id, seq, deadline) =
-            (self.operator.next_id(), self.prober.next_seq(), now + limits::PING_TIME_MAX);
+        let id = self.operator.next_id();
+        let seq = self.prober.next_seq();
+        let deadline = now + limits::PING_TIME_MAX;
         self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect: None });
         let relays = self.ask_relays(&node);
-        let indirect = relays.is_empty().then(|| Err("no other member to ask".into()));
+        let indirect = if relays.is_empty() { Some(Err("no other member to ask".into())) } else { None };
         let tcp = if self.tcp_ping(addr, &node, seq, deadline) { None } else { Some(Err(NO_STREAM.into())) };
         let (started, udp, via) = (now, None, None);
         let ping = MemberPing { id, node, addr, started, deadline, seq, relays, udp, indirect, via, tcp };
@@ -116,7 +118,7 @@ impl Membership {
         let Some(target) = self.table.get(node) else { return Vec::new() };
         let target = target.wire_addr();
         let picked = self.pick_relays(node);
-        let ask = |(relay, addr, nack): (Rc<str>, SocketAddr, bool)| {
+        let ask = |PickedRelay { node: relay, addr, sends_nacks: nack }| {
             let seq = self.prober.next_seq();
             self.send(addr, Outgoing::IndirectPing { node: node.into(), target, seq, nack });
             AskedRelay { node: relay, addr, seq, gave_up: false }
@@ -225,7 +227,8 @@ impl Membership {
         let id = self.operator.next_id();
         let mut join = OperatorJoin { id, deadline: now + limits::JOIN_TIME_MAX, ..OperatorJoin::default() };
         match target {
-            Target::Addr(addr) => join.untried.extend((*addr != self.config.advertise).then_some(*addr)),
+            Target::Addr(addr) if *addr == self.config.advertise => {}
+            Target::Addr(addr) => join.untried.push_back(*addr),
             Target::Name { .. } if is_own_name(target, &self.config) => {}
             Target::Name { host, port } => {
                 let lookup = self.streams.next_id();
@@ -275,8 +278,11 @@ impl Membership {
             join.error.get_or_insert(LEAVES.into());
             return self.end_operator_join(at);
         }
-        let (Some(to), false) = (next, join.cancelled) else { return self.end_operator_join(at) };
-        if !self.push_pull(now, to, Cause::Operator(id)) {
+        if join.cancelled {
+            return self.end_operator_join(at);
+        }
+        let Some(to) = next else { return self.end_operator_join(at) };
+        if !self.push_pull(now, to, SyncCause::Operator(id)) {
             self.operator_join_tried(now, id, Some(NO_STREAM.into()));
         }
     }
@@ -296,7 +302,7 @@ impl Membership {
 
     fn end_operator_join(&mut self, at: usize) {
         let OperatorJoin { id, reached, error, cancelled, .. } = self.operator.joins.swap_remove(at);
-        let error = (!reached).then(|| error.unwrap_or(IS_SELF.into()));
+        let error = if reached { None } else { Some(error.unwrap_or(IS_SELF.into())) };
         if !cancelled {
             self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
         }

@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::awareness::Awareness;
-use super::link::Reply;
+use super::link::ProbeReply;
 use super::member::{State, WireAddr};
 use super::transmit::Outgoing;
 use super::{Member, Membership, Refusal};
@@ -15,12 +15,13 @@ use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::{Ack, Claim, IndirectPing, Ping, Source};
 
-/// The lowest PMax of a member that answers TCP pings, and of one that sends nacks.
+/// The lowest protocol version (PMax) at which a member answers TCP pings.
 const TCP_PING_FROM: u8 = 3;
+/// The lowest protocol version (PMax) at which a member sends nacks.
 pub(super) const NACK_FROM: u8 = 4;
-/// From this many members on, every second probe goes to the successor.
+/// The cluster size from which every second probe goes to the next member by name.
 const SUCCESSOR_FROM: usize = 48;
-/// A round may start early by the probe interval divided by this.
+/// The divisor of the probe interval that gives how early a round may start.
 pub(super) const EARLY: u32 = 10;
 
 /// The state of the failure detector.
@@ -30,11 +31,11 @@ pub(super) struct Prober {
     pub next_round: Instant,
     /// Rounds begun since the start.
     pub rounds: u64,
-    pub probe: Option<Probe>,
+    pub probe: Option<RunningProbe>,
     pub missed: Option<Missed>,
     /// The last probe checked a challenged member or the successor. The next one follows the normal order.
     probed_out_of_turn: bool,
-    pub relays: Vec<Relay>,
+    pub relays: Vec<RelayedPing>,
     /// The sequence number of the last ping of any kind.
     seq: u32,
 }
@@ -56,7 +57,7 @@ impl Prober {
         self.seq
     }
 
-    /// This process was not running for a while, so unanswered pings prove nothing.
+    /// Drops the outstanding pings. This process was not running for a while, so a missing answer proves nothing.
     pub fn handle_pause(&mut self) {
         self.probe = None;
         self.relays.clear();
@@ -66,7 +67,7 @@ impl Prober {
 
 /// The probe that is under way.
 #[derive(Debug)]
-pub(super) struct Probe {
+pub(super) struct RunningProbe {
     pub node: Rc<str>,
     addr: SocketAddr,
     /// The member's incarnation when the probe began. A suspicion would name this one.
@@ -92,8 +93,9 @@ pub(super) struct Probe {
 pub struct Evidence {
     /// Lifeguard's health score.
     pub score: u32,
-    /// The number of other running members. `unsendable` counts those to which the last send failed.
+    /// The number of other running members.
     pub others: usize,
+    /// The number of other running members to which the last send failed.
     pub unsendable: usize,
     /// Probe rounds begun since the start.
     pub rounds: u64,
@@ -110,16 +112,27 @@ pub(super) struct Missed {
     pub seq: u32,
 }
 
-impl Probe {
+impl RunningProbe {
+    fn is_direct_ping_overdue(&self, now: Instant) -> bool {
+        self.ask_others_at.is_some_and(|at| at <= now)
+    }
+
     pub fn note_send_error(&mut self, to: SocketAddr) {
         self.send_failed |= to == self.addr;
         self.relays.retain(|relay| *relay != to);
     }
 }
 
+/// A member that was chosen to ping another one for us.
+pub(super) struct PickedRelay {
+    pub node: Rc<str>,
+    pub addr: SocketAddr,
+    pub sends_nacks: bool,
+}
+
 /// A ping that we sent for somebody else.
 #[derive(Debug)]
-pub(super) struct Relay {
+pub(super) struct RelayedPing {
     seq: u32,
     requester: SocketAddr,
     requester_seq: u32,
@@ -129,8 +142,8 @@ pub(super) struct Relay {
 
 impl Membership {
     pub(super) fn probe_when_due(&mut self, now: Instant) {
-        let is_late = |probe: &mut Probe| probe.ask_others_at.take_if(|at| *at <= now).is_some();
-        if let Some(probe) = self.prober.probe.take_if(is_late) {
+        if let Some(mut probe) = self.prober.probe.take_if(|probe| probe.is_direct_ping_overdue(now)) {
+            probe.ask_others_at = None;
             self.prober.probe = self.ask_others(probe);
         }
         if let Some(probe) = self.prober.probe.take_if(|probe| probe.ends <= now) {
@@ -159,7 +172,7 @@ impl Membership {
         self.ping_failed_member(now);
         self.ping_lost_address(now);
         if let Some(missed) = self.prober.missed.take() {
-            self.note_reply(&missed.node, Reply::Detour);
+            self.note_reply(&missed.node, ProbeReply::Detour);
         }
         if self.prober.probe.is_some() {
             return;
@@ -183,7 +196,10 @@ impl Membership {
     /// The index of the next alive member by name, in a large cluster. In SWIM's random order, one dead member in twenty
     /// goes three rounds without a probe. This limits it to two, with no more packets.
     fn successor(&self) -> Option<usize> {
-        let members = Some(self.table.members()).filter(|members| members.len() >= SUCCESSOR_FROM)?;
+        let members = self.table.members();
+        if members.len() < SUCCESSOR_FROM {
+            return None;
+        }
         let own = members.partition_point(|member| member.name < self.config.node);
         (own + 1..members.len()).chain(0..own).find(|&at| members[at].state == State::Alive)
     }
@@ -191,10 +207,10 @@ impl Membership {
     fn start_probe(&mut self, now: Instant, at: usize) {
         let member = &self.table.members()[at];
         let (node, addr, incarnation) = (member.name.clone(), member.addr, member.incarnation);
-        let suspect = (member.state == State::Suspect).then_some(incarnation);
+        let suspect = if member.state == State::Suspect { Some(incarnation) } else { None };
         let seq = self.prober.next_seq();
         self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect });
-        self.prober.probe = Some(Probe {
+        self.prober.probe = Some(RunningProbe {
             node,
             addr,
             incarnation,
@@ -211,11 +227,12 @@ impl Membership {
     }
 
     /// The direct ping timed out, so try relays and TCP. Returns the probe, unless the member is forgotten.
-    fn ask_others(&mut self, mut probe: Probe) -> Option<Probe> {
-        let seq = *probe.relayed_seq.insert(self.prober.next_seq());
+    fn ask_others(&mut self, mut probe: RunningProbe) -> Option<RunningProbe> {
+        let seq = self.prober.next_seq();
+        probe.relayed_seq = Some(seq);
         let member = self.table.get(&probe.node)?;
         let (target, speaks_tcp) = (member.wire_addr(), member.vsn[1] >= TCP_PING_FROM);
-        for (_, to, nack) in self.pick_relays(&probe.node) {
+        for PickedRelay { addr: to, sends_nacks: nack, .. } in self.pick_relays(&probe.node) {
             self.send(to, Outgoing::IndirectPing { node: probe.node.clone(), target, seq, nack });
             probe.nacks_wanted += u32::from(nack);
             probe.relays.push(to);
@@ -226,15 +243,18 @@ impl Membership {
         Some(probe)
     }
 
-    /// Picks the members that ping `node` for us. Returns their names and addresses, and whether they send nacks.
-    pub(super) fn pick_relays(&mut self, node: &str) -> Vec<(Rc<str>, SocketAddr, bool)> {
+    /// Picks the members that ping `node` for us.
+    pub(super) fn pick_relays(&mut self, node: &str) -> Vec<PickedRelay> {
         let is_fit = |m: &Member| m.state == State::Alive && m.name != self.config.node && *m.name != *node;
         let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, is_fit);
-        picked.iter().map(|m| (m.name.clone(), m.addr, m.vsn[1] >= NACK_FROM)).collect()
+        picked
+            .iter()
+            .map(|m| PickedRelay { node: m.name.clone(), addr: m.addr, sends_nacks: m.vsn[1] >= NACK_FROM })
+            .collect()
     }
 
-    /// The interval is over without an ack by UDP, direct or relayed.
-    fn probe_ended(&mut self, now: Instant, probe: Probe) {
+    /// Ends a probe whose interval is over without an ack by UDP, direct or relayed.
+    fn probe_ended(&mut self, now: Instant, probe: RunningProbe) {
         if probe.tcp_answered {
             self.prober.awareness.apply(-1);
             return self.udp_missed(probe);
@@ -243,12 +263,12 @@ impl Membership {
         if probe.send_failed && probe.relays.is_empty() {
             return;
         }
-        self.note_reply(&probe.node, Reply::Nothing);
+        self.note_reply(&probe.node, ProbeReply::Nothing);
         let missing = probe.nacks_wanted as i32 - probe.nacks as i32;
         self.prober.awareness.apply(if probe.nacks_wanted == 0 { 1 } else { missing.max(0) });
         let from = self.config.node.clone();
-        // News since the probe began shows that a member lives, but not that it has its address. If its tags kept changing, a
-        // member that sends from another one would never be suspected.
+        // A newer incarnation shows that the member is alive, but not that it still has its address. So a member that sends
+        // from another address is accused at its current incarnation, or changing tags would keep it from being suspected.
         let has_moved = |member: &&Member| member.pings_from.is_some_and(|ip| ip != member.addr.ip());
         let moved = self.table.get(&probe.node).filter(has_moved);
         let incarnation = moved.map_or(probe.incarnation, |member| member.incarnation);
@@ -306,7 +326,7 @@ impl Membership {
         }
         let seq = self.prober.next_seq();
         let deadline = now + self.config.timing.probe_timeout;
-        let relay = Relay { seq, requester, requester_seq: request.seq, nack: request.nack, deadline };
+        let relay = RelayedPing { seq, requester, requester_seq: request.seq, nack: request.nack, deadline };
         self.prober.relays.push(relay);
         match target {
             Some(to) => self.send(to, Outgoing::Ping { node: request.node.into(), seq, suspect: None }),
@@ -318,7 +338,7 @@ impl Membership {
 
     /// Matches an ack with its ping by sequence number alone, as memberlist does. Late acks are ignored.
     pub(super) fn handle_ack(&mut self, now: Instant, Ack { seq, payload }: Ack<'_>) {
-        let is_answered = |probe: &mut Probe| probe.seq == seq || probe.relayed_seq == Some(seq);
+        let is_answered = |probe: &mut RunningProbe| probe.seq == seq || probe.relayed_seq == Some(seq);
         if let Some(probe) = self.prober.probe.take_if(is_answered) {
             self.inbound.handle_answered_probe(payload);
             self.prober.awareness.apply(-1);
@@ -326,12 +346,21 @@ impl Membership {
             self.mark_heard(&probe.node);
             self.end_watch(&probe.node);
             self.suspect_answered(now, &probe.node);
-            match probe.seq == seq {
-                true => self.note_reply(&probe.node, Reply::Direct),
-                false => self.udp_missed(probe),
+            if probe.seq == seq {
+                self.note_reply(&probe.node, ProbeReply::Direct);
+            } else {
+                self.udp_missed(probe);
             }
-        } else if self.ping_answered(now, seq) || self.watches.iter_mut().any(|watch| watch.handle_ack(seq)) {
-        } else if let Some(at) = self.prober.relays.iter().position(|relay| relay.seq == seq) {
+            return;
+        }
+
+        let is_handled =
+            self.ping_answered(now, seq) || self.watches.iter_mut().any(|watch| watch.handle_ack(seq));
+        if is_handled {
+            return;
+        }
+
+        if let Some(at) = self.prober.relays.iter().position(|relay| relay.seq == seq) {
             let relay = self.prober.relays.swap_remove(at);
             let asker = self.pinger(relay.requester, "");
             self.send(relay.requester, Outgoing::Ack { seq: relay.requester_seq, asker });
@@ -339,12 +368,12 @@ impl Membership {
             self.enquiry_answered(now, at);
         } else if let Some(missed) = self.prober.missed.take_if(|missed| missed.seq == seq) {
             // Slow, but not blocked.
-            self.note_reply(&missed.node, Reply::Direct);
+            self.note_reply(&missed.node, ProbeReply::Direct);
         }
     }
 
-    /// A suspect that answers has usually sent a refutation. If that has not arrived after two intervals, it was
-    /// lost. A push/pull fetches it, or informs the suspect.
+    /// Starts a push/pull with a suspect that answers, but whose refutation has not arrived within two intervals. That
+    /// fetches the lost refutation, or tells the suspect of the suspicion.
     pub(super) fn suspect_answered(&mut self, now: Instant, node: &str) {
         let patience = self.config.timing.probe_interval * 2;
         let is_late = |m: &Member| m.state == State::Suspect && now.since(m.since) >= patience;
@@ -353,12 +382,14 @@ impl Membership {
         }
     }
 
-    /// A relay is reachable, but the target did not answer it.
+    /// Handles a nack, which shows that a relay is reachable, but that the target did not answer it.
     pub(super) fn handle_nack(&mut self, now: Instant, seq: u32) {
         if let Some(probe) = self.prober.probe.as_mut().filter(|probe| probe.relayed_seq == Some(seq)) {
             probe.nacks = (probe.nacks + 1).min(probe.nacks_wanted);
         } else {
-            self.watches.iter_mut().for_each(|watch| watch.handle_nack(now, seq));
+            for watch in &mut self.watches {
+                watch.handle_nack(now, seq);
+            }
             self.ping_nacked(seq);
         }
     }
@@ -402,7 +433,7 @@ impl Membership {
     }
 
     /// The probe was answered, but not by UDP from the member itself.
-    fn udp_missed(&mut self, probe: Probe) {
+    fn udp_missed(&mut self, probe: RunningProbe) {
         self.prober.missed = Some(Missed { node: probe.node, seq: probe.seq });
     }
 }

@@ -97,7 +97,8 @@ impl Channel {
 
     /// Takes a peer's clock from a push/pull. That is the next time that the peer would stamp.
     pub fn handle_clock(&mut self, clock: u64) {
-        if !core::mem::replace(&mut self.synced, true) {
+        if !self.synced {
+            self.synced = true;
             // Ignore everything from before this process joined, because it could be a replayed packet.
             self.floor = self.floor.max(clock.saturating_sub(1));
         }
@@ -195,7 +196,7 @@ impl Membership {
     fn others_addr(&self, addr: &[u8], port: u16) -> Option<SocketAddr> {
         let to = WireAddr::parse(addr, port)?.socket();
         let is_members = self.table.members().iter().any(|m| m.addr == to && m.name != self.config.node);
-        is_members.then_some(to)
+        if is_members { Some(to) } else { None }
     }
 
     /// Forwards another node's query response.

@@ -47,14 +47,14 @@ impl Membership {
             return;
         };
         // Serf may encode an IPv4 address in 16 bytes. A picored that replaced the agent encodes the same address in 4.
-        let is_there = (about_me || self.config.timing.reclaim_after.is_zero()) && known.addr == to;
-        let takeover = !is_there && known.wire_addr() != addr;
+        let has_same_address = (about_me || self.config.timing.reclaim_after.is_zero()) && known.addr == to;
+        let takeover = !has_same_address && known.wire_addr() != addr;
         if takeover && !self.may_take_over(now, known) {
             let has_moved = from == Some(known.addr) && known.state.is_running() && !about_me;
             return if has_moved { self.follow(now, alive, to) } else { self.conflict(now, alive, to) };
         }
         if about_me {
-            self.alive_about_me(alive, from.is_some() && is_there && addr.is_mapped());
+            self.alive_about_me(alive, from.is_some() && has_same_address && addr.is_mapped());
         } else if takeover {
             self.take_over(now, alive, addr);
         } else if alive.incarnation > known.incarnation {
@@ -62,15 +62,15 @@ impl Membership {
         } else if known.wire_state() == WireState::Dead
             || (known.state == State::Left && now.since(known.since) > LEAVE_TIME)
         {
-            // The incarnation proves nothing, but memberlist would have forgotten the member and believe it. So
-            // ask.
+            // The incarnation proves nothing, but memberlist would have forgotten the member and would believe the
+            // message. So ping the member to find out.
             self.ask_whether_back(now, alive.node);
         } else if alive.incarnation == known.incarnation {
             self.mark_heard(alive.node);
         }
     }
 
-    /// Port 0 stands for this node's port.
+    /// Reads an address from a message. Port 0 stands for this node's port.
     pub(super) fn parse_addr(&self, bytes: &[u8], port: u16) -> Option<WireAddr> {
         WireAddr::parse(bytes, if port == 0 { self.config.advertise.port() } else { port })
     }
@@ -90,8 +90,8 @@ impl Membership {
         if !is_within_limits {
             return None;
         }
-        let sound = !alive.node.is_empty() && versions::is_valid(alive.vsn);
-        let Some(addr) = addr.filter(|addr| sound && is_unicast(addr.socket().ip())) else {
+        let is_well_formed = !alive.node.is_empty() && versions::is_valid(alive.vsn);
+        let Some(addr) = addr.filter(|addr| is_well_formed && is_unicast(addr.socket().ip())) else {
             self.counters.count_bad(wire::Error::Malformed);
             return None;
         };
@@ -113,8 +113,8 @@ impl Membership {
         Some(addr)
     }
 
-    /// If a node of another cluster was a member here, it now counts as failed rather than left: it may still serve, and
-    /// it has not given up its vote.
+    /// Declares a former member failed that now belongs to another cluster. It does not count as left, because it may still
+    /// serve, and has not given up its vote.
     fn fail_foreign(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr, from: Option<SocketAddr>) {
         let (node, me) = (alive.node, self.config.node.clone());
         let known = self.table.get_mut(node).filter(|m| *node != *me && m.wire_addr() == addr);
@@ -142,7 +142,7 @@ impl Membership {
         (member.state, member.incarnation) = (State::Dead, 0);
         if let Some(intent) = self.serf.take_buffered(now, alive.node) {
             (member.intent_ltime, member.intent_leaves) = (intent.ltime, intent.leaves);
-            member.leave_heard = intent.leaves.then_some(intent.heard);
+            member.leave_heard = if intent.leaves { Some(intent.heard) } else { None };
         }
         self.table.insert(member, &mut self.rng);
         let returned = self.is_forgotten(now, alive.node);
@@ -233,8 +233,8 @@ impl Membership {
         if claim.incarnation < member.incarnation {
             return self.repeat_refutation(claim);
         }
-        // Peers confirm no suspicion of a member that has already failed there. If it is alive only in the state file,
-        // their word is enough. memberlist would wait for the longest timeout.
+        // Peers that already list a member as failed send no confirmations. If the member is alive only according to the
+        // state file, their table counts as confirmation. memberlist would wait for the longest timeout.
         let is_confirmed = member.failed_elsewhere && !member.heard;
         if let Some(suspicion) = &mut member.suspicion {
             if is_confirmed {
@@ -319,7 +319,7 @@ impl Membership {
         }
     }
 
-    /// Makes this node's own claim, which is always about the present owner of the name.
+    /// Declares `node` dead in this node's name. Such a claim is always about the present owner of the name.
     pub(super) fn declare_dead(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         member.previous_owner = None;
@@ -408,7 +408,9 @@ impl Membership {
         let (expected, addr) = (self.is_expected(member), member.addr);
         self.retention.record_forgotten(now, member);
         self.begin_input(now);
-        self.joins.targets.iter_mut().for_each(|join| join.forget(addr));
+        for join in &mut self.joins.targets {
+            join.forget(addr);
+        }
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
         self.forget(|m| *m.name == *node);
         self.finish_input(now);
@@ -475,13 +477,13 @@ impl Membership {
         }
     }
 
-    /// Named in `members`, or at an address of `join`.
+    /// Whether `members` names the member, or `join` has its address.
     pub(super) fn is_expected(&self, member: &Member) -> bool {
         self.config.members.iter().any(|name| **name == *member.name) || self.joins.has_target_at(member.addr)
     }
 }
 
-/// An address that a node can be reached at.
+/// Whether a node can be reached at this address.
 fn is_unicast(ip: IpAddr) -> bool {
     !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST
 }

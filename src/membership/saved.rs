@@ -7,7 +7,7 @@ use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::inbound::Inbound;
-use super::member::{Source, WireAddr};
+use super::member::{MemberSource, WireAddr};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Absences, Config, Event, Member, Membership, State, Target};
 use crate::encoding::json::{Each, objects};
@@ -48,6 +48,7 @@ struct SavedMember {
     state: SavedState,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     said_goodbye: bool,
+    /// The member is not running, and this node knows it only from a peer or from an earlier state file.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     hearsay: bool,
     /// It was restored as running and failed without being heard; see [`Membership::is_passed_on`].
@@ -86,6 +87,17 @@ struct Forgotten {
     until: u64,
 }
 
+impl Forgotten {
+    /// Returns `None` if the tombstone has expired, or its member has answered.
+    fn of(tombstone: &Tombstone, now: Instant, date: Date) -> Option<Self> {
+        let Tombstone { ref node, addr, incarnation, until, answered, .. } = *tombstone;
+        if until <= now || answered {
+            return None;
+        }
+        Some(Self { name: (**node).into(), addr, incarnation, until: date.unix(until).as_secs() })
+    }
+}
+
 packed! {
     struct Saved { incarnation, at, members, forgotten, lost_address }
     struct SavedMember {
@@ -107,12 +119,6 @@ impl Serialize for Saving<'_> {
         let Self { membership, now, date } = *self;
         let others = || membership.members().filter(|m| m.name != membership.config.node);
         let member = |m| SavedMember::new(m, date, membership.is_of_file(now, m));
-        let forgotten = |tombstone: &Tombstone| {
-            let Tombstone { ref node, addr, incarnation, until, answered, .. } = *tombstone;
-            let counts = now < until && !answered;
-            let until = date.unix(until).as_secs();
-            counts.then(|| Forgotten { name: (**node).into(), addr, incarnation, until })
-        };
         let tombstones = &membership.retention.tombstones;
         // Keep the previous file's timestamp while some entries still rest on that file.
         let former = if others().any(|m| membership.is_of_file(now, m)) { membership.file } else { None };
@@ -120,7 +126,10 @@ impl Serialize for Saving<'_> {
         saved.serialize_field("incarnation", &membership.me().incarnation)?;
         saved.serialize_field("at", &former.map_or(stamp(date.unix(now)), |file| file.at))?;
         saved.serialize_field("members", &Each(|| others().map(member)))?;
-        saved.serialize_field("forgotten", &Each(|| tombstones.iter().filter_map(forgotten)))?;
+        saved.serialize_field(
+            "forgotten",
+            &Each(|| tombstones.iter().filter_map(|tombstone| Forgotten::of(tombstone, now, date))),
+        )?;
         if let Some(addr) = membership.lost_address() {
             saved.serialize_field("lost_address", &addr)?;
         }
@@ -135,16 +144,9 @@ pub struct Listed {
 }
 
 impl Saved {
-    /// A member counts as named if `members` has its name, or `join` has its address or its name.
+    /// Counts the saved members that `config` names in `members` or `join`, and those that it does not.
     pub fn listed_in(&self, config: &Config) -> Listed {
-        let is_named = |member: &&SavedMember| {
-            let is_meant = |target: &Target| match target {
-                Target::Addr(addr) => *addr == member.addr,
-                Target::Name { host, .. } => *host == member.name || Target::are_alike(host, &member.name),
-            };
-            config.members.contains(&member.name) || config.join.iter().any(is_meant)
-        };
-        let named = self.members.iter().filter(is_named).count();
+        let named = self.members.iter().filter(|member| member.is_named_in(config)).count();
         Listed { named, unnamed: self.members.len() - named }
     }
 
@@ -178,7 +180,7 @@ impl Membership {
         if saved.lost_address == Some(self.config.advertise) {
             self.inbound = Inbound::lost();
         }
-        self.file = File::new(now, date, saved.at);
+        self.file = RestoredFile::new(now, date, saved.at);
         for forgotten in saved.forgotten.into_iter().take(limits::TOMBSTONES_MAX) {
             let Forgotten { name, addr, incarnation, until } = forgotten;
             // Cap the time, in case the clock was set back.
@@ -219,11 +221,14 @@ impl Membership {
         member.absences = Absences { returned, paused, recovered, flaps };
         member.said_goodbye = saved.said_goodbye;
         // A saved `alive` may be outdated, but a failure that we observed remains our own knowledge.
-        member.source = match saved.hearsay {
-            _ if saved.of_file => Source::File,
-            true => Source::Peer,
-            false if member.state == State::Alive => Source::File,
-            false => Source::Own,
+        member.source = if saved.of_file {
+            MemberSource::File
+        } else if saved.hearsay {
+            MemberSource::Peer
+        } else if member.state == State::Alive {
+            MemberSource::File
+        } else {
+            MemberSource::Own
         };
         if member.state == State::Alive && !self.joins.has_target_at(member.addr) {
             self.joins.restored.push(member.addr);
@@ -240,7 +245,7 @@ impl Membership {
         let mut member = Member::new(alive.node, addr.socket(), now);
         member.mapped = addr.is_mapped();
         (member.incarnation, member.meta_incarnation) = (alive.incarnation, alive.incarnation);
-        (member.heard, member.source) = (false, Source::Peer);
+        (member.heard, member.source) = (false, MemberSource::Peer);
         member.set_meta(now, alive.meta, false);
         member.vsn = alive.vsn.try_into().unwrap_or_default();
         Some(member)
@@ -252,7 +257,7 @@ impl Membership {
         if member.heard || !member.state.is_running() {
             return;
         }
-        (member.heard, member.source) = (true, Source::Own);
+        (member.heard, member.source) = (true, MemberSource::Own);
         self.joins.needs_review = true;
         self.events.push_back(Event::Joined { node: node.into(), returned: false });
     }
@@ -280,8 +285,8 @@ impl Membership {
         }
     }
 
-    /// A member that has said goodbye may have returned and failed while this node was away. It then votes, and may still
-    /// serve. memberlist would keep it as left.
+    /// Turns a member that has left into a failed one, if a peer lists it as failed at a newer incarnation. It has then
+    /// returned and failed while this node was away, so it votes and may still serve. memberlist would keep it as left.
     fn take_later_failure(&mut self, now: Instant, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
         let is_same = WireAddr::parse(node.addr, node.port) == Some(member.wire_addr());
@@ -329,15 +334,18 @@ impl Membership {
     /// the others meanwhile, so it is included only while their tombstones would still exist.
     pub(super) fn is_passed_on(&self, now: Instant, member: &Member) -> bool {
         match member.source {
-            Source::Own => true,
-            Source::File => self.is_of_file(now, member),
-            Source::Peer => self.is_expected(member),
+            MemberSource::Own => true,
+            MemberSource::File => self.is_of_file(now, member),
+            MemberSource::Peer => self.is_expected(member),
         }
     }
 
+    /// Whether `member` was restored as running and has failed without being heard, and the state file is recent enough to
+    /// pass that on.
     fn is_of_file(&self, now: Instant, member: &Member) -> bool {
-        let counts = || self.file.is_some_and(|file| now < file.counts_until);
-        member.source == Source::File && member.state == State::Dead && counts()
+        member.source == MemberSource::File
+            && member.state == State::Dead
+            && self.file.is_some_and(|file| now < file.counts_until)
     }
 }
 
@@ -348,22 +356,35 @@ pub fn stamp(unix: Duration) -> u64 {
 
 /// The age of the state file that this process started with.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct File {
-    /// [`Saved::at`]
+pub(super) struct RestoredFile {
+    /// The file's timestamp, [`Saved::at`].
     at: u64,
-    /// A tombstone that was set after the file was written lasts longer than this.
+    /// Until when the file's members may be passed on. A tombstone that was set after the file was written lasts longer
+    /// than this.
     counts_until: Instant,
 }
 
-impl File {
+impl RestoredFile {
     /// Returns `None` if the timestamp is missing, in the future, or older than a tombstone lasts.
     fn new(now: Instant, date: Date, at: u64) -> Option<Self> {
-        let age = date.unix(now).checked_sub(Duration::from_secs(at)).filter(|_| at > 0)?;
+        if at == 0 {
+            return None;
+        }
+        let age = date.unix(now).checked_sub(Duration::from_secs(at))?;
         Some(Self { at, counts_until: now + TOMBSTONE_TIME.checked_sub(age)? })
     }
 }
 
 impl SavedMember {
+    /// Whether `members` has this member's name, or `join` has its address or its name.
+    fn is_named_in(&self, config: &Config) -> bool {
+        config.members.contains(&self.name)
+            || config.join.iter().any(|target| match target {
+                Target::Addr(addr) => *addr == self.addr,
+                Target::Name { host, .. } => *host == self.name || Target::are_alike(host, &self.name),
+            })
+    }
+
     fn new(member: &Member, date: Date, of_file: bool) -> Self {
         let state = match member.state {
             State::Alive | State::Suspect => SavedState::Alive,
@@ -380,7 +401,7 @@ impl SavedMember {
             incarnation: member.incarnation,
             state,
             said_goodbye: member.said_goodbye,
-            hearsay: member.source != Source::Own && !member.state.is_running(),
+            hearsay: member.source != MemberSource::Own && !member.state.is_running(),
             of_file,
             since: date.unix(member.since).as_secs(),
             returned,

@@ -53,14 +53,14 @@ pub(super) struct Serf {
 /// How far leaving has come.
 #[derive(Clone, Copy)]
 pub(super) struct Leave {
-    step: Step,
+    step: LeaveStep,
     since: Instant,
     /// When to check the step. `None` once the last one is complete.
     pub next_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
-enum Step {
+enum LeaveStep {
     /// Serf's leave intent is being gossiped.
     Intent,
     /// memberlist's dead message is being gossiped.
@@ -180,7 +180,7 @@ impl Membership {
             return false;
         }
         (member.intent_ltime, member.intent_leaves) = (ltime, leaves);
-        member.leave_heard = leaves.then_some(now);
+        member.leave_heard = if leaves { Some(now) } else { None };
         if leaves && member.state == State::Dead {
             (member.state, member.since) = (State::Left, now);
             self.joins.needs_review = true;
@@ -253,7 +253,8 @@ impl Membership {
     pub fn leave(&mut self, now: Instant) {
         self.begin_input(now);
         if self.leaving.is_none() {
-            self.leaving = Some(Leave { step: Step::Intent, since: now, next_at: Some(now + POLL_INTERVAL) });
+            self.leaving =
+                Some(Leave { step: LeaveStep::Intent, since: now, next_at: Some(now + POLL_INTERVAL) });
             if self.serf.active && self.has_running_peers() {
                 self.announce_leave(now);
             } else {
@@ -279,7 +280,7 @@ impl Membership {
     }
 
     fn announce_dead(&mut self, now: Instant) {
-        self.leaving = Some(Leave { step: Step::Dead, since: now, next_at: Some(now + POLL_INTERVAL) });
+        self.leaving = Some(Leave { step: LeaveStep::Dead, since: now, next_at: Some(now + POLL_INTERVAL) });
         self.declare_dead(now, &self.config.node.clone());
     }
 
@@ -292,12 +293,14 @@ impl Membership {
             |queue: &Broadcasts| !alone && queue.has(&self.config.node) && now.since(since) < STEP_MAX;
         let until = |at| Leave { next_at: Some(at), ..leave };
         self.leaving = Some(match step {
-            Step::Intent if is_sending(&self.serf.broadcasts) => until(now + POLL_INTERVAL),
-            Step::Intent if !alone && now.since(since) < INTENT_LEAD => until(since + INTENT_LEAD),
-            Step::Intent => return self.announce_dead(now),
-            Step::Dead if is_sending(&self.outbox.broadcasts) => until(now + POLL_INTERVAL),
-            Step::Dead => Leave { step: Step::Linger, ..until(if alone { now } else { now + LINGER }) },
-            Step::Linger => {
+            LeaveStep::Intent if is_sending(&self.serf.broadcasts) => until(now + POLL_INTERVAL),
+            LeaveStep::Intent if !alone && now.since(since) < INTENT_LEAD => until(since + INTENT_LEAD),
+            LeaveStep::Intent => return self.announce_dead(now),
+            LeaveStep::Dead if is_sending(&self.outbox.broadcasts) => until(now + POLL_INTERVAL),
+            LeaveStep::Dead => {
+                Leave { step: LeaveStep::Linger, ..until(if alone { now } else { now + LINGER }) }
+            }
+            LeaveStep::Linger => {
                 self.events.push_back(Event::LeaveDone);
                 Leave { next_at: None, ..leave }
             }

@@ -16,16 +16,16 @@ use crate::wire::{self, Ack, Message, Ping};
 
 /// The time limit for connecting, sending a request for records and receiving the answer.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
-/// A history is longer, and the peer reads it from its disk.
+/// The time limit for a request for the history. A history is longer than records, and the peer reads it from its disk.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a stream is for.
 #[derive(Debug)]
-enum Purpose {
+enum StreamPurpose {
     /// The other side opened it.
     Accepted,
     /// We exchange tables.
-    PushPull { cause: Cause },
+    PushPull { cause: SyncCause },
     /// We send a TCP ping.
     Ping { seq: u32 },
     /// We send a user message, which has no reply.
@@ -36,7 +36,7 @@ enum Purpose {
 
 /// Why tables are exchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum SyncCause {
     /// To bring our table and a member's into agreement.
     Member,
     /// To fetch the refutation of a suspect that has just learned of the suspicion, or to supply our long tags.
@@ -49,7 +49,7 @@ pub(super) enum Cause {
     Restored,
 }
 
-impl Cause {
+impl SyncCause {
     pub fn is_join(self) -> bool {
         !matches!(self, Self::Member | Self::Refutation)
     }
@@ -58,8 +58,8 @@ impl Cause {
 /// One half of a push/pull.
 #[derive(Clone, Copy)]
 pub(super) enum Exchange<'a> {
-    Request(Cause),
-    /// To the peer with this table.
+    Request(SyncCause),
+    /// The reply to a peer that has sent this table.
     Reply(&'a PushPull<'a>),
 }
 
@@ -67,7 +67,7 @@ pub(super) enum Exchange<'a> {
 struct Stream {
     id: StreamId,
     peer: SocketAddr,
-    purpose: Purpose,
+    purpose: StreamPurpose,
     deadline: Instant,
     reader: Reader,
     /// The message to send once connected; `None` afterwards. If it is empty, the table is sent.
@@ -102,10 +102,10 @@ impl Streams {
     /// Updates the indexes of the join targets after the list changed.
     pub fn move_joins(&mut self, place: impl Fn(usize) -> Option<usize>) {
         for stream in &mut self.open {
-            if let Purpose::PushPull { cause } = &mut stream.purpose
-                && let Cause::Target(i) = *cause
+            if let StreamPurpose::PushPull { cause } = &mut stream.purpose
+                && let SyncCause::Target(i) = *cause
             {
-                *cause = place(i).map_or(Cause::Member, Cause::Target);
+                *cause = place(i).map_or(SyncCause::Member, SyncCause::Target);
             }
         }
     }
@@ -115,13 +115,13 @@ impl Streams {
     fn has_room(&self, at: usize, more: usize) -> bool {
         let Stream { reader, purpose, .. } = &self.open[at];
         let others = self.open.iter().map(|stream| stream.reader.held()).sum::<usize>() - reader.held();
-        let reserved = if matches!(purpose, Purpose::Accepted) { limits::STREAM_MAX } else { 0 };
+        let reserved = if matches!(purpose, StreamPurpose::Accepted) { limits::STREAM_MAX } else { 0 };
         others + reader.held_with(more) + reserved <= limits::STREAMS_TOTAL_MAX
     }
 
     /// Whether enough of our own streams would be left for probes and joins.
     pub fn has_spare(&self) -> bool {
-        let own = self.open.iter().filter(|stream| !matches!(stream.purpose, Purpose::Accepted));
+        let own = self.open.iter().filter(|stream| !matches!(stream.purpose, StreamPurpose::Accepted));
         own.count() < limits::OWN_STREAMS - 2
     }
 
@@ -139,14 +139,15 @@ impl Membership {
     /// Registers an incoming connection. Returns `None` if the driver must close it.
     pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
         self.begin_input(now);
-        let accepted = self.streams.open.iter().filter(|stream| matches!(stream.purpose, Purpose::Accepted));
+        let accepted =
+            self.streams.open.iter().filter(|stream| matches!(stream.purpose, StreamPurpose::Accepted));
         let full = accepted.count() >= limits::STREAMS_MAX - limits::OWN_STREAMS;
         let id = if full || !self.is_allowed(from.ip()) {
             self.refuse_stream(from);
             None
         } else {
             self.counters.streams_in += 1;
-            self.add_stream(from, Purpose::Accepted, None, now + self.config.timing.tcp_timeout)
+            self.add_stream(from, StreamPurpose::Accepted, None, now + self.config.timing.tcp_timeout)
         };
         self.finish_input(now);
         id
@@ -154,9 +155,10 @@ impl Membership {
 
     /// Counts an incoming connection that was refused.
     pub fn refuse_stream(&mut self, from: SocketAddr) {
-        match self.is_allowed(from.ip()) {
-            true => self.counters.refuse(Refusal::Streams),
-            false => self.counters.not_allowed += 1,
+        if self.is_allowed(from.ip()) {
+            self.counters.refuse(Refusal::Streams);
+        } else {
+            self.counters.not_allowed += 1;
         }
     }
 
@@ -188,7 +190,7 @@ impl Membership {
         let addr = self.me().wire_addr();
         let source = source(&self.config, &addr);
         let request = Message::Ping(Ping { node, seq, source }).to_bytes();
-        self.open_stream(to, Purpose::Ping { seq }, request, deadline)
+        self.open_stream(to, StreamPurpose::Ping { seq }, request, deadline)
     }
 
     /// Sends a user message by TCP.
@@ -196,7 +198,7 @@ impl Membership {
         let mut request = Vec::new();
         stream::encode_user(payload, &mut request);
         let deadline = now + self.config.timing.tcp_timeout;
-        self.open_stream(to, Purpose::User, request, deadline);
+        self.open_stream(to, StreamPurpose::User, request, deadline);
     }
 
     /// Asks the member `node` for its records. Exactly one [`Event::RecordsReceived`] follows. A `request` that is not
@@ -204,9 +206,13 @@ impl Membership {
     pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
         self.begin_input(now);
         let (to, is_history) = (self.table.get(node).map(|member| member.addr), !request.is_empty());
-        let purpose = Purpose::Records { node: node.into(), is_history };
+        let purpose = StreamPurpose::Records { node: node.into(), is_history };
         let deadline = now + if is_history { HISTORY_TIMEOUT } else { RECORDS_TIMEOUT };
-        if !to.is_some_and(|to| self.open_stream(to, purpose, records_message(request), deadline)) {
+        let is_open = match to {
+            Some(to) => self.open_stream(to, purpose, records_message(request), deadline),
+            None => false,
+        };
+        if !is_open {
             self.events.push_back(Event::RecordsReceived { node: node.into(), is_history, answer: None });
         }
         self.finish_input(now);
@@ -230,22 +236,29 @@ impl Membership {
     pub(super) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
         let tcp_timeout = self.config.timing.tcp_timeout;
         let hangs = |s: &Stream| s.request.is_some() && s.deadline + RETRY_MIN <= now + tcp_timeout;
-        let busy = |s: &Stream| s.peer == to && matches!(s.purpose, Purpose::PushPull { .. }) && !hangs(s);
+        let busy =
+            |s: &Stream| s.peer == to && matches!(s.purpose, StreamPurpose::PushPull { .. }) && !hangs(s);
         if !self.streams.open.iter().any(busy) {
-            self.push_pull(now, to, Cause::Member);
+            self.push_pull(now, to, SyncCause::Member);
         }
     }
 
     /// Starts a push/pull. Returns false if no stream is free.
-    pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: Cause) -> bool {
+    pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: SyncCause) -> bool {
         // Encoding a large table for each dead server would be most of a node's work, so that waits for the connection.
         let is_large = self.members().len() > limits::STREAMS_MAX;
         let request = if is_large { Vec::new() } else { self.encode_table(now, Exchange::Request(cause)) };
         let deadline = now + self.config.timing.tcp_timeout;
-        self.open_stream(to, Purpose::PushPull { cause }, request, deadline)
+        self.open_stream(to, StreamPurpose::PushPull { cause }, request, deadline)
     }
 
-    fn open_stream(&mut self, to: SocketAddr, purpose: Purpose, request: Vec<u8>, deadline: Instant) -> bool {
+    fn open_stream(
+        &mut self,
+        to: SocketAddr,
+        purpose: StreamPurpose,
+        request: Vec<u8>,
+        deadline: Instant,
+    ) -> bool {
         let Some(id) = self.add_stream(to, purpose, Some(request), deadline) else { return false };
         self.counters.streams_out += 1;
         self.actions.push_back(Action::StreamOpen { id, to });
@@ -255,7 +268,7 @@ impl Membership {
     fn add_stream(
         &mut self,
         peer: SocketAddr,
-        purpose: Purpose,
+        purpose: StreamPurpose,
         request: Option<Vec<u8>>,
         deadline: Instant,
     ) -> Option<StreamId> {
@@ -264,7 +277,7 @@ impl Membership {
             return None;
         }
         let id = self.streams.next_id();
-        let reader = Reader::new(matches!(purpose, Purpose::Accepted));
+        let reader = Reader::new(matches!(purpose, StreamPurpose::Accepted));
         self.streams.open.push(Stream { id, peer, purpose, deadline, reader, request, envelope: None });
         Some(id)
     }
@@ -272,14 +285,14 @@ impl Membership {
     fn stream_connected(&mut self, now: Instant, at: usize) {
         let Some(mut request) = self.streams.open[at].request.take() else { return };
         let stream = &self.streams.open[at];
-        if let (Purpose::PushPull { cause }, []) = (&stream.purpose, &request[..]) {
+        if let (StreamPurpose::PushPull { cause }, []) = (&stream.purpose, &request[..]) {
             request = self.encode_table(now, Exchange::Request(*cause));
         }
         let id = stream.id;
         let bytes = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
         self.counters.bytes_out += bytes.len() as u64;
         self.actions.push_back(Action::StreamSend { id, bytes });
-        if matches!(stream.purpose, Purpose::User) {
+        if matches!(stream.purpose, StreamPurpose::User) {
             self.close_stream(at);
         }
     }
@@ -297,7 +310,7 @@ impl Membership {
             Ok(Some(received)) => self.stream_complete(now, at, &received),
             Err(StreamError { error: wire::Error::TooLong, .. }) => {
                 let (error, addr) = (format!("it sends {}", Refusal::Exchange), stream.peer);
-                if let Purpose::Accepted = stream.purpose {
+                if let StreamPurpose::Accepted = stream.purpose {
                     let error = Some(error.as_str().into());
                     self.events.push_back(Event::Synced { addr, join: false, error });
                 }
@@ -325,23 +338,23 @@ impl Membership {
             }
         };
         match (&self.streams.open[at].purpose, message) {
-            (Purpose::Accepted, message) => self.serve(now, at, message),
-            (&Purpose::PushPull { cause }, StreamMessage::PushPull(mut table)) => {
+            (StreamPurpose::Accepted, message) => self.serve(now, at, message),
+            (&StreamPurpose::PushPull { cause }, StreamMessage::PushPull(mut table)) => {
                 let peer = self.close_stream(at).peer;
                 self.defer_refutations(now, &mut table, peer);
                 self.push_pull_answered(now, peer, cause, &table);
             }
-            (Purpose::PushPull { .. }, StreamMessage::Error(text)) => {
+            (StreamPurpose::PushPull { .. }, StreamMessage::Error(text)) => {
                 self.stream_failed(now, at, &format!("refused: {text}"));
             }
-            (Purpose::Ping { seq }, StreamMessage::Ack(ack)) => {
+            (StreamPurpose::Ping { seq }, StreamMessage::Ack(ack)) => {
                 if *seq != ack.seq {
                     return self.stream_failed(now, at, "an answer to another ping");
                 }
                 self.close_stream(at);
                 self.tcp_ping_answered(now, ack);
             }
-            (Purpose::Records { node, is_history }, StreamMessage::Records(answer)) => {
+            (StreamPurpose::Records { node, is_history }, StreamMessage::Records(answer)) => {
                 let mut copy = passing_buffer(answer.len());
                 copy.extend_from_slice(answer);
                 let (node, answer) = (node.clone(), Some(copy));
@@ -401,25 +414,25 @@ impl Membership {
         self.end_stream(now, at, error, reason);
     }
 
-    /// A push/pull fails with `error`, and a ping with `reason`.
+    /// Closes a failed stream. A push/pull is reported with `error`, and a ping with `reason`.
     fn end_stream(&mut self, now: Instant, at: usize, error: JoinError, reason: &str) {
         let stream = self.close_stream(at);
         match stream.purpose {
-            Purpose::PushPull { cause } => self.push_pull_done(now, stream.peer, cause, Some(error)),
-            Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Err(reason)),
-            Purpose::Records { node, is_history } => {
+            StreamPurpose::PushPull { cause } => self.push_pull_done(now, stream.peer, cause, Some(error)),
+            StreamPurpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Err(reason)),
+            StreamPurpose::Records { node, is_history } => {
                 self.events.push_back(Event::RecordsReceived { node, is_history, answer: None })
             }
-            Purpose::Accepted | Purpose::User => {}
+            StreamPurpose::Accepted | StreamPurpose::User => {}
         }
     }
 
     /// Closes the streams of an operator's request. `ping` is the ping's sequence number.
     pub(super) fn abandon_streams(&mut self, ping: Option<u32>, join: TryId) {
         let is_its = |stream: &Stream| match stream.purpose {
-            Purpose::Ping { seq } => ping == Some(seq),
-            Purpose::PushPull { cause } => cause == Cause::Operator(join),
-            Purpose::Accepted | Purpose::User | Purpose::Records { .. } => false,
+            StreamPurpose::Ping { seq } => ping == Some(seq),
+            StreamPurpose::PushPull { cause } => cause == SyncCause::Operator(join),
+            StreamPurpose::Accepted | StreamPurpose::User | StreamPurpose::Records { .. } => false,
         };
         while let Some(at) = self.streams.open.iter().position(is_its) {
             self.close_stream(at);

@@ -4,8 +4,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::enquiry::ask_now;
-use super::member::{Source, State, WireAddr};
-use super::streams::{Cause, Exchange};
+use super::member::{MemberSource, State, WireAddr};
+use super::streams::{Exchange, SyncCause};
 use super::target::JoinError;
 use super::versions::{Versions, speaks, verify_protocol};
 use super::{Event, Member, Membership};
@@ -16,7 +16,8 @@ use crate::time::Instant;
 use crate::wire::stream::{self, NodeState, PushPull, WireState};
 use crate::wire::{Claim, Ping};
 
-/// The first periodic push/pull comes in the last three quarters of this.
+/// The latest time after the start for the first periodic push/pull. It comes at a random time in the last three quarters
+/// of this.
 const FIRST_PUSH_PULL: Duration = Duration::from_secs(20);
 
 pub(super) struct SyncSchedule {
@@ -25,7 +26,7 @@ pub(super) struct SyncSchedule {
     is_first: bool,
     /// When [`Membership::sync_about_unknown_dead`] last started a push/pull.
     unknown_dead_at: Option<Instant>,
-    /// When [`Membership::sync_if_pinged_alone`] last started one.
+    /// When [`Membership::sync_if_pinged_alone`] last started a push/pull.
     pinged_alone_at: Option<Instant>,
 }
 
@@ -49,8 +50,8 @@ impl Membership {
     pub(super) fn periodic_push_pull(&mut self, now: Instant) {
         let interval = push_pull_scale(self.config.timing.push_pull_interval, self.estimated_members(now));
         // A random first pause spreads out nodes that started together.
-        let is_first = core::mem::replace(&mut self.sync.is_first, false);
-        let pause = if is_first { self.rng.duration_below(interval) } else { interval };
+        let pause = if self.sync.is_first { self.rng.duration_below(interval) } else { interval };
+        self.sync.is_first = false;
         self.sync.next_at = now + pause;
         let me = &self.config.node;
         let picked = self.table.pick(&mut self.rng, 1, |m| m.state == State::Alive && m.name != *me);
@@ -92,29 +93,32 @@ impl Membership {
         out
     }
 
-    /// A reply has the long tags that the peer lacks. A request has only ours, and only if the peer probably lacks them.
-    /// So an idle cluster sends none.
+    /// The value of [`NodeState::long_tags`] for `member`. Its size is subtracted from `room`.
+    ///
+    /// A reply has the long tags that the peer lacks. A request has only ours, and only if the peer probably lacks them. So
+    /// an idle cluster sends none.
     fn long_tags_field(&self, member: &Member, exchange: Exchange<'_>, room: &mut usize) -> Option<Vec<u8>> {
         let long = member.long_tags.as_ref()?;
         if !long.has_arrived() {
             return Some(Vec::new());
         }
-        let lacks = |known: &NodeState<'_>| match *known.meta == *member.meta {
-            true => known.long_tags == Some(&[]),
-            false => known.incarnation <= member.incarnation,
-        };
-        let is_member = |node: &&NodeState<'_>| *node.name == *member.name;
+
         let is_own = member.name == self.config.node;
         let is_wanted = match exchange {
-            Exchange::Request(cause) => is_own && cause != Cause::Member,
-            Exchange::Reply(table) => table.nodes.iter().find(is_member).is_none_or(lacks),
+            Exchange::Request(cause) => is_own && cause != SyncCause::Member,
+            Exchange::Reply(table) => lacks_long_tags(table, member),
         };
-        let bytes = (is_wanted && (is_own || *room > 0)).then(|| long.packed.encode())?;
+        let fits = is_own || *room > 0;
+        if !is_wanted || !fits {
+            return None;
+        }
+
+        let bytes = long.packed.encode();
         *room = room.saturating_sub(bytes.len());
         Some(bytes)
     }
 
-    /// Asks for the long tags that have not arrived: their member and a random other one in turn.
+    /// Asks for the long tags that have not arrived. The requests alternate between their owner and a random other member.
     pub(super) fn request_long_tags(&mut self, now: Instant) {
         let mut due = Vec::new();
         for member in self.table.members_mut() {
@@ -126,10 +130,12 @@ impl Membership {
             if let Some(requests) = long.poll_request(now)
                 && is_running
             {
-                due.push((member.addr, requests % 2));
+                due.push((member.addr, requests));
             }
         }
-        for (addr, others) in due {
+        for (addr, earlier_requests) in due {
+            // Every second request goes to one other member, if there is any.
+            let others = earlier_requests % 2;
             let is_other =
                 |m: &Member| m.state == State::Alive && m.name != self.config.node && m.addr != addr;
             let to =
@@ -142,7 +148,7 @@ impl Membership {
 
     fn take_long_tags(&mut self, node: &NodeState<'_>) {
         let Some(bytes) = node.long_tags else { return };
-        // Failed members keep theirs, so a cluster within the limit may have more.
+        // Failed members keep their long tags, so allow for twice the limit.
         let holds =
             |m: &&Member| *m.name != *node.name && m.long_tags.as_ref().is_some_and(|it| it.has_arrived());
         let has_room = self.members().filter(holds).count() < 2 * LONG_TAGS_NODES_MAX;
@@ -187,7 +193,9 @@ impl Membership {
         for node in believed.iter().filter(|node| node.state == WireState::Dead) {
             self.add_failed(now, node);
         }
-        believed.iter().for_each(|node| self.take_long_tags(node));
+        for node in &believed {
+            self.take_long_tags(node);
+        }
         Ok(())
     }
 
@@ -200,7 +208,7 @@ impl Membership {
             vsn: node.vsn.try_into().unwrap_or([0; 6]),
             known: node.vsn.len() == 6,
         });
-        let counts = |m: &&Member| m.is_current(now, dead_time) && m.source == Source::Own;
+        let counts = |m: &&Member| m.is_current(now, dead_time) && m.source == MemberSource::Own;
         let local = self.table.members().iter().filter(counts).map(|m| Versions {
             name: &m.name,
             alive: m.state == State::Alive,
@@ -215,7 +223,7 @@ impl Membership {
         &mut self,
         now: Instant,
         peer: SocketAddr,
-        cause: Cause,
+        cause: SyncCause,
         table: &PushPull<'_>,
     ) {
         self.note_own_address(cause, peer, table);
@@ -226,9 +234,9 @@ impl Membership {
         // A firewall may keep it from fetching our long tags.
         let lacks_ours =
             |node: &NodeState<'_>| *node.name == *self.config.node && node.long_tags == Some(&[]);
-        let lacks_ours = cause == Cause::Member && table.nodes.iter().any(lacks_ours);
-        if error.is_none() && cause != Cause::Refutation && (is_suspect || lacks_ours) {
-            self.push_pull(now, peer, Cause::Refutation);
+        let lacks_ours = cause == SyncCause::Member && table.nodes.iter().any(lacks_ours);
+        if error.is_none() && cause != SyncCause::Refutation && (is_suspect || lacks_ours) {
+            self.push_pull(now, peer, SyncCause::Refutation);
         }
         self.push_pull_done(now, peer, cause, error.as_deref().map(JoinError::new));
     }
@@ -237,20 +245,20 @@ impl Membership {
         &mut self,
         now: Instant,
         peer: SocketAddr,
-        cause: Cause,
+        cause: SyncCause,
         error: Option<JoinError>,
     ) {
         match cause {
-            Cause::Member | Cause::Refutation => {}
-            Cause::Target(i) => return self.target_tried(now, i, peer, error),
-            Cause::Restored => {
+            SyncCause::Member | SyncCause::Refutation => {}
+            SyncCause::Target(i) => return self.target_tried(now, i, peer, error),
+            SyncCause::Restored => {
                 self.rejoin_next(now);
                 if error.is_some() {
                     return; // it may have been gone for long
                 }
                 self.announce_first_join();
             }
-            Cause::Operator(id) => {
+            SyncCause::Operator(id) => {
                 self.operator_join_tried(now, id, error.clone().map(|it| it.text));
                 if error.is_some() {
                     return; // only the operator gets the error
@@ -282,6 +290,15 @@ impl Membership {
             let port = if ping.source.port == 0 { from.port() } else { ping.source.port };
             self.sync_with(now, SocketAddr::new(from.ip(), port));
         }
+    }
+}
+
+/// Whether the peer that sent `table` lacks the current long tags of `member`.
+fn lacks_long_tags(table: &PushPull<'_>, member: &Member) -> bool {
+    match table.nodes.iter().find(|node| *node.name == *member.name) {
+        None => true,
+        Some(known) if *known.meta == *member.meta => known.long_tags == Some(&[]),
+        Some(known) => known.incarnation <= member.incarnation,
     }
 }
 

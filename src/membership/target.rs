@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use super::config::{Config, Target};
 use super::event::ResolveId;
-use super::member::{Member, Table};
+use super::member::{Member, MemberTable};
 use crate::limits;
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -58,7 +58,7 @@ pub(super) struct Join {
     /// The literal address, or the result of the last successful lookup without this node's addresses.
     pub addrs: Vec<SocketAddr>,
     pub leads_to: LeadsTo,
-    pub phase: Phase,
+    pub phase: JoinPhase,
     /// The index in `addrs` at which the current attempt continues.
     pub next_addr: usize,
     backoff: Duration,
@@ -85,7 +85,7 @@ pub(super) enum LeadsTo {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum JoinPhase {
     Idle,
     Waiting {
         until: Instant,
@@ -102,7 +102,7 @@ impl Join {
             addrs: target.addr().into_iter().collect(),
             leads_to: if target == Target::Addr(own) { LeadsTo::ThisNode } else { LeadsTo::Others },
             target,
-            phase: Phase::Waiting { until: now },
+            phase: JoinPhase::Waiting { until: now },
             next_addr: 0,
             backoff: RETRY_MIN,
             reached: false,
@@ -115,13 +115,15 @@ impl Join {
 
     pub fn next_try(&self) -> Option<Instant> {
         match self.phase {
-            Phase::Waiting { until } if !self.forgotten && self.leads_to != LeadsTo::ThisNode => Some(until),
+            JoinPhase::Waiting { until } if !self.forgotten && self.leads_to != LeadsTo::ThisNode => {
+                Some(until)
+            }
             _ => None,
         }
     }
 
     pub fn back_off(&mut self, now: Instant, rng: &mut Rng) {
-        self.phase = Phase::Waiting { until: now + rng.jitter(self.backoff, RETRY_JITTER_PERCENT) };
+        self.phase = JoinPhase::Waiting { until: now + rng.jitter(self.backoff, RETRY_JITTER_PERCENT) };
         self.backoff = (self.backoff * 2).min(RETRY_MAX);
     }
 
@@ -141,7 +143,10 @@ impl Join {
 
     pub fn entry(&self) -> Option<JoinEntry<'_>> {
         let advertises_another_address = self.reached && self.member.is_none();
-        (self.is_expected() && !advertises_another_address).then(|| JoinEntry {
+        if !self.is_expected() || advertises_another_address {
+            return None;
+        }
+        Some(JoinEntry {
             target: &self.target,
             member: self.member.as_deref(),
             addrs: &self.addrs,
@@ -188,7 +193,7 @@ impl Join {
 
     /// Matches a failing host name with the member of that name. The member may be reachable at another address, or DNS
     /// may be down. Without the match, that server would count as two voters, one of them always missing.
-    pub fn member_by_name<'t>(&self, table: &'t Table, own: &str) -> Option<&'t Member> {
+    pub fn member_by_name<'t>(&self, table: &'t MemberTable, own: &str) -> Option<&'t Member> {
         let Target::Name { host, port } = &self.target else { return None };
         let short = host.split('.').next().unwrap_or_default();
         let member = table.get(host).or_else(|| table.get(short));
@@ -201,15 +206,17 @@ impl Join {
             self.member = Some(member.name.clone());
         }
         if self.leads_to == LeadsTo::ThisNode || member.is_some_and(Member::is_known_to_run) {
-            (self.reached, self.forgotten, self.backoff) = (true, false, RETRY_MIN);
+            self.reached = true;
+            self.forgotten = false;
+            self.backoff = RETRY_MIN;
             // An earlier refusal must not be blamed when the member fails.
             if let Some((_, error)) = &mut self.error {
                 error.is_refusal = false;
             }
-            if let Phase::Waiting { .. } = self.phase {
-                self.phase = Phase::Idle;
+            if let JoinPhase::Waiting { .. } = self.phase {
+                self.phase = JoinPhase::Idle;
             }
-        } else if self.phase == Phase::Idle {
+        } else if self.phase == JoinPhase::Idle {
             self.back_off(now, rng);
         }
     }
@@ -228,8 +235,10 @@ pub(super) fn is_own_loopback(addr: SocketAddr, own: SocketAddr) -> bool {
 
 /// Removes this node's addresses from the result of a lookup. One name may stand for all servers.
 pub(super) fn other_addrs(addresses: &[IpAddr], port: u16, own: SocketAddr) -> Vec<SocketAddr> {
-    let ours = addresses.iter().position(|ip| *ip == THIS_MACHINE).filter(|_| port == own.port());
-    let all = addresses.iter().skip(ours.unwrap_or(0)).filter(|ip| **ip != THIS_MACHINE);
+    // The addresses before the marker are this machine's. With another port, they may still lead to another node.
+    let marker = addresses.iter().position(|ip| *ip == THIS_MACHINE);
+    let ours = if port == own.port() { marker.unwrap_or(0) } else { 0 };
+    let all = addresses.iter().skip(ours).filter(|ip| **ip != THIS_MACHINE);
     let all = all.map(|ip| SocketAddr::new(ip.to_canonical(), port));
     all.filter(|addr| *addr != own && !is_own_loopback(*addr, own)).take(limits::MEMBERS_MAX).collect()
 }

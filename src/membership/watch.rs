@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 /// The time between two rounds of pings.
 const ROUND: Duration = Duration::from_secs(1);
-/// A ping counts as unanswered after this time, which covers a round trip between continents.
+/// The time after which a ping counts as unanswered. It covers a round trip between continents.
 const ACK_TIME: Duration = Duration::from_millis(300);
 /// The fewest relays of one round. The rule needs recent nacks from a majority, so a large cluster uses half its members.
 const RELAYS_MIN: usize = 24;
@@ -26,18 +26,20 @@ pub struct Watch {
     pub silent_since: Instant,
     /// The member has answered, so the pings have stopped.
     pub answered: bool,
-    relays: Vec<Relay>,
-    /// When the round before the last was sent, and the last.
-    rounds: [Instant; 2],
+    relays: Vec<WatchRelay>,
+    /// When the last round of pings was sent.
+    last_round: Instant,
+    /// When the round before the last was sent.
+    previous_round: Instant,
     /// When the last round counts as unanswered, or else when the next one is due.
     deadline: Instant,
-    /// All direct pings share one number, so a late ack counts too.
+    /// The sequence number of all direct pings. They share one, so that a late ack counts too.
     seq: u32,
 }
 
 /// A member that was asked to ping the suspect. Each relay has its own sequence number, which shows who sent a nack.
 #[derive(Clone, Debug)]
-struct Relay {
+struct WatchRelay {
     node: Rc<str>,
     seq: u32,
     nacked_at: Option<Instant>,
@@ -46,7 +48,7 @@ struct Relay {
 impl Watch {
     /// When the last of the unanswered pings was sent. The member may have been back since.
     pub fn silent_until(&self, now: Instant) -> Instant {
-        self.rounds[usize::from(now >= self.rounds[1] + ACK_TIME)]
+        if now >= self.last_round + ACK_TIME { self.last_round } else { self.previous_round }
     }
 
     /// The relays that have reported since `since` that they get no answer either.
@@ -62,7 +64,9 @@ impl Watch {
     }
 
     pub(super) fn handle_nack(&mut self, now: Instant, seq: u32) {
-        self.relays.iter_mut().filter(|relay| relay.seq == seq).for_each(|relay| relay.nacked_at = Some(now));
+        for relay in self.relays.iter_mut().filter(|relay| relay.seq == seq) {
+            relay.nacked_at = Some(now);
+        }
     }
 }
 
@@ -78,11 +82,12 @@ impl Membership {
             let kept = before.iter().position(|watch| watch.node == *node).map(|at| before.swap_remove(at));
             let is_new = kept.is_none();
             let mut watch = kept.unwrap_or_else(|| self.new_watch(now, node));
-            if !watch.answered && (is_new || watch.rounds[1] + ROUND <= now) {
-                watch.rounds = [watch.rounds[1], now];
+            if !watch.answered && (is_new || watch.last_round + ROUND <= now) {
+                watch.previous_round = watch.last_round;
+                watch.last_round = now;
                 self.ping_watched(&mut watch);
             }
-            let sent = watch.rounds[1];
+            let sent = watch.last_round;
             watch.deadline = sent + if now < sent + ACK_TIME { ACK_TIME } else { ROUND };
             self.watches.push(watch);
         }
@@ -103,7 +108,9 @@ impl Membership {
 
     /// Ends the pings, because the member has shown some sign of life.
     pub(super) fn end_watch(&mut self, node: &str) {
-        self.watches.iter_mut().filter(|watch| *watch.node == *node).for_each(|watch| watch.answered = true);
+        for watch in self.watches.iter_mut().filter(|watch| *watch.node == *node) {
+            watch.answered = true;
+        }
     }
 
     fn new_watch(&mut self, now: Instant, node: &Rc<str>) -> Watch {
@@ -116,7 +123,8 @@ impl Membership {
             silent_since,
             answered: false,
             relays: Vec::new(),
-            rounds: [silent_since; 2],
+            last_round: silent_since,
+            previous_round: silent_since,
             deadline: now,
             seq: self.prober.next_seq(),
         }
@@ -134,7 +142,9 @@ impl Membership {
         for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {
             let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);
             let seq = known.unwrap_or_else(|| self.prober.next_seq());
-            relays.extend(known.is_none().then_some(Relay { node: name, seq, nacked_at: None }));
+            if known.is_none() {
+                relays.push(WatchRelay { node: name, seq, nacked_at: None });
+            }
             self.send(to, Outgoing::IndirectPing { node: node.clone(), target, seq, nack: true });
         }
     }

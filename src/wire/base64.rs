@@ -16,7 +16,8 @@ pub fn encode(bytes: &[u8]) -> String {
     out
 }
 
-/// The inverse of [`encode`], and strict: padding must be there, and the bits it leaves over zero.
+/// The inverse of [`encode`]. It is strict: the padding must be present, and the unused bits of the last character must be
+/// zero.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     let unpadded = text.trim_end_matches('=');
     let padding = text.len() - unpadded.len();
@@ -31,7 +32,7 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
         }
     }
     let left_over = bits & ((1 << count) - 1);
-    (padding <= 2 && left_over == 0 && text.len().is_multiple_of(4)).then_some(out)
+    if padding <= 2 && left_over == 0 && text.len().is_multiple_of(4) { Some(out) } else { None }
 }
 
 #[cfg(test)]

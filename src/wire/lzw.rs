@@ -15,8 +15,8 @@ pub use encoder::deflate;
 
 /// Go's `compress/lzw` with LSB order; the only algorithm there is.
 const ALGO_LZW: u8 = 0;
-/// Output is produced in pieces of this size, so that a bomb is noticed early and nothing is allocated by
-/// a declared size.
+/// The size of the pieces in which output is produced, so that a decompression bomb is noticed early, and nothing is
+/// allocated by a declared size.
 const PIECE: usize = 4 * 1024;
 
 go_struct! {
@@ -35,7 +35,7 @@ pub fn read_map<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
 /// Where compressed bytes are.
 #[derive(Clone)]
 pub enum Input<'a> {
-    /// Somewhere else.
+    /// The bytes are in a buffer of their own.
     Apart(&'a [u8]),
     /// A range of bytes that are already in the output buffer.
     Within(Range<usize>),

@@ -83,7 +83,7 @@ pub fn open(
     let messages_left = MESSAGES_PER_PACKET_MAX;
     let inflations_left = INFLATED_PARTS_MAX;
     let mut walk = Walk { packet: body, scratch, each, messages_left, inflations_left };
-    walk.dispatch(&Part { inflated: false, range: 0..body.len() }, 0)
+    walk.dispatch(&PacketPart { inflated: false, range: 0..body.len() }, 0)
 }
 
 /// Checks the CRC header if there is one, and takes it off. This happens once, outermost only.
@@ -103,13 +103,13 @@ struct Walk<'w> {
 }
 
 /// The position of a part. A slice would not work, because the scratch buffer grows while its parts are read.
-struct Part {
+struct PacketPart {
     /// In the scratch buffer, not in the packet.
     inflated: bool,
     range: Range<usize>,
 }
 
-impl Part {
+impl PacketPart {
     /// The part's bytes. Takes both buffers rather than the walk, so that only they are borrowed.
     fn of<'b>(&self, packet: &'b [u8], scratch: &'b [u8]) -> &'b [u8] {
         let whole = if self.inflated { scratch } else { packet };
@@ -119,7 +119,7 @@ impl Part {
 
 impl Walk<'_> {
     /// Handles one part, which lies within `depth` wrappers.
-    fn dispatch(&mut self, part: &Part, depth: usize) -> Result<(), Error> {
+    fn dispatch(&mut self, part: &PacketPart, depth: usize) -> Result<(), Error> {
         match part.of(self.packet, self.scratch).first() {
             None => Err(Error::Truncated),
             Some(&(COMPOUND | COMPRESSED)) if depth == NESTING_MAX => Err(Error::TooDeep),
@@ -135,7 +135,7 @@ impl Walk<'_> {
     }
 
     /// Dispatches each part. If the last parts are truncated, the earlier ones still count.
-    fn compound(&mut self, part: &Part, depth: usize) -> Result<(), Error> {
+    fn compound(&mut self, part: &PacketPart, depth: usize) -> Result<(), Error> {
         let bytes = part.of(self.packet, self.scratch);
         let count = usize::from(*bytes.get(1).ok_or(Error::Truncated)?);
         let mut at = part.range.start + 2 + 2 * count;
@@ -151,7 +151,7 @@ impl Walk<'_> {
             let range = at..at + usize::from(len);
             at = range.end;
             let cut = at > part.range.end;
-            let inner = Part { inflated: part.inflated, range };
+            let inner = PacketPart { inflated: part.inflated, range };
             let result = if cut { Err(Error::Truncated) } else { self.dispatch(&inner, depth + 1) };
             if let Err(error) = result {
                 self.messages_left = self.messages_left.saturating_sub(1);
@@ -165,7 +165,7 @@ impl Walk<'_> {
     }
 
     /// Inflates onto the end of the scratch buffer, so that one size limit covers the whole packet.
-    fn compressed(&mut self, part: &Part, depth: usize) -> Result<(), Error> {
+    fn compressed(&mut self, part: &PacketPart, depth: usize) -> Result<(), Error> {
         self.inflations_left = self.inflations_left.checked_sub(1).ok_or(Error::TooDeep)?;
         let start = self.scratch.len();
         let input = if part.inflated {
@@ -177,7 +177,7 @@ impl Walk<'_> {
             Input::Apart(read_compressed(part.of(self.packet, &[]))?)
         };
         lzw::inflate(input, self.scratch, PACKET_IN_MAX)?;
-        let inner = Part { inflated: true, range: start..self.scratch.len() };
+        let inner = PacketPart { inflated: true, range: start..self.scratch.len() };
         self.dispatch(&inner, depth + 1)
     }
 }

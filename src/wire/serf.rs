@@ -16,7 +16,7 @@ const PUSH_PULL: u8 = 2;
 const USER_EVENT: u8 = 3;
 const QUERY: u8 = 4;
 const RELAY: u8 = 9;
-/// Before the tags in the metadata.
+/// The byte that precedes the map of tags in the metadata.
 const TAGS: u8 = 0xFF;
 /// Metadata with an empty map.
 pub const NO_TAGS: &[u8] = &[TAGS, 0x80];
@@ -92,8 +92,8 @@ pub struct UserState<'a> {
 }
 
 impl<'a> UserState<'a> {
-    /// Reads it; the events in it are skipped. [`Error::TooLong`] with more names than
-    /// [`STREAM_NODES_MAX`] in one list.
+    /// Reads the user state, and skips the events in it. Fails with [`Error::TooLong`] if a list has more than
+    /// [`STREAM_NODES_MAX`] names.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Error> {
         let (&kind, body) = bytes.split_first().ok_or(Error::Truncated)?;
         if kind != PUSH_PULL {
@@ -114,7 +114,7 @@ impl<'a> UserState<'a> {
         Ok(state)
     }
 
-    /// Appends it, with no events.
+    /// Appends the user state, without any events.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(PUSH_PULL);
         msgpack::write_map(out, 6);
@@ -150,7 +150,7 @@ pub fn tags(meta: &[u8]) -> impl Iterator<Item = (&str, &str)> {
     tags_starting(meta, "")
 }
 
-/// The same for the names that begin with `start`.
+/// Like [`tags`], but only for the names that begin with `start`.
 pub fn tags_starting<'a>(meta: &'a [u8], start: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
     let text = |bytes| core::str::from_utf8(bytes).ok();
     raw_tags(meta).filter_map(move |(name, value)| {
@@ -165,7 +165,7 @@ pub fn tags_starting<'a>(meta: &'a [u8], start: &'a str) -> impl Iterator<Item =
 /// without the leading 0xFF is the value of the single tag `role`.
 pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let map = meta.strip_prefix(&[TAGS]);
-    let mut role = map.is_none().then_some((&b"role"[..], meta));
+    let mut role = if map.is_none() { Some((&b"role"[..], meta)) } else { None };
     let mut reader = Reader::new(map.unwrap_or_default());
     let mut left = reader.map().unwrap_or(0);
 
@@ -189,7 +189,7 @@ pub fn tag<'a>(meta: &'a [u8], name: &str) -> Option<&'a str> {
     tag_by_parts(meta, name, "")
 }
 
-/// The same for the name that consists of `start` and `rest`.
+/// Like [`tag`], for the name that consists of `start` followed by `rest`.
 pub fn tag_by_parts<'a>(meta: &'a [u8], start: &str, rest: &str) -> Option<&'a str> {
     let mut found = None;
     for (name, value) in raw_tags(meta) {

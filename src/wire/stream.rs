@@ -32,14 +32,15 @@ pub struct StreamError {
 /// The result does not depend on how the bytes are split. Each call re-reads at most one structure
 /// ([`STREAM_VALUES_MAX`]).
 pub struct Reader {
+    /// The other side opened the connection.
     accepted: bool,
-    /// Received and not yet consumed by a layer.
+    /// The bytes that were received, and that no layer has consumed yet.
     held: Vec<u8>,
-    stage: Stage,
+    stage: ReadStage,
 }
 
 /// The next part of the stream to parse.
-enum Stage {
+enum ReadStage {
     /// The label header, which only the side that opens a connection sends.
     Label,
     /// The byte after the label, which selects the next stage.
@@ -49,33 +50,33 @@ enum Stage {
     /// A compress message, not encrypted.
     Compressed,
     /// The message itself, neither encrypted nor compressed; `held` starts with its type byte.
-    Message(Progress),
+    Message(MessageProgress),
     /// Complete, or failed; nothing more is wanted.
     Done,
 }
 
 /// How much of a plain message is there.
 #[derive(Clone, Copy)]
-enum Progress {
+enum MessageProgress {
     /// The type byte and the first map are not complete yet.
     Head,
     /// Push/pull: `nodes` more node states from `at` on, then `user_state` bytes.
     Nodes { at: usize, nodes: usize, user_state: usize },
-    /// Complete with `end` bytes.
+    /// The message's length is known: it is complete once `end` bytes are there.
     Rest { end: usize },
 }
 
 impl Reader {
-    /// `accepted`: the other side opened the connection (and so sends the label header).
+    /// Creates a reader. `accepted` is true if the other side opened the connection, and so sends the label header.
     pub fn new(accepted: bool) -> Self {
-        let stage = if accepted { Stage::Label } else { Stage::Frame };
+        let stage = if accepted { ReadStage::Label } else { ReadStage::Frame };
         Self { accepted, held: Vec::new(), stage }
     }
 
     /// Adds received bytes, and returns `Ok(None)` while the message is incomplete. Never buffers more than
     /// [`crate::limits::STREAM_MAX`] or allocates by a declared size. Ignores input after a message or an error.
     pub fn feed(&mut self, envelope: &Envelope, data: &[u8]) -> Result<Option<Received>, StreamError> {
-        if let Stage::Done = self.stage {
+        if let ReadStage::Done = self.stage {
             return Ok(None);
         }
         let fits = data.len().min(STREAM_MAX - self.held.len());
@@ -85,7 +86,9 @@ impl Reader {
             match self.step(envelope) {
                 Ok(None) => {}
                 // In the middle of a stage: more may come, unless there is no room for more.
-                Err(StreamError { error: Error::Truncated, .. }) if !matches!(self.stage, Stage::Done) => {
+                Err(StreamError { error: Error::Truncated, .. })
+                    if !matches!(self.stage, ReadStage::Done) =>
+                {
                     if fits == data.len() {
                         return Ok(None);
                     }
@@ -94,7 +97,7 @@ impl Reader {
                 other => break other,
             }
         };
-        self.stage = Stage::Done;
+        self.stage = ReadStage::Done;
         self.held = Vec::new();
         result.map_err(|failure| if self.accepted { failure } else { failure.error.into() })
     }
@@ -113,36 +116,38 @@ impl Reader {
     /// Advances one stage. Returns [`Error::Truncated`] and changes nothing while the stage is incomplete.
     fn step(&mut self, envelope: &Envelope) -> Result<Option<Received>, StreamError> {
         match self.stage {
-            Stage::Label => {
+            ReadStage::Label => {
                 let header = envelope.check_label(&self.held)?;
                 self.held.drain(..header);
-                self.stage = Stage::Frame;
+                self.stage = ReadStage::Frame;
                 Ok(None)
             }
-            Stage::Frame => {
+            ReadStage::Frame => {
                 self.stage = self.read_frame_head(envelope)?;
                 Ok(None)
             }
-            Stage::Sealed { length } if self.held.len() < FRAME_HEAD + length => Err(Error::Truncated.into()),
-            Stage::Sealed { length } => self.open_frame(envelope, length).map(Some),
-            Stage::Compressed => self.read_compressed().map(Some),
-            Stage::Message(progress) => {
+            ReadStage::Sealed { length } if self.held.len() < FRAME_HEAD + length => {
+                Err(Error::Truncated.into())
+            }
+            ReadStage::Sealed { length } => self.open_frame(envelope, length).map(Some),
+            ReadStage::Compressed => self.read_compressed().map(Some),
+            ReadStage::Message(progress) => {
                 let progress = advance(&self.held, progress)?;
-                self.stage = Stage::Message(progress);
+                self.stage = ReadStage::Message(progress);
                 match progress {
-                    Progress::Rest { end } if self.held.len() >= end => {
+                    MessageProgress::Rest { end } if self.held.len() >= end => {
                         self.held.truncate(end);
                         Ok(Some(Received { bytes: core::mem::take(&mut self.held) }))
                     }
-                    Progress::Rest { .. } => Err(Error::Truncated.into()),
+                    MessageProgress::Rest { .. } => Err(Error::Truncated.into()),
                     _ => Ok(None),
                 }
             }
-            Stage::Done => Ok(None),
+            ReadStage::Done => Ok(None),
         }
     }
 
-    fn read_frame_head(&self, envelope: &Envelope) -> Result<Stage, StreamError> {
+    fn read_frame_head(&self, envelope: &Envelope) -> Result<ReadStage, StreamError> {
         let kind = *self.held.first().ok_or(Error::Truncated)?;
         match (kind, envelope.keys.is_empty()) {
             (ENCRYPTED, true) => Err(answered(Error::NotAuthentic, ENCRYPTED_REPLY)),
@@ -152,17 +157,17 @@ impl Reader {
                 if length > STREAM_MAX - FRAME_HEAD {
                     return Err(answered(Error::TooLong, TOO_LONG_REPLY));
                 }
-                Ok(Stage::Sealed { length })
+                Ok(ReadStage::Sealed { length })
             }
             (_, false) => Err(answered(Error::NotAuthentic, PLAIN_REPLY)),
-            (COMPRESSED, true) => Ok(Stage::Compressed),
-            (_, true) => Ok(Stage::Message(Progress::Head)),
+            (COMPRESSED, true) => Ok(ReadStage::Compressed),
+            (_, true) => Ok(ReadStage::Message(MessageProgress::Head)),
         }
     }
 
     /// Decrypts the complete frame, in place.
     fn open_frame(&mut self, envelope: &Envelope, length: usize) -> Result<Received, StreamError> {
-        self.stage = Stage::Done;
+        self.stage = ReadStage::Done;
         let aad = &frame_aad(length, envelope.label());
         let frame = &mut self.held[FRAME_HEAD..FRAME_HEAD + length];
         let plain = envelope.keys.open(aad, frame).map_err(|error| answered(error, WRONG_KEY_REPLY))?.len();
@@ -179,7 +184,7 @@ impl Reader {
         let body = self.held.get(1..).unwrap_or_default();
         let mut reader = Msgpack::with_limit(body, STREAM_VALUES_MAX);
         let buf = lzw::read_map(&mut reader).map_err(|error| answered(error, COMPRESSION_REPLY))?;
-        self.stage = Stage::Done;
+        self.stage = ReadStage::Done;
         let mut inflated = passing_buffer(2 * buf.len());
         lzw::inflate(Input::Apart(buf), &mut inflated, STREAM_MAX)
             .map_err(|error| answered(error, COMPRESSION_REPLY))?;
@@ -206,32 +211,34 @@ const COMPRESSION_REPLY: &str = "failed to decompress the message";
 
 /// Checks a decrypted or decompressed message, which must be complete.
 fn complete(bytes: Vec<u8>) -> Result<Received, StreamError> {
-    let mut progress = Progress::Head;
+    let mut progress = MessageProgress::Head;
     loop {
         progress = advance(&bytes, progress)?;
-        if let Progress::Rest { end } = progress {
+        if let MessageProgress::Rest { end } = progress {
             return if end <= bytes.len() { Ok(Received { bytes }) } else { Err(Error::Truncated.into()) };
         }
     }
 }
 
 /// Reads the next structure of a message, to find where it ends.
-fn advance(bytes: &[u8], progress: Progress) -> Result<Progress, Error> {
+fn advance(bytes: &[u8], progress: MessageProgress) -> Result<MessageProgress, Error> {
     match progress {
-        Progress::Head => advance_head(bytes),
-        Progress::Nodes { at, nodes: 0, user_state } => Ok(Progress::Rest { end: at + user_state }),
-        Progress::Nodes { at, nodes, user_state } => {
+        MessageProgress::Head => advance_head(bytes),
+        MessageProgress::Nodes { at, nodes: 0, user_state } => {
+            Ok(MessageProgress::Rest { end: at + user_state })
+        }
+        MessageProgress::Nodes { at, nodes, user_state } => {
             let rest = bytes.get(at..).unwrap_or_default();
             let mut reader = Msgpack::with_limit(rest, STREAM_VALUES_MAX);
             NodeState::read(&mut reader)?;
             let at = bytes.len() - reader.rest().len();
-            Ok(Progress::Nodes { at, nodes: nodes - 1, user_state })
+            Ok(MessageProgress::Nodes { at, nodes: nodes - 1, user_state })
         }
         done => Ok(done),
     }
 }
 
-fn advance_head(bytes: &[u8]) -> Result<Progress, Error> {
+fn advance_head(bytes: &[u8]) -> Result<MessageProgress, Error> {
     let (&kind, body) = bytes.split_first().ok_or(Error::Truncated)?;
     let mut reader = Msgpack::with_limit(body, STREAM_VALUES_MAX);
     let consumed = |reader: &Msgpack<'_>| bytes.len() - reader.rest().len();
@@ -241,16 +248,16 @@ fn advance_head(bytes: &[u8]) -> Result<Progress, Error> {
         ERROR => read_error(&mut reader).map(drop)?,
         USER | RECORDS => {
             let len = read_user_head(&mut reader)?;
-            return Ok(Progress::Rest { end: consumed(&reader) + len });
+            return Ok(MessageProgress::Rest { end: consumed(&reader) + len });
         }
         PUSH_PULL => {
             let head = PushPullHead::read(&mut reader)?;
             let at = consumed(&reader);
-            return Ok(Progress::Nodes { at, nodes: head.nodes, user_state: head.user_state_len });
+            return Ok(MessageProgress::Nodes { at, nodes: head.nodes, user_state: head.user_state_len });
         }
         _ => return Err(Error::Unsupported(kind)),
     }
-    Ok(Progress::Rest { end: consumed(&reader) })
+    Ok(MessageProgress::Rest { end: consumed(&reader) })
 }
 
 /// Compresses, encrypts and labels an encoded message. Only the `opener` of a connection sends the label header.

@@ -76,7 +76,7 @@ fn table(m: &Membership) -> Vec<Value> {
         row
     };
     // Omit failed members adopted from a peer, which memberlist ignores.
-    m.members().filter(|m| m.source == member::Source::Own).map(row).collect()
+    m.members().filter(|m| m.source == member::MemberSource::Own).map(row).collect()
 }
 
 fn broadcasts(m: &mut Membership) -> Vec<String> {

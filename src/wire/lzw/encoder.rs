@@ -5,7 +5,7 @@
 
 use crate::collections::{long_buffer, passing_buffer};
 
-/// The codes below this stand for one byte each.
+/// The code that resets the table. The codes below it stand for one byte each.
 const CLEAR: u32 = 256;
 const END: u32 = 257;
 const FIRST_FREE: u32 = 258;
@@ -15,11 +15,12 @@ const WIDTH_MAX: u32 = 12;
 const CODES_MAX: u32 = 1 << WIDTH_MAX;
 
 pub fn deflate(body: &[u8]) -> Vec<u8> {
-    let mut out = Output { bytes: passing_buffer(body.len() / 2), bits: 0, bit_count: 0, width: WIDTH_MIN };
+    let mut out =
+        BitWriter { bytes: passing_buffer(body.len() / 2), bits: 0, bit_count: 0, width: WIDTH_MIN };
     out.write(CLEAR);
     let Some((&first, rest)) = body.split_first() else { return out.finish() };
 
-    let mut table = Table::for_len(body.len());
+    let mut table = CodeTable::for_len(body.len());
     let mut prefix = u32::from(first);
     for &byte in rest {
         if let Some(code) = table.find_or_add(prefix, byte) {
@@ -45,21 +46,22 @@ pub fn deflate(body: &[u8]) -> Vec<u8> {
 }
 
 /// The strings that have a code, in a hash table with linear probing.
-struct Table {
+struct CodeTable {
     /// Each holds the code of the string's prefix, its last byte, and its own code. Zero is a free slot.
     slots: Vec<u32>,
     next_code: u32,
 }
 
-impl Table {
-    /// Each byte adds at most one string, so half of the slots stay free.
+impl CodeTable {
+    /// A table for an input of `len` bytes. Each byte adds at most one string, so half of the slots stay free.
     fn for_len(len: usize) -> Self {
         let mut slots = long_buffer();
         slots.resize((2 * len.min(CODES_MAX as usize)).next_power_of_two(), 0);
         Self { slots, next_code: FIRST_FREE }
     }
 
-    /// Returns `None` if the string is new, and gives it the next code.
+    /// Returns the code of the string that consists of `prefix` and `byte`. A new string gets the next code, and the result
+    /// is `None`.
     fn find_or_add(&mut self, prefix: u32, byte: u8) -> Option<u32> {
         let string = prefix << 8 | u32::from(byte);
         let mask = self.slots.len() - 1;
@@ -87,7 +89,7 @@ impl Table {
 }
 
 /// Packs codes into bytes, least significant bit first.
-struct Output {
+struct BitWriter {
     bytes: Vec<u8>,
     /// The bits that do not fill a byte yet.
     bits: u32,
@@ -95,7 +97,7 @@ struct Output {
     width: u32,
 }
 
-impl Output {
+impl BitWriter {
     fn write(&mut self, code: u32) {
         self.bits |= code << self.bit_count;
         self.bit_count += self.width;
@@ -106,6 +108,7 @@ impl Output {
         }
     }
 
+    /// Widens the codes by one bit if `code` would not fit.
     fn make_room_for(&mut self, code: u32) {
         if code >= 1 << self.width && self.width < WIDTH_MAX {
             self.width += 1;
