@@ -453,10 +453,9 @@ impl EndpointProbes {
         let ProbePhase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
         let is_known_to_serve =
             open.iter().any(|it| matches!(it.kind, ConnectionKind::Https)) && comparison.handle_https(None);
-        let next =
-            entry.wanted.healthy_peers.get(comparison.asked).map(|peer| entry.wanted.with_request(peer));
         let needs_comparison = !is_known_to_serve && !comparison.wrong.is_empty();
-        let (true, Some(target)) = (needs_comparison, &next) else {
+        let next = if needs_comparison { entry.wanted.healthy_peers.get(comparison.asked) } else { None };
+        let Some(peer) = next else {
             let serves = is_known_to_serve || comparison.serves();
             self.steps.queue.extend(entry.end(now, serves));
             self.share_silence(now, index);
@@ -465,7 +464,7 @@ impl EndpointProbes {
         comparison.asked += 1;
         *until = now + PROBE_TIMEOUT;
         self.steps.queue.extend(open.drain(..).map(|it| Step::Abort { id: it.id }));
-        open.push(self.steps.connect(target));
+        open.push(self.steps.connect(&entry.wanted.with_request(peer)));
         false
     }
 

@@ -187,9 +187,8 @@ impl Role {
     /// Resigns if another server has a higher term. On a standby, carries out a requested promotion that needs no last
     /// copy.
     fn follow_terms(&mut self, facts: &Facts<'_>) {
-        if self
-            .term
-            .is_some_and(|own_term| facts.others().any(|other| facts.is_outranked_by(other, own_term)))
+        if let Some(own_term) = self.term
+            && facts.others().any(|other| facts.is_outranked_by(other, own_term))
         {
             self.resign(facts.unix_secs);
             self.saved.successor = "".into();
