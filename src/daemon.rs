@@ -13,14 +13,15 @@ use crate::config::address::is_private;
 use crate::config::{self, Config};
 use crate::driver::disk::files::LoadError;
 use crate::driver::disk::lock::{self, Lock, StateLock};
-use crate::driver::disk::statefile::{Found, StateFile};
+use crate::driver::disk::statefile::{LoadedState, StateFile};
 use crate::driver::disk::{files, keyfile};
 use crate::driver::log::{self, Level, logwriter};
 use crate::driver::os::console::{complain, fail};
 use crate::driver::os::{clock, exit};
 use crate::driver::parsers::Parsers;
 use crate::driver::{
-    ConfigFile, Driver, End, Ended, Failure, Opened, Poller, Reader, Reloader, Sources, children, program,
+    ConfigFile, ConfigReader, Driver, End, Ended, Failure, Opened, Poller, Reloader, Sources, children,
+    program,
 };
 use crate::membership::Target;
 use crate::rng::Seed;
@@ -41,7 +42,7 @@ pub fn accept_config(
     socket: Option<&Path>,
 ) -> Result<Config, u8> {
     let config = loaded.map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
-    // Only a start warns, or cron would send a mail every minute.
+    // Warn only when the daemon really starts. Otherwise cron would send a mail every minute.
     if socket.is_some_and(|socket| socket != Path::new(&*config.control)) {
         complain(&format!(
             "run ignores --socket, and listens at {}; to change that, set \"control\" in {}",
@@ -81,7 +82,10 @@ fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<
         let (lock, mut state) = open_files(&mut config)?;
         let saved = read_state(&mut state, parsers).map_err(not_started)?;
         let join = known_peers(&config, saved.as_ref());
-        let current = poller.map_or_else(Poller::new, Ok).map_err(not_started)?;
+        let current = match poller {
+            Some(kept) => kept,
+            None => Poller::new().map_err(not_started)?,
+        };
         match Sources::open(current, config_file, &config, host_name, &join).map_err(not_started)? {
             Opened::StartOver(kept) => poller = Some(kept),
             Opened::Ended(ended) => break (ended, lock),
@@ -160,7 +164,7 @@ fn read_state(state: &mut StateFile, parsers: Parsers) -> Result<Option<Saved>, 
     if let Some(text) = state.problem() {
         return Err(Failure { code: exit::CONFIGURATION, text });
     }
-    let Found { saved, warnings } = state.read(&|text| parsers.parse_state(text));
+    let LoadedState { saved, warnings } = state.read(&|text| parsers.parse_state(text));
     let event = if state.is_unread() { LogEvent::StateUnread } else { LogEvent::StateDamaged };
     for warning in warnings {
         log::warn(event, &warning);
@@ -175,7 +179,10 @@ fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
     config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()
 }
 
-/// Runs the daemon. Inlined, its large frame would lie under the parser's, and a page of the stack is never given back.
+/// Creates the agent and runs the driver's loop.
+///
+/// If this were inlined, its large frame would already be on the stack while the parser runs. The stack would grow
+/// deeper, and its pages are never given back.
 #[inline(never)]
 fn drive(
     ConfigFile { path, parsers }: ConfigFile<'_>,
@@ -185,11 +192,11 @@ fn drive(
     sources: Sources,
 ) -> Result<Ended, Failure> {
     let agent = new_agent(&mut config, saved)?;
-    let reader = Reader { reload: reloader(config), path: path.into(), parsers };
+    let reader = ConfigReader { reload: reloader(config), path: path.into(), parsers };
     Ok(Driver::new(sources, agent, state, reader).run())
 }
 
-/// Moves the apps and handlers out of `config`. Only the agent keeps them between two reloads, to save their memory.
+/// Creates the agent, and moves the apps and handlers out of `config` into it. A second copy of them would cost memory.
 fn new_agent(config: &mut Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     // For a configured address, this warning is already among the configuration's notes.
     if config.advertise.is_none()
@@ -219,7 +226,7 @@ fn reloader(mut running: Config) -> Reloader {
     })
 }
 
-/// Returns the exit code. After a successful restart it does not return.
+/// Flushes the log and returns the exit code, or restarts the process. After a successful restart it does not return.
 fn finish(ended: io::Result<End>, program: &Path) -> u8 {
     let code = match ended {
         Ok(End::Exit(code)) => code,

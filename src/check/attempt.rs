@@ -10,11 +10,11 @@ use crate::text::{ELLIPSIS, passwords, shortened};
 /// The thing to check.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Target {
-    /// Passes if the connection is accepted.
+    /// A TCP address. The check passes if the connection is accepted.
     Tcp(SocketAddr),
-    /// The same for a port of `localhost`.
+    /// A TCP port of `localhost`. The check passes if 127.0.0.1 or ::1 accepts the connection.
     Localhost(u16),
-    /// Passes if the connection is accepted.
+    /// The path of a Unix socket. The check passes if the connection is accepted.
     Unix(Box<str>),
     Http(Rc<HttpTarget>),
     Exec(Box<ExecTarget>),
@@ -72,7 +72,7 @@ pub struct HttpTarget {
     pub status: Vec<u16>,
     pub body: Body,
     pub extras: Extras,
-    /// Set for HTTPS.
+    /// The TLS settings. `None` for plain HTTP.
     pub tls: Option<Box<Tls>>,
 }
 
@@ -109,29 +109,31 @@ impl HttpTarget {
     }
 }
 
-/// What a server may demand beside the request itself.
+/// The less common parts of a request, which some servers require.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Extras {
-    /// Whole lines, each with its CRLF. The values are secrets.
+    /// Additional header lines, each with its CRLF. Their values are secrets.
     pub headers: Box<str>,
     pub proxy_protocol: bool,
-    /// Only the test of a read-only standby posts. It has no body.
+    /// Whether to send POST, without a body, in place of GET. Only the test of a read-only standby does that.
     pub is_post: bool,
 }
 
 /// The settings that only an HTTPS request has.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tls {
-    /// Replaces the system's trust store.
+    /// A file of CA certificates that replaces the system's trust store.
     pub ca_file: Option<Box<str>>,
-    /// A file with a certificate and its key.
+    /// A file with the client certificate and its key.
     pub client_cert: Option<Box<str>>,
     pub any_certificate: bool,
     /// `user:password` in base64, for basic authentication.
     pub credentials: Option<Box<str>>,
-    /// The outcome is compared with those of other servers, so it must not say where a redirect leads.
+    /// Whether this request probes another server. Its outcome is then compared with those of other servers, so the
+    /// text must not say where a redirect leads.
     pub is_probe: bool,
-    /// Sends no request. Only what TLS refuses is a failure, and a server that does not answer counts as not tried.
+    /// Whether to stop after the TLS handshake. Only a TLS error is a failure then, and a server that does not answer
+    /// counts as not tried.
     pub is_handshake_only: bool,
 }
 
@@ -150,7 +152,7 @@ pub enum Body {
     Equals(Box<str>),
     /// Any body passes, once it has arrived. This is for the commands that read a page.
     Whole,
-    /// The same, and the outcome has its digest. See `version.rs`.
+    /// Any body passes once it has arrived, and the text of the outcome is its digest. See `version.rs`.
     Version,
 }
 
@@ -165,21 +167,21 @@ pub struct ExecTarget {
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Carries a description, such as `http 200` or a plugin's output.
+    /// The check passed. The text describes the result, such as `http 200` or a plugin's output.
     Pass(Box<str>),
-    /// A pass that has found out more.
+    /// The check passed, and has found out more, such as when the certificate expires.
     PassWith(Box<str>, Remarks),
-    /// Carries the reason, such as `no answer within 5s`.
+    /// The check failed. The text gives the reason, such as `no answer within 5s`.
     Fail(Box<str>),
-    /// Like [`Outcome::Fail`], because nothing listens there.
+    /// The check failed because nothing listens at the address.
     Closed(Box<str>),
     /// A server responded, but not as expected (`http 404`). Equal texts mean equal responses.
     Wrong(Box<str>),
-    /// Like [`Outcome::Wrong`], with a 2xx status that passes: only the body is not as expected.
+    /// The server responded with an accepted 2xx status, but the body is not as expected.
     Mismatch(Box<str>, Remarks),
-    /// Like [`Outcome::Wrong`], with a status from 500 to 599.
+    /// The check failed with a status from 500 to 599.
     ServerError(Box<str>),
-    /// Like [`Outcome::Wrong`], without a status: the server hung up or does not speak HTTP.
+    /// The server accepted the connection but sent no status: it hung up, or does not speak HTTP.
     NoStatus(Box<str>),
     /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing
     /// about a remote server.
@@ -189,30 +191,32 @@ pub enum Outcome {
     NoResources(Box<str>),
 }
 
+/// What an attempt has found out besides whether it passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Remarks {
     /// The status was 429, so the page itself was not seen.
     pub is_rate_limited: bool,
     pub certificate: Option<Expiry>,
-    /// Changes when the certificate does.
+    /// A hash of the server's certificate, which shows when that is renewed.
     pub certificate_hash: u32,
     /// The answer came from the site's other name. See `redirect.rs`.
     pub was_redirected: bool,
-    /// It was an [`Outcome::Mismatch`], which passes while no server has the text.
+    /// The body lacked the expected text. That counts as a pass while no server has the text.
     pub lacks_text: bool,
 }
 
-/// The end of a server's certificate.
+/// When a server's certificate expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// In seconds since 1970.
+    /// The time of expiry, in seconds since 1970.
     pub at: u64,
-    /// It should have been renewed by now.
+    /// Whether the certificate should have been renewed by now.
     pub is_near: bool,
 }
 
 impl Expiry {
-    /// ACME clients renew when a third of the lifetime is left, and people when a month is.
+    /// The expiry counts as near in the last tenth of the certificate's lifetime, and at most 14 days ahead. ACME
+    /// clients renew when a third of the lifetime is left, and people when a month is.
     pub fn new(not_before: u64, at: u64, now: u64) -> Self {
         Self { at, is_near: at.saturating_sub(now) < (at.saturating_sub(not_before) / 10).min(14 * 86_400) }
     }
@@ -228,7 +232,7 @@ impl Outcome {
             _ => Remarks::default(),
         }
     }
-    /// Only an answer with a status that passes has remarks. Any other stays as it is.
+    /// Sets the remarks of a pass or a mismatch. Other outcomes have none, and are returned unchanged.
     pub fn with_remarks(self, remarks: Remarks) -> Self {
         match self {
             Self::Pass(text) | Self::PassWith(text, _) => Self::PassWith(text, remarks),
@@ -243,7 +247,7 @@ impl Outcome {
             other => other,
         }
     }
-    /// Whether it has failed by its status or its body.
+    /// Whether the attempt failed because of the response's status or body.
     pub fn is_wrong_answer(&self) -> bool {
         matches!(self, Self::Wrong(_) | Self::Mismatch(..) | Self::ServerError(_))
     }
@@ -271,7 +275,7 @@ impl Outcome {
 pub enum Exit {
     Code(i32),
     Signal(i32),
-    /// Carries the reason.
+    /// The child could not be started, for this reason.
     NotStarted(Box<str>),
 }
 
@@ -285,8 +289,8 @@ impl fmt::Display for Exit {
     }
 }
 
-/// The trampoline exits with this if it lacks the resources to execute a check. Its message tells it from the check
-/// itself.
+/// The exit code of `__exec` when it lacks the resources to start a check's program. The program could use the same
+/// code, so the output must also begin with `picored: `.
 pub const EXIT_NO_RESOURCES: u8 = 117;
 
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios

@@ -12,7 +12,7 @@ const CHECK: &str = "failed";
 const MAINTENANCE: &str = "maintenance";
 
 impl<'a> Cause<'a> {
-    /// Returns `None` for any other cause, which is only text.
+    /// Parses a cause that `Display` has written. Returns `None` for any other cause, which is only text.
     pub fn decode(value: &'a str) -> Option<Self> {
         let (kind, text) = value.split_once(": ")?;
         if kind == MAINTENANCE {

@@ -3,24 +3,27 @@
 use super::AppState;
 use crate::encoding::names::names;
 
-/// What an app's checks say together.
+/// The combined results of an app's checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// By `rise`, `fall`, `flaky` and `hold_up`.
+    /// The state that results from `rise`, `fall`, `flaky` and `hold_up`. Overrides do not affect it.
     pub state: AppState,
+    /// Why the app still counts as down although its checks pass again.
     pub held: Option<Held>,
-    /// Each check that is not up has had a right answer lately. The next three imply that.
+    /// Every check that is not up has recently got a correct response. `is_strained`, `is_slow` and `is_flaky` are only
+    /// set if this is.
     pub still_answers: bool,
-    /// It has failed repeatedly, or has answered late.
+    /// The app has failed repeatedly, or has answered late.
     pub is_strained: bool,
+    /// The app has recently answered correctly, but after the timeout.
     pub is_slow: bool,
-    /// It fails too large a share of its checks.
+    /// The app fails too large a share of its checks.
     pub is_flaky: bool,
-    /// A check has a recent failure at an open port.
+    /// A check has recently failed although its port was open.
     pub has_trouble: bool,
-    /// Each check that is down has last failed by its status or body.
+    /// The app is down, and every check that is not up last failed because of the response's status or body.
     pub gives_errors: bool,
-    /// Each of them has got a 2xx status, and has failed only by its body.
+    /// The app is down, and every check that is not up last got a 2xx status with the wrong body.
     pub is_mismatch: bool,
     /// A check has gone down for a missing text, or has passed without it. That lasts until the text is back.
     pub lacks_text: bool,
@@ -43,11 +46,12 @@ pub enum Trend {
     Fails,
 }
 
-/// The checks pass again, but the app still counts as down.
+/// Why an app still counts as down although its checks pass again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Held {
+    /// `hold_up` has not passed yet.
     ForHoldUp,
-    /// `hold_up` itself is over.
+    /// `hold_up` has passed, but the hold is longer because the app has flapped.
     ForFlaps,
 }
 
@@ -55,9 +59,9 @@ names! {
     /// The value of the tag `w.s.APP` and of the field `strain`. The rules only ask whether an app has one.
     pub enum Strain {
         Suspected = "suspected",
-        /// It is out because of its share of failures.
+        /// The app is out of DNS because it fails too large a share of its checks.
         Flaky = "flaky",
-        /// It is in although it has failed.
+        /// The app stays in DNS although it has failed.
         Kept = "kept",
     }
 }

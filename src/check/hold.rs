@@ -11,11 +11,11 @@ pub struct Hold {
     shown: AppState,
     /// The checks pass again, but the instance is reported as down until this time.
     until: Option<Instant>,
-    /// The value that `until` would have without flaps, until that has come.
-    until_min: Option<Instant>,
-    /// The first up after a start needs no hold.
+    /// When the hold would end if the instance had not flapped. It is cleared once that time has passed.
+    hold_up_until: Option<Instant>,
+    /// Whether the instance has been up since the start. The first time needs no hold.
     was_up: bool,
-    /// How often in a row it went down again soon after it had returned, or while held.
+    /// How many times in a row the instance went down again while it was held, or soon after it had returned.
     flaps: u32,
     /// When it last went down, or was last shown as up again.
     changed_at: Option<Instant>,
@@ -24,14 +24,18 @@ pub struct Hold {
 impl Hold {
     /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::next_deadline`].
     pub fn update(&mut self, now: Instant, verdict: AppState, hold_up: Duration) {
-        self.until_min.take_if(|until| *until <= now);
+        if self.hold_up_until.is_some_and(|until| until <= now) {
+            self.hold_up_until = None;
+        }
         match (verdict, self.until) {
             (AppState::Up, _) if self.shown == AppState::Up => {}
             (AppState::Up, None) if self.was_up => {
                 let hold = self.hold(now, hold_up);
-                match hold.is_zero() {
-                    true => self.show_up(now),
-                    false => (self.until, self.until_min) = (Some(now + hold), Some(now + hold_up)),
+                if hold.is_zero() {
+                    self.show_up(now);
+                } else {
+                    self.until = Some(now + hold);
+                    self.hold_up_until = Some(now + hold_up);
                 }
             }
             (AppState::Up, Some(until)) if now < until && !hold_up.is_zero() => {}
@@ -43,11 +47,12 @@ impl Hold {
     }
 
     pub fn held(&self) -> Option<Held> {
-        self.until.map(|_| if self.until_min.is_some() { Held::ForHoldUp } else { Held::ForFlaps })
+        self.until.map(|_| if self.hold_up_until.is_some() { Held::ForHoldUp } else { Held::ForFlaps })
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.until.and(self.until_min).or(self.until)
+        let until = self.until?;
+        Some(self.hold_up_until.unwrap_or(until))
     }
 
     pub fn forget_flaps(&mut self) {
@@ -55,8 +60,11 @@ impl Hold {
         self.changed_at = None;
     }
 
+    /// Lets any current hold end at the next [`Hold::update`].
     pub fn end(&mut self, now: Instant) {
-        self.until = self.until.and(Some(now));
+        if self.until.is_some() {
+            self.until = Some(now);
+        }
     }
 
     pub fn shown(&self) -> AppState {

@@ -20,21 +20,22 @@ pub struct Exchange {
     status: Vec<u16>,
     wanted: Body,
     location: Option<Box<str>>,
-    phase: Phase,
+    phase: ResponsePhase,
 }
 
-enum Phase {
-    /// `seen`: bytes of interim responses (1xx) that were dropped.
-    Head { held: Vec<u8>, seen: usize },
+enum ResponsePhase {
+    /// The head is arriving. `interim_len` counts the bytes of the interim responses (1xx) that were dropped before it.
+    Head { buffered: Vec<u8>, interim_len: usize },
     /// The final head had the status `code`, and the body is arriving.
-    Body { code: u16, framing: Framing, verdict: Verdict },
-    /// Further input changes nothing.
+    Body { code: u16, framing: Framing, verdict: BodyVerdict },
+    /// The outcome is final, and further input changes nothing.
     Done(Outcome),
 }
 
-enum Verdict {
+enum BodyVerdict {
+    /// The outcome depends on more of the body.
     Open(Matcher),
-    /// A pass still becomes a failure if the body turns out to be incomplete.
+    /// The outcome is known, but a pass still becomes a failure if the body turns out to be incomplete.
     Known(Outcome),
 }
 
@@ -53,7 +54,7 @@ impl Exchange {
             status: target.status.clone(),
             wanted: target.body.clone(),
             location: None,
-            phase: Phase::Head { held: Vec::new(), seen: 0 },
+            phase: ResponsePhase::Head { buffered: Vec::new(), interim_len: 0 },
         }
     }
 
@@ -65,7 +66,7 @@ impl Exchange {
     /// The outcome so far, while the rest of the body is still arriving. It counts if [`rest_limit`] is reached.
     pub fn verdict(&self) -> Option<&Outcome> {
         match &self.phase {
-            Phase::Body { verdict: Verdict::Known(outcome), .. } => Some(outcome),
+            ResponsePhase::Body { verdict: BodyVerdict::Known(outcome), .. } => Some(outcome),
             _ => None,
         }
     }
@@ -77,58 +78,59 @@ impl Exchange {
 
     /// Consumes more of the response. Once this returns an outcome, the connection can be closed.
     pub fn feed(&mut self, data: &[u8]) -> Option<Outcome> {
-        if let Phase::Head { .. } = self.phase {
+        if let ResponsePhase::Head { .. } = self.phase {
             return self.feed_head(data);
         }
-        if let Phase::Body { code, framing, verdict } = &mut self.phase {
-            self.phase = Phase::Done(read_body(*code, framing, verdict, data)?);
+        if let ResponsePhase::Body { code, framing, verdict } = &mut self.phase {
+            self.phase = ResponsePhase::Done(read_body(*code, framing, verdict, data)?);
         }
         match &self.phase {
-            Phase::Done(outcome) => Some(outcome.clone()),
+            ResponsePhase::Done(outcome) => Some(outcome.clone()),
             _ => None,
         }
     }
 
-    /// The server closed the connection.
+    /// Handles the close of the connection by the server, and returns the final outcome.
     pub fn end(&mut self) -> Outcome {
         let outcome = match &self.phase {
-            Phase::Done(outcome) => outcome.clone(),
-            Phase::Head { held, .. } if held.is_empty() => {
+            ResponsePhase::Done(outcome) => outcome.clone(),
+            ResponsePhase::Head { buffered, .. } if buffered.is_empty() => {
                 Outcome::NoStatus("closed without an answer".into())
             }
-            Phase::Head { .. } => Outcome::NoStatus("answer ended within its head".into()),
-            Phase::Body { code, framing: Framing::UntilClose, verdict } => verdict.at_end(*code),
-            Phase::Body { code, verdict, .. } => verdict.broken(*code, ", body ended early"),
+            ResponsePhase::Head { .. } => Outcome::NoStatus("answer ended within its head".into()),
+            ResponsePhase::Body { code, framing: Framing::UntilClose, verdict } => verdict.at_end(*code),
+            ResponsePhase::Body { code, verdict, .. } => verdict.broken(*code, ", body ended early"),
         };
-        self.phase = Phase::Done(outcome.clone());
+        self.phase = ResponsePhase::Done(outcome.clone());
         outcome
     }
 
     /// The server reset the connection. Before any answer and after the verdict, that counts as an ordinary close,
     /// because only timing decides between the two. Otherwise this returns `None`, and the reset is the failure.
     pub fn handle_reset(&mut self) -> Option<Outcome> {
-        let is_unanswered = matches!(&self.phase, Phase::Head { held, seen: 0 } if held.is_empty());
-        (is_unanswered || self.verdict().is_some()).then(|| self.end())
+        let is_unanswered =
+            matches!(&self.phase, ResponsePhase::Head { buffered, interim_len: 0 } if buffered.is_empty());
+        if is_unanswered || self.verdict().is_some() { Some(self.end()) } else { None }
     }
 
     fn feed_head(&mut self, mut data: &[u8]) -> Option<Outcome> {
-        while let Phase::Head { held, seen } = &mut self.phase {
-            let room = HTTP_HEAD_MAX.saturating_sub(*seen + held.len());
+        while let ResponsePhase::Head { buffered, interim_len } = &mut self.phase {
+            let room = HTTP_HEAD_MAX.saturating_sub(*interim_len + buffered.len());
             let (head, rest) = data.split_at(room.min(data.len()));
-            held.extend_from_slice(head);
+            buffered.extend_from_slice(head);
             data = rest;
-            match parse_head(held) {
+            match parse_head(buffered) {
                 Err(reason) => self.phase = fail(reason),
-                Ok(None) if *seen + held.len() >= HTTP_HEAD_MAX => {
+                Ok(None) if *interim_len + buffered.len() >= HTTP_HEAD_MAX => {
                     self.phase = fail("answer's head too long")
                 }
                 Ok(None) => return None,
                 Ok(Some(head)) if is_interim(head.code) => {
-                    held.drain(..head.len);
-                    *seen += head.len;
+                    buffered.drain(..head.len);
+                    *interim_len += head.len;
                 }
                 Ok(Some(head)) => {
-                    let body = held.split_off(head.len);
+                    let body = buffered.split_off(head.len);
                     self.location = head.location;
                     self.phase = self.after_head(head.code, head.framing);
                     // Try the empty body first, because it may already decide the outcome.
@@ -139,23 +141,23 @@ impl Exchange {
         self.feed(data)
     }
 
-    fn after_head(&self, code: u16, framing: Result<Framing, &'static str>) -> Phase {
+    fn after_head(&self, code: u16, framing: Result<Framing, &'static str>) -> ResponsePhase {
         let passes = match self.status.is_empty() {
             true => (200..=299).contains(&code),
             false => self.status.contains(&code),
         };
         let verdict = match framing {
-            // A limit for each client hits the checks, while visitors get their pages.
-            _ if code == 429 && self.status.is_empty() => Verdict::Known(Outcome::PassWith(
+            // A per-client rate limit can refuse the checks while visitors still get their pages.
+            _ if code == 429 && self.status.is_empty() => BodyVerdict::Known(Outcome::PassWith(
                 "http 429: the site answers, but its rate limit counts the checks".into(),
                 Remarks { is_rate_limited: true, ..Remarks::default() },
             )),
-            _ if !passes => Verdict::Known(wrong(code, "")),
-            _ if self.wanted == Body::Any => Verdict::Known(judged(code, Ok(()))),
-            Err(reason) => Verdict::Known(wrong(code, &format!(", {reason}"))),
-            Ok(_) => Verdict::Open(Matcher::new(&self.wanted)),
+            _ if !passes => BodyVerdict::Known(wrong(code, "")),
+            _ if self.wanted == Body::Any => BodyVerdict::Known(judged(code, Ok(()))),
+            Err(reason) => BodyVerdict::Known(wrong(code, &format!(", {reason}"))),
+            Ok(_) => BodyVerdict::Open(Matcher::new(&self.wanted)),
         };
-        Phase::Body { code, framing: framing.unwrap_or(Framing::UntilClose), verdict }
+        ResponsePhase::Body { code, framing: framing.unwrap_or(Framing::UntilClose), verdict }
     }
 }
 
@@ -164,7 +166,7 @@ pub fn rest_limit(left: Duration) -> Duration {
     REST_MAX.min(left / 2)
 }
 
-impl Verdict {
+impl BodyVerdict {
     /// The outcome of a complete body.
     fn at_end(&self, code: u16) -> Outcome {
         match self {
@@ -182,16 +184,21 @@ impl Verdict {
     }
 }
 
-/// Returns `None` if more data is needed.
-fn read_body(code: u16, framing: &mut Framing, verdict: &mut Verdict, mut data: &[u8]) -> Option<Outcome> {
+/// Consumes more of the body, and returns the outcome at its end. Returns `None` if more data is needed.
+fn read_body(
+    code: u16,
+    framing: &mut Framing,
+    verdict: &mut BodyVerdict,
+    mut data: &[u8],
+) -> Option<Outcome> {
     loop {
         let Ok(part) = framing.take(data) else {
             return Some(verdict.broken(code, ", bad chunked body"));
         };
-        if let Verdict::Open(matcher) = verdict
+        if let BodyVerdict::Open(matcher) = verdict
             && let Some(result) = matcher.look(part.body)
         {
-            *verdict = Verdict::Known(matched(code, matcher, result));
+            *verdict = BodyVerdict::Known(matched(code, matcher, result));
         }
         if part.ended {
             return Some(verdict.at_end(code));
@@ -203,6 +210,7 @@ fn read_body(code: u16, framing: &mut Framing, verdict: &mut Verdict, mut data: 
     }
 }
 
+/// The outcome for the matcher's result. If it has computed a digest, that is the text.
 fn matched(code: u16, matcher: &Matcher, result: Result<(), String>) -> Outcome {
     match matcher.digest() {
         Some(digest) => Outcome::Pass(digest.text().into()),
@@ -210,6 +218,7 @@ fn matched(code: u16, matcher: &Matcher, result: Result<(), String>) -> Outcome 
     }
 }
 
+/// The outcome for an accepted status. `body` says why the body is wrong, if it is.
 fn judged(code: u16, body: Result<(), String>) -> Outcome {
     match body {
         Ok(()) => Outcome::Pass(format!("http {code}").into()),
@@ -225,21 +234,23 @@ pub fn is_bad_gateway(outcome: &Outcome) -> bool {
     *outcome == wrong(502, "")
 }
 
+/// The outcome for a response that fails. `detail` is appended to its status.
 fn wrong(code: u16, detail: &str) -> Outcome {
     let text = format!("http {code}{detail}").into();
     if (500..=599).contains(&code) { Outcome::ServerError(text) } else { Outcome::Wrong(text) }
 }
 
-fn fail(reason: &str) -> Phase {
-    Phase::Done(Outcome::NoStatus(reason.into()))
+fn fail(reason: &str) -> ResponsePhase {
+    ResponsePhase::Done(Outcome::NoStatus(reason.into()))
 }
 
-/// 101 is final (RFC 9110, 15.2.2): nothing in HTTP follows it.
+/// Whether another response follows one with this status. 101 is final (RFC 9110, 15.2.2), because nothing in HTTP
+/// follows it.
 pub fn is_interim(code: u16) -> bool {
     (100..=199).contains(&code) && code != 101
 }
 
-/// It tolerates the malformed headers that curl tolerates.
+/// Returns a parser that tolerates the same malformed headers as curl.
 pub fn parser() -> httparse::ParserConfig {
     let mut parser = httparse::ParserConfig::default();
     parser
@@ -249,7 +260,7 @@ pub fn parser() -> httparse::ParserConfig {
     parser
 }
 
-/// Returns `None` if more data is needed.
+/// Parses a response's head. Returns `None` if more data is needed.
 fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -257,13 +268,18 @@ fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
         Ok(httparse::Status::Partial) => Ok(None),
         Ok(httparse::Status::Complete(len)) => {
             let code = response.code.unwrap_or(0);
-            let location = response.headers.iter().find(|it| it.name.eq_ignore_ascii_case("location"));
-            let location = location.filter(|_| code / 100 == 3).map(|it| clean(it.value).into());
+            let location = if code / 100 == 3 { location(response.headers) } else { None };
             Ok(Some(Head { len, code, framing: framing(code, response.headers), location }))
         }
         Err(httparse::Error::TooManyHeaders) => Err("answer has too many headers"),
         Err(_) => Err("answer is not http/1"),
     }
+}
+
+/// Returns the value of the Location header, fit for display.
+fn location(headers: &[httparse::Header<'_>]) -> Option<Box<str>> {
+    let header = headers.iter().find(|header| header.name.eq_ignore_ascii_case("location"))?;
+    Some(clean(header.value).into())
 }
 
 /// Determines how the body is delimited (RFC 9112, 6.3).
@@ -334,7 +350,7 @@ pub fn proxy_line(from: SocketAddr, to: SocketAddr) -> String {
 
 /// The longest wait for the rest of an answer. An endless page must not hold up its check.
 const REST_MAX: Duration = Duration::from_secs(1);
-/// About ten times the number of headers in a typical response.
+/// The most headers that a response may have. This is about ten times the typical number.
 pub const HEADERS_MAX: usize = 100;
 
 #[cfg(test)]

@@ -21,8 +21,9 @@ pub const BUNDLES: [&str; 5] = [
     "/etc/ssl/cert.pem",
 ];
 
-type Kind = fn(Box<str>) -> Outcome;
-const WORDS: [(&str, Kind); 6] = [
+type MakeOutcome = fn(Box<str>) -> Outcome;
+/// The words that a reply can begin with, each with its kind of outcome.
+const WORDS: [(&str, MakeOutcome); 6] = [
     ("pass", Outcome::Pass),
     ("fail", Outcome::Fail),
     ("wrong", Outcome::Wrong),
@@ -33,17 +34,19 @@ const WORDS: [(&str, Kind); 6] = [
 
 /// A line that turns `fail` into [`Outcome::Closed`]. An older daemon would take a new first word for a crash.
 const CLOSED: &str = "closed 1";
-/// The same for `wrong` and [`Outcome::Mismatch`].
+/// A line that turns `wrong` into [`Outcome::Mismatch`]. An older daemon ignores it.
 const MISMATCH: &str = "mismatch 1";
 
-/// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check,
-/// so the daemon hands them back. A hash also covers the trust store's file and whether each certificate is in date.
-/// It is followed by the period in which the chain's roots are valid.
+/// The hashes of the certificate chains that were verified before, newest first. Verifying is half of a check's cost,
+/// so the daemon passes them to each new child.
+///
+/// A hash also covers the trust store's file and whether each certificate is in date. Each entry ends with the period
+/// in which the chain's roots are valid.
 #[derive(Debug, Default, PartialEq)]
 pub struct Trusted(pub Vec<Box<str>>);
 
 impl Trusted {
-    /// Takes the hash from a reply, if it has one.
+    /// Remembers the hash in a child's reply, if there is one.
     pub fn note(&mut self, output: &[u8]) {
         let text = String::from_utf8_lossy(output);
         if let Some(hash) = text.lines().find_map(|line| line.strip_prefix("trusted ")) {
@@ -53,44 +56,71 @@ impl Trusted {
     }
 }
 
-/// With more sites than this, some are verified at every check.
+/// The most hashes that are remembered. With more sites than this, some are verified at every check.
 const TRUSTED_MAX: usize = 32;
 
+/// Encodes a request for the child's standard input.
 pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration, trusted: &Trusted) -> Vec<u8> {
-    let mut text = String::new();
-    let mut add = |name: &str, value: Option<&str>| {
-        // Only the text for a body can contain a NUL.
-        let escaped = value.map(|value| value.replace('%', "%25").replace('\0', "%00"));
-        text.extend(escaped.map(|value| format!("{name}={value}\0")));
-    };
-    add("addr", Some(&target.addr.to_string()));
-    add("localhost", target.is_localhost.then_some(""));
-    add("host", Some(&target.host));
-    add("path", Some(&target.path));
-    target.status.iter().for_each(|code| add("status", Some(&code.to_string())));
+    let mut text = RequestText::default();
+    text.add("addr", &target.addr.to_string());
+    text.add_flag("localhost", target.is_localhost);
+    text.add("host", &target.host);
+    text.add("path", &target.path);
+    for code in &target.status {
+        text.add("status", &code.to_string());
+    }
     match &target.body {
         Body::Any => {}
-        Body::Contains(text) => add("body_contains", Some(text)),
-        Body::Equals(text) => add("body_equals", Some(text)),
-        Body::Whole => add("body_whole", Some("")),
-        Body::Version => add("body_version", Some("")),
+        Body::Contains(part) => text.add("body_contains", part),
+        Body::Equals(body) => text.add("body_equals", body),
+        Body::Whole => text.add_flag("body_whole", true),
+        Body::Version => text.add_flag("body_version", true),
     }
-    add("headers", Some(&*target.extras.headers).filter(|lines| !lines.is_empty()));
-    add("proxy_protocol", target.extras.proxy_protocol.then_some(""));
-    add("post", target.extras.is_post.then_some(""));
-    add("ca_file", tls.ca_file.as_deref());
-    add("client_cert", tls.client_cert.as_deref());
-    add("any_certificate", tls.any_certificate.then_some(""));
-    add("credentials", tls.credentials.as_deref());
-    add("probe", tls.is_probe.then_some(""));
-    add("handshake_only", tls.is_handshake_only.then_some(""));
-    trusted.0.iter().for_each(|hash| add("trusted", Some(hash)));
+    if !target.extras.headers.is_empty() {
+        text.add("headers", &target.extras.headers);
+    }
+    text.add_flag("proxy_protocol", target.extras.proxy_protocol);
+    text.add_flag("post", target.extras.is_post);
+    text.add_optional("ca_file", tls.ca_file.as_deref());
+    text.add_optional("client_cert", tls.client_cert.as_deref());
+    text.add_flag("any_certificate", tls.any_certificate);
+    text.add_optional("credentials", tls.credentials.as_deref());
+    text.add_flag("probe", tls.is_probe);
+    text.add_flag("handshake_only", tls.is_handshake_only);
+    for hash in &trusted.0 {
+        text.add("trusted", hash);
+    }
     // This comes last, so that a request that is cut short is refused.
-    add("timeout_ms", Some(&(timeout.as_millis() as u64).to_string()));
-    text.into_bytes()
+    text.add("timeout_ms", &(timeout.as_millis() as u64).to_string());
+    text.0.into_bytes()
 }
 
-/// Returns `None` if the request is incomplete or has an unknown name.
+/// The `name=value` entries of a request so far.
+#[derive(Default)]
+struct RequestText(String);
+
+impl RequestText {
+    fn add(&mut self, name: &str, value: &str) {
+        // Only the text for a body can contain a NUL.
+        let escaped = value.replace('%', "%25").replace('\0', "%00");
+        self.0.push_str(&format!("{name}={escaped}\0"));
+    }
+
+    fn add_optional(&mut self, name: &str, value: Option<&str>) {
+        if let Some(value) = value {
+            self.add(name, value);
+        }
+    }
+
+    /// Adds a flag that is set as an entry with an empty value.
+    fn add_flag(&mut self, name: &str, is_set: bool) {
+        if is_set {
+            self.add(name, "");
+        }
+    }
+}
+
+/// Decodes what [`request`] has written. Returns `None` if the request is incomplete or has an unknown name.
 pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
     let (mut target, mut tls) = (HttpTarget::new(([0, 0, 0, 0], 0).into(), "", ""), Tls::default());
     let (mut timeout, mut trusted) = (None, Trusted::default());
@@ -124,7 +154,7 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
     Some((HttpTarget { tls: Some(Box::new(tls)), ..target }, timeout?, trusted))
 }
 
-/// `trusted` is the hash of a chain that was verified for the first time.
+/// Encodes the child's reply. `trusted` is the hash of a chain that was verified for the first time.
 pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     let text = outcome.text();
     let word = match outcome {
@@ -134,13 +164,20 @@ pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     };
     let mut lines = vec![format!("{word} {}", clean(text.as_bytes()))];
     let Remarks { is_rate_limited, certificate, certificate_hash, was_redirected, .. } = outcome.remarks();
-    lines.extend(trusted.map(|hash| format!("trusted {hash}")));
-    lines.extend(matches!(outcome, Outcome::Closed(_)).then(|| CLOSED.into()));
-    lines.extend(matches!(outcome, Outcome::Mismatch(..)).then(|| MISMATCH.into()));
-    lines.extend(is_rate_limited.then(|| "limited 1".into()));
-    lines
-        .extend(certificate.map(|it| format!("{} {}", if it.is_near { "expiring" } else { "valid" }, it.at)));
-    if certificate.is_some() {
+    if let Some(hash) = trusted {
+        lines.push(format!("trusted {hash}"));
+    }
+    match outcome {
+        Outcome::Closed(_) => lines.push(CLOSED.into()),
+        Outcome::Mismatch(..) => lines.push(MISMATCH.into()),
+        _ => {}
+    }
+    if is_rate_limited {
+        lines.push("limited 1".into());
+    }
+    if let Some(Expiry { at, is_near }) = certificate {
+        let word = if is_near { "expiring" } else { "valid" };
+        lines.push(format!("{word} {at}"));
         lines.push(format!("hash {certificate_hash}"));
     }
     if was_redirected {
@@ -166,25 +203,37 @@ fn remarks(output: &[u8]) -> Remarks {
 
 /// Reads the reply. A program that is missing, crashes or says something else proves nothing about the server.
 pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
-    let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
-    let has_line = |wanted: &str| String::from_utf8_lossy(output).lines().any(|line| line == wanted);
-    let said = |(word, kind): (&str, Kind)| {
-        let text = clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?);
-        let remarks = remarks(output);
-        Some(match kind(text.into()) {
-            Outcome::Pass(text) if remarks != Remarks::default() => Outcome::PassWith(text, remarks),
-            Outcome::Fail(text) if has_line(CLOSED) => Outcome::Closed(text),
-            Outcome::Wrong(text) if has_line(MISMATCH) => Outcome::Mismatch(text, remarks),
-            outcome => outcome,
-        })
-    };
-    WORDS.into_iter().filter(|_| *exit == Exit::Code(0)).find_map(said).unwrap_or_else(|| {
-        let printed = clean(output);
-        Outcome::NoResources(match printed.strip_prefix("picored: ") {
-            Some(of_trampoline) => of_trampoline.into(),
-            None => clean(format!("{PROGRAM} gave no result ({exit}) {printed}").as_bytes()).into(),
-        })
+    if *exit == Exit::Code(0)
+        && let Some(outcome) = parse_reply(output)
+    {
+        return outcome;
+    }
+
+    let printed = clean(output);
+    Outcome::NoResources(match printed.strip_prefix("picored: ") {
+        Some(of_trampoline) => of_trampoline.into(),
+        None => clean(format!("{PROGRAM} gave no result ({exit}) {printed}").as_bytes()).into(),
     })
+}
+
+/// Decodes what [`reply`] has written. Returns `None` unless the output begins with one of the [`WORDS`].
+fn parse_reply(output: &[u8]) -> Option<Outcome> {
+    let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
+    let (make_outcome, text) = WORDS
+        .into_iter()
+        .find_map(|(word, make)| Some((make, line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?)))?;
+
+    let remarks = remarks(output);
+    Some(match make_outcome(clean(text).into()) {
+        Outcome::Pass(text) if remarks != Remarks::default() => Outcome::PassWith(text, remarks),
+        Outcome::Fail(text) if has_line(output, CLOSED) => Outcome::Closed(text),
+        Outcome::Wrong(text) if has_line(output, MISMATCH) => Outcome::Mismatch(text, remarks),
+        outcome => outcome,
+    })
+}
+
+fn has_line(output: &[u8], wanted: &str) -> bool {
+    String::from_utf8_lossy(output).lines().any(|line| line == wanted)
 }
 
 #[cfg(test)]

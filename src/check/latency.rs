@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
-/// The usual time follows a longer one by this fraction, and a shorter one at once.
+/// After a slower response, the usual time rises by the difference divided by this. After a faster one, it drops at
+/// once.
 const RISE_DIVISOR: u32 = 32;
-/// A small machine delays a check by less than this now and then.
+/// The least delay that counts as high. A small machine causes shorter ones now and then.
 const MARGIN_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
@@ -14,7 +15,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Takes the time of a success.
+    /// Records how long a successful check took.
     pub fn add(&mut self, took: Duration, timeout: Duration) {
         let usual = self.usual.unwrap_or(took).min(took);
         self.is_high = took > usual + (timeout / 10).max(MARGIN_MIN);

@@ -10,21 +10,32 @@ use crate::time::Instant;
 /// The shortest time between two lookups.
 const LOOKUP_EVERY: Duration = Duration::from_secs(1);
 
-/// The time and the result of the last lookup.
+/// What is known about the socket that one check connects to.
 #[derive(Default)]
-pub struct Listener(Option<(Instant, bool)>);
+pub struct Listener {
+    last: Option<ListenerLookup>,
+}
+
+#[derive(Clone, Copy)]
+struct ListenerLookup {
+    at: Instant,
+    exists: bool,
+}
 
 impl Listener {
     pub fn is_due(&self, now: Instant, check: &Schedule) -> bool {
-        let Some((at, exists)) = self.0 else { return true };
+        let Some(ListenerLookup { at, exists }) = self.last else { return true };
         // A check can pass without a listener, for example through a port that is forwarded to a container. One lookup
         // for each of its runs is then enough.
-        let is_useless = !exists && check.last().is_some_and(|(ran, it)| it.passed() && ran <= at);
+        let is_useless =
+            !exists && check.last().is_some_and(|(ran_at, outcome)| outcome.passed() && ran_at <= at);
         !is_useless && now.since(at) >= LOOKUP_EVERY
     }
 
-    /// Returns whether the result differs from the last one.
+    /// Records the result of a lookup, and returns whether it differs from the last one.
     pub fn update(&mut self, now: Instant, exists: bool) -> bool {
-        self.0.replace((now, exists)).is_some_and(|(_, before)| before != exists)
+        let has_changed = self.last.is_some_and(|last| last.exists != exists);
+        self.last = Some(ListenerLookup { at: now, exists });
+        has_changed
     }
 }

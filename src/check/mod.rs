@@ -31,7 +31,7 @@ use hold::Hold;
 use listener::Listener;
 use names::Names;
 use schedule::{Schedule, Step};
-use score::Level;
+use score::TroubleLevel;
 use version::Reading;
 
 names! {
@@ -57,9 +57,9 @@ pub struct Config {
     pub grace: Duration,
     /// A returning instance must be stable this long; doubles with each flap within 10 min, to 10 min at most.
     pub hold_up: Duration,
-    /// `"flaky": "remove"`.
+    /// Whether a flaky app counts as down (`"flaky": "remove"`).
     pub removes_flaky: bool,
-    /// `"overload": "keep"`.
+    /// Whether an overloaded app may stay in DNS (`"overload": "keep"`).
     pub keeps_overloaded: bool,
     pub names: names::Config,
     /// The file or page that tells which copy of the site this server has.
@@ -103,14 +103,14 @@ impl Config {
 pub struct CheckConfig {
     pub target: Target,
     pub interval: Duration,
-    /// Replaces `interval` while the verdict is about to change.
+    /// The interval to use while the verdict is about to change.
     pub fastinter: Duration,
     /// The check runs early when a listening socket disappears from this address, or returns to it.
     pub listener: Option<SocketAddr>,
     pub timeout: Duration,
     pub rise: u16,
     pub fall: u16,
-    /// A wrong answer that would reach `fall` is asked for again at once. Only the second result counts.
+    /// Whether an error response that would reach `fall` is retried at once. Only the second result counts then.
     pub confirms_fall: bool,
 }
 
@@ -133,18 +133,18 @@ pub enum Action {
 pub struct App {
     config: Config,
     /// One for each check of the configuration, in its order.
-    checks: Vec<Check>,
+    checks: Vec<AppCheck>,
     /// Removed checks whose programs have not exited yet.
-    retired: Vec<Check>,
+    retired: Vec<AppCheck>,
     next_number: usize,
     grace_until: Instant,
-    /// See [`App::set_ignores_text`].
+    /// Whether the checks go by the status alone. See [`App::set_ignores_text`].
     ignores_text: bool,
     hold: Hold,
     findings: Findings,
     names: Names,
-    version: version::Reader,
-    /// See [`App::failure`].
+    version: version::VersionReader,
+    /// The text that [`App::failure`] returns.
     failure: Option<Box<str>>,
     failed_time: Duration,
     /// When `failed_time` last grew.
@@ -156,13 +156,13 @@ pub struct App {
     actions: VecDeque<Action>,
 }
 
-struct Check {
+struct AppCheck {
     number: usize,
     schedule: Schedule,
     listener: Listener,
-    /// From the last pass.
+    /// The expiry of the certificate that this check has seen last.
     certificate: Option<Expiry>,
-    /// Replaces the configured request after a redirect, until it fails.
+    /// The request that a redirect has led to. It replaces the configured one until it fails.
     redirected: Option<Rc<HttpTarget>>,
 }
 
@@ -187,7 +187,7 @@ impl App {
         let mut old = core::mem::replace(&mut self.checks, Vec::with_capacity(config.checks.len()));
         let mut kept = false;
         for check in &config.checks {
-            let same = |known: &Check| known.schedule.config().target == check.target;
+            let same = |known: &AppCheck| known.schedule.config().target == check.target;
             let mut found = if let Some(at) = old.iter().position(same) {
                 kept = true;
                 old.remove(at)
@@ -200,7 +200,13 @@ impl App {
                 let number = self.next_number;
                 self.next_number += 1;
                 let schedule = Schedule::new(check, rng, now);
-                Check { number, schedule, listener: Listener::default(), certificate: None, redirected: None }
+                AppCheck {
+                    number,
+                    schedule,
+                    listener: Listener::default(),
+                    certificate: None,
+                    redirected: None,
+                }
             };
             found.schedule.reconfigure(check, now);
             self.checks.push(found);
@@ -221,7 +227,7 @@ impl App {
 
     /// Continues with the strain that earlier checks have found, as after a restart of picored.
     pub fn resume(&mut self, now: Instant, strain: Strain) {
-        let level = if strain == Strain::Flaky { Level::Flaky } else { Level::Suspected };
+        let level = if strain == Strain::Flaky { TroubleLevel::Flaky } else { TroubleLevel::Suspected };
         for check in &mut self.checks {
             check.schedule.resume(now, level);
         }
@@ -257,7 +263,7 @@ impl App {
             outcome = outcome.ignoring_text();
         }
 
-        let counts = self.failures_count(now);
+        let failures_count = self.failures_count(now);
         self.retired.retain(|retired| retired.number != check);
         if let Some(index) = self.checks.iter().position(|known| known.number == check) {
             self.checks[index].remember_redirect(&outcome);
@@ -270,12 +276,13 @@ impl App {
 
             let check = &mut self.checks[index];
             check.certificate = outcome.remarks().certificate.or(check.certificate);
-            check.schedule.handle_report(now, outcome, counts);
+            check.schedule.handle_report(now, outcome, failures_count);
         }
         self.update_state(now);
     }
 
-    /// Called after a pass of the check at `index`.
+    /// Starts the certificate test of one of the site's names if one is due. Call this after the check at `index` has
+    /// passed.
     fn test_names(&mut self, now: Instant, index: usize, remarks: Remarks) {
         let Some((_, configured)) = self.config.site_check().filter(|(own, _)| *own == index) else { return };
         let request = self.checks[index].redirected.as_deref().unwrap_or(configured);
@@ -288,9 +295,9 @@ impl App {
     }
 
     pub fn handle_timeout(&mut self, now: Instant) {
-        let counts = self.failures_count(now);
+        let failures_count = self.failures_count(now);
         for check in &mut self.checks {
-            while let Some(step) = check.schedule.handle_timeout(now, counts) {
+            while let Some(step) = check.schedule.handle_timeout(now, failures_count) {
                 self.actions.push_back(check.action(step));
             }
         }
@@ -302,15 +309,16 @@ impl App {
         self.update_state(now);
     }
 
-    /// While a late answer would keep the server in DNS, its checks wait for one.
+    /// Sets whether a late answer would keep the server in DNS. If so, the checks may wait longer than `timeout` for
+    /// one.
     pub fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
         for check in &mut self.checks {
-            let since = &mut check.schedule.in_demand_since;
-            *since = is_in_demand.then(|| since.unwrap_or(now));
+            check.schedule.set_in_demand(now, is_in_demand);
         }
     }
 
-    /// While no server has the text that the checks look for, they go by the status alone. A change applies at once.
+    /// Sets whether the checks go by the status alone, as they do while no server has their text. A change applies at
+    /// once.
     pub fn set_ignores_text(&mut self, now: Instant, ignores_text: bool) {
         if self.ignores_text == ignores_text {
             return;
@@ -326,15 +334,16 @@ impl App {
         self.update_state(now);
     }
 
-    /// While another server's checks show a change that this one may share, its own run every `fastinter`.
+    /// Sets whether the checks run every `fastinter`, because another server shows a change that may affect this one
+    /// too.
     pub fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
         for check in &mut self.checks {
             check.schedule.set_hurried(now, is_hurried);
         }
     }
 
-    /// A turn's command may have repaired the app, so only new failures count against it. `is_tested` says that the checks
-    /// have passed since the command.
+    /// Forgets earlier failures, because a turn's command may have repaired the app. `is_tested` says that the checks
+    /// have passed since that command.
     pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
         for check in &mut self.checks {
             check.schedule.forget_score(is_tested);
@@ -370,10 +379,11 @@ impl App {
     /// Returns an address for which [`App::handle_listener`] is due. This has no deadline, so it causes no wake-up.
     pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
         let due = self.config.checks.iter().zip(&self.checks);
-        due.filter(|(_, check)| check.listener.is_due(now, &check.schedule)).find_map(|(it, _)| it.listener)
+        due.filter(|(_, check)| check.listener.is_due(now, &check.schedule))
+            .find_map(|(config, _)| config.listener)
     }
 
-    /// Takes whether a socket listens at `addr`. If that is news, its checks run after `delay`.
+    /// Records whether a socket listens at `addr`. If that has changed, the checks of that address run after `delay`.
     pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool, delay: Duration) {
         for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
             if config.listener == Some(addr) && check.listener.update(now, exists) {
@@ -388,7 +398,7 @@ impl App {
         earliest(checks.chain([self.hold.next_deadline(), self.forced_until(), self.strain_until()]))
     }
 
-    /// Without another right answer, the app then counts as broken.
+    /// When an app under strain will count as broken, unless it gives another correct response before.
     fn strain_until(&self) -> Option<Instant> {
         if !self.findings.still_answers || !self.findings.has_trouble {
             return None;
@@ -421,7 +431,7 @@ impl App {
         self.checks.iter().any(|check| check.schedule.answers_wrongly())
     }
 
-    /// Runs those checks now, so that a repair does not have to wait for their interval.
+    /// Runs the checks that get error responses now, so that a repair is noticed without waiting for their interval.
     pub fn repeat_wrong_checks(&mut self, now: Instant) {
         for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
             check.schedule.end_patience(now);
@@ -444,7 +454,7 @@ impl App {
         self.failure.as_deref()
     }
 
-    /// Estimates for how long the app has failed its visitors at an open port. See `loss.rs`.
+    /// Estimates how long the app has failed its visitors while its port was open. See `loss.rs`.
     pub fn failed_time(&self) -> Duration {
         self.failed_time
     }
@@ -462,9 +472,12 @@ impl App {
         earliest(self.checks().map(Schedule::failing_since))
     }
 
-    /// The most urgent one of the certificates that the checks have seen.
+    /// The most urgent expiry among the certificates that the checks have seen.
     pub fn certificate(&self) -> Option<Expiry> {
-        self.checks.iter().filter_map(|check| check.certificate).min_by_key(|it| (!it.is_near, it.at))
+        self.checks
+            .iter()
+            .filter_map(|check| check.certificate)
+            .min_by_key(|expiry| (!expiry.is_near, expiry.at))
     }
 
     /// Whether the web server has a certificate for each of the site's names.
@@ -515,7 +528,7 @@ impl App {
     }
 
     /// Aborts removed checks and keeps track of those whose programs still have to exit.
-    fn retire(&mut self, old: Vec<Check>, now: Instant) {
+    fn retire(&mut self, old: Vec<AppCheck>, now: Instant) {
         for mut check in old {
             if let Some(step) = check.schedule.abort(now) {
                 self.actions.push_back(check.action(step));
@@ -539,7 +552,7 @@ impl App {
             self.forced = None;
         }
         self.collect_failed_time(now);
-        // `grace` is for the app's start.
+        // `grace` only covers the app's start, so it ends once the app is up.
         if self.verdict() == AppState::Up {
             self.grace_until = self.grace_until.min(now);
         }
@@ -549,7 +562,7 @@ impl App {
         self.findings = self.examine(now);
         let is_flaky = self.is_out_as_flaky();
 
-        // A flaky app has proved itself for long enough when it returns.
+        // An app that is no longer flaky has already passed for a long time, so it needs no hold.
         let hold_up = if was_flaky { Duration::ZERO } else { self.config.hold_up };
         self.hold.update(now, if is_flaky { AppState::Down } else { self.verdict() }, hold_up);
         self.findings.state = self.hold.shown();
@@ -577,14 +590,17 @@ impl App {
         }
     }
 
-    /// The words of the last pass without the text. They stay while single checks fail.
+    /// Describes the last pass that lacked the expected text. The description stays while single checks fail.
     fn missing_text(&mut self) -> Option<Box<str>> {
         let earlier = self.failure.take();
+        if !self.findings.lacks_text {
+            return None;
+        }
         let pass = self.checks().filter_map(Schedule::last).find(|(_, outcome)| outcome.remarks().lacks_text);
-        pass.map(|(_, pass)| pass.text().into()).or(earlier).filter(|_| self.findings.lacks_text)
+        pass.map(|(_, pass)| pass.text().into()).or(earlier)
     }
 
-    /// Two checks that fail at the same time count once.
+    /// Adds the checks' failed time to the app's. Two checks that fail at the same time count once.
     fn collect_failed_time(&mut self, now: Instant) {
         let is_single = self.checks.len() == 1;
         for check in &mut self.checks {
@@ -605,9 +621,9 @@ impl App {
 
         Findings {
             still_answers,
-            is_strained: still_answers && level > Level::Steady,
+            is_strained: still_answers && level > TroubleLevel::Steady,
             is_slow: still_answers && self.checks().any(|check| check.score().is_slow()),
-            is_flaky: still_answers && level == Level::Flaky,
+            is_flaky: still_answers && level == TroubleLevel::Flaky,
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
             gives_errors: is_down && failing().all(Schedule::has_failed_by_answer),
             is_mismatch: is_down
@@ -625,6 +641,7 @@ impl App {
         }
     }
 
+    /// Combines the checks' states, before `hold_up`, `flaky` and any override apply.
     fn verdict(&self) -> AppState {
         let any = |state| self.checks.iter().any(|check| check.schedule.state() == state);
         if any(AppState::Down) {
@@ -637,7 +654,7 @@ impl App {
     }
 }
 
-impl Check {
+impl AppCheck {
     fn remember_redirect(&mut self, outcome: &Outcome) {
         if !outcome.passed() {
             self.redirected = None;
@@ -663,9 +680,9 @@ impl Check {
     }
 }
 
-/// Stands for a check's number in the actions that test a name.
+/// The check number in the actions that test the certificate of one of the site's names.
 const NAME_TEST: usize = usize::MAX;
-/// The same for reading the version.
+/// The check number in the actions that read the app's version.
 const VERSION_READING: usize = usize::MAX - 1;
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use crate::time::Instant;
 pub struct Config {
     /// The names that handlers publish the app under, in lower case and without a final dot.
     pub published: Vec<Box<str>>,
+    /// The names whose certificates are not tested (`untested_names`).
     pub untested: Vec<Box<str>>,
 }
 
@@ -27,20 +28,27 @@ impl Config {
     }
 }
 
+/// The certificate tests of one app's names.
 #[derive(Default)]
 pub struct Names {
-    all: Vec<Name>,
-    /// The name under test, and when to kill the test if it has not ended by itself.
-    running: Option<(Box<str>, Instant)>,
-    /// Of the certificate that the check has seen last.
+    all: Vec<TestedName>,
+    running: Option<RunningTest>,
+    /// The hash of the certificate that the site's check has seen last.
     certificate_hash: u32,
+    /// The expiry of the certificate that the site's check has seen last.
     expiry: Option<Expiry>,
 }
 
-struct Name {
+struct RunningTest {
+    name: Box<str>,
+    /// When to kill the test if it has not ended by itself.
+    kill_at: Instant,
+}
+
+struct TestedName {
     name: Box<str>,
     due: Instant,
-    /// `None` until it was tested.
+    /// The result of the last test, with the reason for a failure. `None` until the name was tested.
     result: Option<Result<(), Box<str>>>,
 }
 
@@ -49,7 +57,7 @@ pub enum Verdict {
     #[default]
     Unknown,
     Fine,
-    /// With the first name that fails, and the cause.
+    /// A name has failed its test. The text gives the first such name and the cause.
     Failing(Box<str>),
 }
 
@@ -59,7 +67,7 @@ impl Names {
         let mut old = core::mem::replace(&mut self.all, Vec::with_capacity(names.len()));
         for &name in names {
             let known = old.iter_mut().find(|known| *known.name == *name);
-            self.all.push(Name {
+            self.all.push(TestedName {
                 name: name.into(),
                 due: now,
                 result: known.and_then(|known| known.result.take()),
@@ -67,7 +75,7 @@ impl Names {
         }
     }
 
-    /// Takes a pass of the site's check. Returns the test to start, if one is due.
+    /// Handles a pass of the site's check. Returns the test to start, if one is due.
     pub fn handle_pass(&mut self, now: Instant, request: &HttpTarget, remarks: Remarks) -> Option<Target> {
         let is_renewed = self.certificate_hash != remarks.certificate_hash;
         self.certificate_hash = remarks.certificate_hash;
@@ -88,15 +96,15 @@ impl Names {
         let round = ROUND_MAX.min(TEST_EVERY * self.all.len().saturating_sub(1) as u32);
         let next = self.all.iter_mut().filter(|name| name.due <= now).min_by_key(|name| name.due)?;
         next.due = now + round.max(TEST_EVERY);
-        self.running = Some((next.name.clone(), now + 2 * TIMEOUT));
+        self.running = Some(RunningTest { name: next.name.clone(), kill_at: now + 2 * TIMEOUT });
         Some(handshake(request, &next.name))
     }
 
     pub fn handle_result(&mut self, now: Instant, outcome: &Outcome) {
-        let Some((tested, _)) = self.running.take() else { return };
+        let Some(RunningTest { name: tested, .. }) = self.running.take() else { return };
         let Some(name) = self.all.iter_mut().find(|name| name.name == tested) else { return };
 
-        // The check's own certificate has an alarm for its expiry.
+        // The expiry of the check's own certificate is reported elsewhere, so only another certificate counts here.
         let expiry = outcome.remarks().certificate;
         let expires_unseen = expiry.is_some_and(|expiry| expiry.is_near) && expiry != self.expiry;
         if expires_unseen {
@@ -111,12 +119,12 @@ impl Names {
     }
 
     pub fn is_stuck(&self, now: Instant) -> bool {
-        self.running.as_ref().is_some_and(|(_, kill_at)| *kill_at <= now)
+        self.running.as_ref().is_some_and(|test| test.kill_at <= now)
     }
 
     pub fn verdict(&self) -> Verdict {
         let mut verdict = Verdict::Fine;
-        for Name { name, result, .. } in &self.all {
+        for TestedName { name, result, .. } in &self.all {
             match result {
                 Some(Err(why)) => return Verdict::Failing(format!("{name} fails ({why})").into()),
                 Some(Ok(())) => {}
@@ -140,7 +148,7 @@ pub fn handshake(request: &HttpTarget, name: &str) -> Target {
     Target::Http(test.into())
 }
 
-/// A host name that only this name covers, even if it is a wildcard.
+/// Returns a host name to test `name` with. For a wildcard, that is a made-up name which only the wildcard covers.
 pub fn sample(name: &str) -> String {
     match name.strip_prefix("*.") {
         Some(domain) => format!("picored-wildcard.{domain}"),
@@ -149,9 +157,10 @@ pub fn sample(name: &str) -> String {
 }
 
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-/// A site gets one test in this time on average, which is one for 90 checks.
+/// The average time between two tests of a site's names. By default, that is one test for every 90 checks.
 const TEST_EVERY: Duration = Duration::from_secs(900);
-/// A certificate of six days has 16 hours left when its expiry is near.
+/// The longest time between two tests of the same name. It must be well below 16 hours, which is all that a six-day
+/// certificate has left when its expiry counts as near.
 const ROUND_MAX: Duration = Duration::from_secs(6 * 3_600);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 

@@ -34,7 +34,7 @@ pub fn other_name(name: &str) -> String {
     }
 }
 
-/// Notes in a pass that it took a redirect, so that the next check can do without.
+/// Marks an outcome that was reached through a redirect, so that the next check can go straight to the other name.
 pub fn noted(target: &HttpTarget, outcome: Outcome) -> Outcome {
     if !target.is_redirected {
         return outcome;

@@ -7,7 +7,7 @@ use core::time::Duration;
 use super::attempt::{Outcome, Target};
 use super::latency::Latency;
 use super::loss::{LossMeter, Visit};
-use super::score::{Failure, Level, Score, silence_max};
+use super::score::{FailedRun, Score, TroubleLevel, silence_max};
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
 use crate::time::{Instant, duration};
@@ -18,36 +18,37 @@ use crate::time::{Instant, duration};
 /// Runs never overlap: a program that is over its timeout must be reported as ended before the next starts.
 #[derive(Debug)]
 pub struct Schedule {
-    /// With the lower limits of [`bounded`].
+    /// The check's settings, raised to the lower limits of [`bounded`].
     config: CheckConfig,
-    phase: Phase,
+    phase: RunPhase,
     state: AppState,
     passes: u16,
     fails: u16,
     last: Option<(Instant, Outcome)>,
-    /// Halfway between the last pass and the result after it.
+    /// When the current failures probably began: halfway between the last pass and the result after it.
     failing_since: Option<Instant>,
-    /// The same for the timeouts in a row. An error or a closed port ends them.
+    /// When the current series of timeouts probably began. A pass, an error response or a closed port ends it.
     hanging_since: Option<Instant>,
-    /// Since when the check cannot be started, while that does not count as a failure.
+    /// Since when the check could not be started. That counts as a failure only after [`UNTRIED_MAX`].
     untried_since: Option<Instant>,
-    /// Taken off the first interval, so that the checks of one start drift apart. Zero afterwards.
+    /// A random time that is taken off the first interval, so that checks which start together drift apart. It is zero
+    /// afterwards.
     spread: Duration,
-    /// Caps the interval until the check has been up once.
-    pause: Duration,
+    /// An upper limit on the interval while the check has never been up. It is `None` afterwards.
+    startup_interval: Option<Duration>,
     /// A run has used up its `timeout` since the last pass.
     has_timed_out: bool,
-    /// The next result is the second one of `confirms_fall`.
+    /// Whether the next result is the retry that `confirms_fall` asks for.
     is_confirming: bool,
-    /// Since when the site can hardly do without this server.
-    pub(super) in_demand_since: Option<Instant>,
-    /// The operator is at work, so failures do not add to the score.
+    /// Since when a late answer would keep this server in DNS.
+    in_demand_since: Option<Instant>,
+    /// Whether the app is in maintenance. Failures do not add to the score then.
     pub(super) is_in_maintenance: bool,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
-    /// See [`super::Findings::lacks_text`].
+    /// Whether the page lacks the expected text. See [`super::Findings::lacks_text`].
     lacks_text: bool,
-    /// Another server has news that this check may share.
+    /// Whether the check runs every `fastinter`, because another server shows a change that may affect this one too.
     is_hurried: bool,
     latency: Latency,
     score: Score,
@@ -65,7 +66,7 @@ pub enum Step {
 }
 
 #[derive(Debug)]
-enum Phase {
+enum RunPhase {
     /// Between two attempts.
     Waiting { run_at: Instant },
     /// An attempt is under way. It counts as failed at `give_up_at`.
@@ -81,10 +82,12 @@ impl Schedule {
     pub fn new(config: &CheckConfig, rng: &mut Rng, now: Instant) -> Self {
         let config = bounded(config);
         Self {
-            phase: Phase::Waiting { run_at: now + rng.duration_below(config.interval.min(FIRST_RUN_WITHIN)) },
+            phase: RunPhase::Waiting {
+                run_at: now + rng.duration_below(config.interval.min(FIRST_RUN_WITHIN)),
+            },
             // At most half, so that consecutive runs are still spaced out.
             spread: rng.duration_below(config.interval / 2),
-            pause: PAUSE_FIRST,
+            startup_interval: Some(STARTUP_INTERVAL_FIRST),
             config,
             state: AppState::Unknown,
             passes: 0,
@@ -106,63 +109,68 @@ impl Schedule {
         }
     }
 
-    /// New settings for the same target: counters, verdict and a run under way stay.
+    /// Applies new settings for the same target. The counters, the verdict and any current run stay.
     pub fn reconfigure(&mut self, config: &CheckConfig, now: Instant) {
         self.config = bounded(config);
         match &mut self.phase {
-            Phase::Waiting { run_at } => *run_at = (*run_at).min(now + self.config.interval),
-            Phase::Running { started, give_up_at } => *give_up_at = *started + self.config.timeout,
-            Phase::Ending { next_at, .. } | Phase::Killed { next_at, .. } => {
+            RunPhase::Waiting { run_at } => *run_at = (*run_at).min(now + self.config.interval),
+            RunPhase::Running { started, give_up_at } => *give_up_at = *started + self.config.timeout,
+            RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
                 *next_at = (*next_at).min(now + self.config.interval);
             }
         }
     }
 
-    /// Returns a step that is due. Call it until it returns `None`. `counts` is false during `grace`, when
-    /// failures are ignored.
-    pub fn handle_timeout(&mut self, now: Instant, counts: bool) -> Option<Step> {
+    /// Returns a step that is due. Call it until it returns `None`. `failures_count` is false during `grace`.
+    pub fn handle_timeout(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
         if now < self.next_deadline() {
             return None;
         }
         match self.phase {
-            Phase::Waiting { .. } => {
-                self.phase = Phase::Running { started: now, give_up_at: now + self.patience(now) };
+            RunPhase::Waiting { .. } => {
+                self.phase = RunPhase::Running { started: now, give_up_at: now + self.next_time_limit(now) };
                 self.score.handle_run_start(now, &self.config);
                 Some(Step::Start)
             }
-            Phase::Running { .. } => {
+            RunPhase::Running { .. } => {
                 let reason = format!("no answer within {}", duration::exact(self.config.timeout));
-                self.count(now, Outcome::Fail(reason.into()), self.time_limit(), counts);
+                self.count(now, Outcome::Fail(reason.into()), self.time_limit(), failures_count);
                 self.abort(now)
             }
-            Phase::Ending { next_at, .. } => {
-                self.phase = Phase::Killed { missed_at: next_at.max(now + KILL_AFTER), next_at };
+            RunPhase::Ending { next_at, .. } => {
+                self.phase = RunPhase::Killed { missed_at: next_at.max(now + KILL_AFTER), next_at };
                 Some(Step::Kill)
             }
-            Phase::Killed { .. } => {
+            RunPhase::Killed { .. } => {
                 // A program blocked on a dead disk survives KILL. Count each missed run as a failure, so that
                 // the app goes down.
-                self.count(now, Outcome::Fail("the last run does not end".into()), Duration::ZERO, counts);
+                self.count(
+                    now,
+                    Outcome::Fail("the last run does not end".into()),
+                    Duration::ZERO,
+                    failures_count,
+                );
                 let next_at = self.next_run(now, now);
-                self.phase = Phase::Killed { missed_at: next_at, next_at };
+                self.phase = RunPhase::Killed { missed_at: next_at, next_at };
                 None
             }
         }
     }
 
-    /// An attempt ended. After [`Step::Abort`] the outcome is ignored, it was counted then.
-    pub fn handle_report(&mut self, now: Instant, outcome: Outcome, counts: bool) {
+    /// Handles the end of an attempt. After [`Step::Abort`] the outcome is ignored, because the timeout was already
+    /// counted.
+    pub fn handle_report(&mut self, now: Instant, outcome: Outcome, failures_count: bool) {
         match self.phase {
-            Phase::Waiting { .. } => {}
-            Phase::Running { .. } if self.needs_confirmation(&outcome) => {
+            RunPhase::Waiting { .. } => {}
+            RunPhase::Running { .. } if self.needs_confirmation(&outcome) => {
                 self.is_confirming = true;
-                self.phase = Phase::Waiting { run_at: now };
+                self.phase = RunPhase::Waiting { run_at: now };
             }
-            Phase::Running { started, .. } => {
-                // An answer that has waited for a stalled picored is not late.
+            RunPhase::Running { started, .. } => {
+                // If picored itself was stalled, the answer may have waited for it. That does not make it late.
                 let took = now.since(started).min(self.time_limit());
                 let is_prompt = outcome.was_tried() && took <= self.config.timeout;
-                self.count(now, outcome, took, counts);
+                self.count(now, outcome, took, failures_count);
 
                 let mut run_at = self.next_run(started, now);
                 // An app that is only slow keeps the full interval to recover.
@@ -172,10 +180,10 @@ impl Schedule {
                 if let Some(since) = self.untried_since {
                     run_at = run_at.min(now + UNTRIED_INTERVAL_MAX).min(since + UNTRIED_MAX);
                 }
-                self.phase = Phase::Waiting { run_at };
+                self.phase = RunPhase::Waiting { run_at };
             }
-            Phase::Ending { next_at, .. } | Phase::Killed { next_at, .. } => {
-                self.phase = Phase::Waiting { run_at: next_at.max(now) };
+            RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
+                self.phase = RunPhase::Waiting { run_at: next_at.max(now) };
             }
         }
     }
@@ -189,7 +197,8 @@ impl Schedule {
         }
     }
 
-    /// A hurry begins with a run at once, or `fastinter` after the last. A run that hangs is not waited for any longer.
+    /// Sets whether the check runs every `fastinter`. The first such run starts at once, or `fastinter` after the last
+    /// one. If the app has stopped answering, the current run no longer waits beyond its `timeout`.
     pub(super) fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
         if is_hurried && !self.is_hurried && !self.is_changing() {
             let rested_at = self.last.as_ref().map_or(now, |(at, _)| *at + self.config.fastinter);
@@ -201,36 +210,49 @@ impl Schedule {
         self.is_hurried = is_hurried;
     }
 
+    /// See [`super::App::set_in_demand`].
+    pub(super) fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
+        if !is_in_demand {
+            self.in_demand_since = None;
+        } else if self.in_demand_since.is_none() {
+            self.in_demand_since = Some(now);
+        }
+    }
+
     /// Brings the next run forward to this time, unless one is under way.
     pub fn run_by(&mut self, time: Instant) {
-        if let Phase::Waiting { run_at } = &mut self.phase {
+        if let RunPhase::Waiting { run_at } = &mut self.phase {
             *run_at = time.min(*run_at);
         }
     }
 
     /// Lets the current run wait no longer than its `timeout`.
     pub fn end_patience(&mut self, now: Instant) {
-        if let Phase::Running { started, give_up_at } = &mut self.phase {
+        if let RunPhase::Running { started, give_up_at } = &mut self.phase {
             *give_up_at = (*started + self.config.timeout).max(now).min(*give_up_at);
         }
     }
 
     /// Aborts the current run without counting it. Returns `None` if there is nothing to abort.
     pub fn abort(&mut self, now: Instant) -> Option<Step> {
-        let Phase::Running { started, .. } = self.phase else { return None };
+        let RunPhase::Running { started, .. } = self.phase else { return None };
         let next_at = self.next_run(started, now);
         // A program has to be waited for; a connection is gone at once.
         self.phase = match self.config.target.is_child() {
-            true => Phase::Ending { kill_at: now + KILL_AFTER, next_at },
-            false => Phase::Waiting { run_at: next_at },
+            true => RunPhase::Ending { kill_at: now + KILL_AFTER, next_at },
+            false => RunPhase::Waiting { run_at: next_at },
         };
         Some(Step::Abort)
     }
 
     /// Resets all results. An aborted run still has to exit before the next one starts.
     pub fn forget(&mut self) {
-        (self.state, self.passes, self.fails, self.last) = (AppState::Unknown, 0, 0, None);
-        (self.pause, self.untried_since) = (PAUSE_FIRST, None);
+        self.state = AppState::Unknown;
+        self.passes = 0;
+        self.fails = 0;
+        self.last = None;
+        self.startup_interval = Some(STARTUP_INTERVAL_FIRST);
+        self.untried_since = None;
         self.score = Score::default();
         self.lacks_text = false;
     }
@@ -243,8 +265,11 @@ impl Schedule {
         let Some((_, outcome @ Outcome::Mismatch(..))) = &mut self.last else { return };
 
         *outcome = outcome.clone().ignoring_text();
-        (self.state, self.passes, self.fails) = (AppState::Up, self.config.rise, 0);
-        (self.pause, self.failing_since) = (Duration::MAX, None);
+        self.state = AppState::Up;
+        self.passes = self.config.rise;
+        self.fails = 0;
+        self.startup_interval = None;
+        self.failing_since = None;
         self.score = Score::default();
     }
 
@@ -252,10 +277,12 @@ impl Schedule {
         self.lacks_text
     }
 
-    /// A flaky check may be up by chance, so it needs `rise` new passes unless it `is_tested`.
+    /// Resets the score. A flaky check may be up by chance, so it goes down and needs `rise` new passes, unless
+    /// `is_tested` says that it has just passed a test.
     pub(super) fn forget_score(&mut self, is_tested: bool) {
-        if self.score.level() == Level::Flaky && !is_tested {
-            (self.state, self.passes) = (AppState::Down, 0);
+        if self.score.level() == TroubleLevel::Flaky && !is_tested {
+            self.state = AppState::Down;
+            self.passes = 0;
         }
         self.score = Score::default();
     }
@@ -269,7 +296,7 @@ impl Schedule {
     }
 
     /// Gives a check without results the level that its app had before.
-    pub(super) fn resume(&mut self, now: Instant, level: Level) {
+    pub(super) fn resume(&mut self, now: Instant, level: TroubleLevel) {
         if self.last.is_none() {
             self.score = Score::resumed(now, &self.config, level);
         }
@@ -277,20 +304,20 @@ impl Schedule {
 
     /// Whether no run is active or being aborted.
     pub fn is_idle(&self) -> bool {
-        matches!(self.phase, Phase::Waiting { .. })
+        matches!(self.phase, RunPhase::Waiting { .. })
     }
 
     /// Whether an aborted run has yet to exit.
     pub fn is_ending(&self) -> bool {
-        matches!(self.phase, Phase::Ending { .. } | Phase::Killed { .. })
+        matches!(self.phase, RunPhase::Ending { .. } | RunPhase::Killed { .. })
     }
 
     pub fn next_deadline(&self) -> Instant {
         match self.phase {
-            Phase::Waiting { run_at } => run_at,
-            Phase::Running { give_up_at, .. } => give_up_at,
-            Phase::Ending { kill_at, .. } => kill_at,
-            Phase::Killed { missed_at, .. } => missed_at,
+            RunPhase::Waiting { run_at } => run_at,
+            RunPhase::Running { give_up_at, .. } => give_up_at,
+            RunPhase::Ending { kill_at, .. } => kill_at,
+            RunPhase::Killed { missed_at, .. } => missed_at,
         }
     }
 
@@ -309,7 +336,7 @@ impl Schedule {
     /// How long the current run may take.
     pub fn time_limit(&self) -> Duration {
         match self.phase {
-            Phase::Running { started, give_up_at } => give_up_at.since(started),
+            RunPhase::Running { started, give_up_at } => give_up_at.since(started),
             _ => self.config.timeout,
         }
     }
@@ -357,7 +384,8 @@ impl Schedule {
         self.state != AppState::Down && self.fails >= self.config.fall - 1
     }
 
-    /// An app that fails 1 % of its requests would otherwise go down about four times a year.
+    /// Whether this error response is retried before it takes the check down. Without the retry, an app that fails 1 %
+    /// of its requests would go down about four times a year.
     fn needs_confirmation(&self, outcome: &Outcome) -> bool {
         let is_wrong = outcome.is_wrong_answer() || matches!(outcome, Outcome::NoStatus(_));
         self.config.confirms_fall && is_wrong && self.is_decisive() && !self.is_confirming
@@ -366,14 +394,15 @@ impl Schedule {
     /// Whether the app may be failing a share of its requests. A plain outage keeps the usual interval.
     fn is_in_doubt(&self, now: Instant) -> bool {
         let is_mixed =
-            self.passes > 0 || (self.score.still_answers(now) && self.score.level() > Level::Steady);
+            self.passes > 0 || (self.score.still_answers(now) && self.score.level() > TroubleLevel::Steady);
         is_mixed && self.score.is_in_doubt()
     }
 
-    /// `fastinter`, or a third of it in a flaky app's long run of failures. One that passes a quarter of its checks would
-    /// otherwise count as broken by chance about once an hour.
+    /// The interval while more results are needed soon: `fastinter`, or a third of that during a flaky app's long
+    /// series of failures. Otherwise an app that passes a quarter of its checks would count as broken by chance about
+    /// once an hour.
     fn short_interval(&self, now: Instant) -> Duration {
-        let may_be_chance = self.score.level() == Level::Flaky
+        let may_be_chance = self.score.level() == TroubleLevel::Flaky
             && self.score.still_answers(now)
             && self.fails / 3 >= self.config.fall;
         if may_be_chance { self.config.fastinter / 3 } else { self.config.fastinter }
@@ -381,28 +410,39 @@ impl Schedule {
 
     /// The time limit of a run that starts now. A failing request may wait longer than `timeout`, to learn whether the
     /// app is slow or hangs. That never delays the verdict: the run that would take the check down does not wait longer.
-    fn patience(&self, now: Instant) -> Duration {
+    fn next_time_limit(&self, now: Instant) -> Duration {
         let CheckConfig { timeout, interval, .. } = self.config;
-        let is_down = self.state == AppState::Down;
         if !self.has_timed_out || self.is_decisive() || !matches!(self.config.target, Target::Http(_)) {
             return timeout;
         }
 
-        // A long wait may delay the return of an app that hangs. It pays only while a late answer would keep the app.
-        let longest = silence_max(&self.config);
-        // A hang may turn into slow answers, so a run waits that long now and then.
-        let is_on_trial = self.hanging_since.is_none_or(|since| {
-            let time = now.since(since.max(self.in_demand_since.unwrap_or(since)));
-            let period = (RETRIAL_PERIODS * longest).as_millis();
-            time < 2 * longest || time.as_millis() % period < 2 * interval.as_millis()
-        });
-        let may_be_slow = is_on_trial || self.score.still_answers(now);
-        let does_pay = is_down && self.in_demand_since.is_some() && may_be_slow;
-        let patience = if does_pay { longest } else { interval.min(self.pause) };
-        patience.min(PATIENCE_MAX).max(timeout)
+        // A long wait may delay the return of an app that hangs. It is only worth that while a late answer would keep
+        // the app in DNS.
+        let may_be_slow = self.is_long_wait_due(now) || self.score.still_answers(now);
+        let waits_long = self.state == AppState::Down && self.in_demand_since.is_some() && may_be_slow;
+        let limit = if waits_long {
+            silence_max(&self.config)
+        } else {
+            interval.min(self.startup_interval.unwrap_or(interval))
+        };
+        limit.min(PATIENCE_MAX).max(timeout)
     }
 
-    fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, counts: bool) {
+    /// Whether a run that starts now should test if the app is only slow. A hang may turn into slow answers, so runs do
+    /// that at the beginning of a hang, and then once in every [`RETRIAL_PERIODS`] times [`silence_max`].
+    fn is_long_wait_due(&self, now: Instant) -> bool {
+        let Some(hanging_since) = self.hanging_since else { return true };
+        let since = hanging_since.max(self.in_demand_since.unwrap_or(hanging_since));
+        let time = now.since(since);
+
+        let longest = silence_max(&self.config);
+        let period = (RETRIAL_PERIODS * longest).as_millis();
+        time < 2 * longest || time.as_millis() % period < 2 * self.config.interval.as_millis()
+    }
+
+    /// Records the result of a run in the counters, the score and the failed time. A pass after the timeout is a
+    /// failure.
+    fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, failures_count: bool) {
         if outcome.passed() {
             self.latency.add(took, self.config.timeout);
         }
@@ -414,7 +454,7 @@ impl Schedule {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
         }
 
-        // `picored-https` gives up a tenth early at most.
+        // `picored-https` gives up early, by at most a tenth of the timeout.
         let is_timeout = took >= self.config.timeout * 9 / 10;
         self.has_timed_out = !outcome.passed() && (self.has_timed_out || is_timeout);
         self.is_confirming = false;
@@ -422,11 +462,15 @@ impl Schedule {
             self.has_failed_by_answer = outcome.is_wrong_answer();
         }
         let hangs = is_timeout && !outcome.passed() && !outcome.is_wrong_answer();
-        self.hanging_since = hangs.then(|| self.hanging_since.unwrap_or(self.halfway_to(now)));
+        if !hangs {
+            self.hanging_since = None;
+        } else if self.hanging_since.is_none() {
+            self.hanging_since = Some(self.halfway_to(now));
+        }
 
         let follows_pass = self.passes > 0;
         let was_down = self.state == AppState::Down;
-        self.count_in_a_row(now, &outcome, counts);
+        self.count_in_a_row(now, &outcome, failures_count);
         self.lacks_text |= self.state == AppState::Down && matches!(outcome, Outcome::Mismatch(..));
 
         self.score.handle_run_end();
@@ -435,9 +479,9 @@ impl Schedule {
             self.score.handle_pass(now, &self.config);
         } else if matches!(outcome, Outcome::Closed(_)) || (!outcome.was_tried() && !self.is_untried()) {
             self.score.handle_closed_port();
-        } else if outcome.was_tried() && counts {
+        } else if outcome.was_tried() && failures_count {
             let is_down = self.state == AppState::Down;
-            let failure = Failure {
+            let failure = FailedRun {
                 cause: outcome.text(),
                 follows_pass,
                 is_late,
@@ -467,27 +511,38 @@ impl Schedule {
         self.last = Some((now, outcome));
     }
 
-    fn count_in_a_row(&mut self, now: Instant, outcome: &Outcome, counts: bool) {
-        self.failing_since = (!outcome.passed()).then(|| self.failing_since.unwrap_or(self.halfway_to(now)));
+    /// Updates the passes and failures in a row, and the state that follows from them.
+    fn count_in_a_row(&mut self, now: Instant, outcome: &Outcome, failures_count: bool) {
+        if outcome.passed() {
+            self.failing_since = None;
+        } else if self.failing_since.is_none() {
+            self.failing_since = Some(self.halfway_to(now));
+        }
+
         let untried_since = self.untried_since.take().unwrap_or(now);
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             match now.since(untried_since) < UNTRIED_MAX {
                 true => self.untried_since = Some(untried_since),
-                false => (self.state, self.passes, self.fails) = (AppState::Down, 0, self.config.fall),
+                false => {
+                    self.state = AppState::Down;
+                    self.passes = 0;
+                    self.fails = self.config.fall;
+                }
             }
         } else if outcome.passed() {
             self.passes = self.passes.saturating_add(1);
             self.fails = 0;
             if self.passes >= self.config.rise {
-                (self.state, self.pause) = (AppState::Up, Duration::MAX);
+                self.state = AppState::Up;
+                self.startup_interval = None;
             }
         } else {
             self.passes = 0;
-            if counts {
+            if failures_count {
                 self.fails = self.fails.saturating_add(1);
                 if self.fails >= self.config.fall {
                     self.state = AppState::Down;
-                    self.pause = self.pause.saturating_mul(2);
+                    self.startup_interval = self.startup_interval.map(|interval| interval.saturating_mul(2));
                 }
             }
         }
@@ -502,14 +557,17 @@ impl Schedule {
     ///
     /// A check that has never been up runs sooner. Otherwise a daily check would delay the node for days.
     fn next_run(&mut self, started: Instant, now: Instant) -> Instant {
-        if self.pause < self.config.interval {
-            return (started + self.pause).max(now);
+        if let Some(interval) = self.startup_interval
+            && interval < self.config.interval
+        {
+            return (started + interval).max(now);
         }
         let spread = core::mem::take(&mut self.spread);
         (started + self.config.interval.saturating_sub(spread)).max(now)
     }
 }
 
+/// Raises the settings to the lowest values that the schedule can work with.
 fn bounded(config: &CheckConfig) -> CheckConfig {
     CheckConfig {
         interval: config.interval.max(INTERVAL_MIN),
@@ -522,19 +580,20 @@ fn bounded(config: &CheckConfig) -> CheckConfig {
 
 /// The first run of a check comes within this time.
 const FIRST_RUN_WITHIN: Duration = Duration::from_secs(1);
-/// The initial `pause`. It doubles with each failure once the check is down.
-const PAUSE_FIRST: Duration = Duration::from_secs(10);
-/// A check that cannot be started for this long is down.
+/// The first value of `startup_interval`. It doubles with each failure once the check is down.
+const STARTUP_INTERVAL_FIRST: Duration = Duration::from_secs(10);
+/// How long a check may be impossible to start before it counts as down.
 const UNTRIED_MAX: Duration = Duration::from_secs(600);
-/// Caps the interval meanwhile.
+/// The longest interval while a check cannot be started.
 const UNTRIED_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// No visitor waits longer for an answer, and nginx gives up on an app by then (`proxy_read_timeout`).
+/// The longest wait for a late answer. No visitor waits longer, and nginx gives up on an app by then
+/// (`proxy_read_timeout`).
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
 /// A check that hangs waits for a late answer once in this many times [`silence_max`]: every ten minutes by default.
 const RETRIAL_PERIODS: u32 = 10;
 /// The time between TERM and KILL.
 const KILL_AFTER: Duration = Duration::from_secs(2);
-/// Prevents a zero interval from causing a busy loop.
+/// The shortest interval. Zero would cause a busy loop.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 #[cfg(test)]

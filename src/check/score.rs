@@ -11,47 +11,53 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub struct Score {
-    /// From a failure until the check has been calm for [`calm_time`].
+    /// The record of recent failures. It exists from a failure until the check has passed for [`calm_time`].
     trouble: Option<Box<Trouble>>,
-    /// [`silence_max`] after the last right answer, in time or late. `None` if the port has closed since.
+    /// When the app stops counting as answering: [`silence_max`] after its last correct response, even a late one.
+    /// `None` if the port has closed since.
     silent_at: Option<Instant>,
-    /// When the run in progress should answer, if the app is as slow as it was. That run is waited for.
+    /// When the current run should have its answer, if the app is as slow as before. The app counts as answering until
+    /// then.
     awaited_until: Option<Instant>,
 }
 
+/// A check's recent failures.
 #[derive(Debug, Default)]
 pub struct Trouble {
+    /// The cumulative sum. A failure after a pass adds [`FAILURE_POINTS`], and a pass takes off one.
     points: u16,
-    level: Level,
-    /// How often it has failed after a pass.
+    level: TroubleLevel,
+    /// How many times the check has failed right after a pass.
     bursts: u8,
     has_been_down: bool,
     has_timed_out: bool,
     /// How long the last late answer took.
     delay: Option<Duration>,
     failed_at: Instant,
-    /// The last failure that did not stand alone. Any server may fail a check now and then.
+    /// The time of the last failure that closely followed another. A single failure does not count, because any server
+    /// has one now and then.
     relapsed_at: Option<Instant>,
     cause: Box<str>,
-    /// Both are halved at [`CHECKS_COUNTED_MAX`], so that old results fade.
+    /// The number of runs. It is halved together with `failures` at [`CHECKS_COUNTED_MAX`], so that old results fade.
     checks: u16,
     failures: u16,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// At most one outage, such as a restart.
+pub enum TroubleLevel {
+    /// The check has had at most one outage, such as a restart.
     #[default]
     Steady,
-    /// It has failed again soon after it had passed, has answered late, or has timed out after it was getting slow.
+    /// The check has failed again soon after a pass, has got a late answer, or has timed out after getting slower.
     Suspected,
+    /// The check fails too large a share of its runs.
     Flaky,
 }
 
-/// A failed run at an open port.
-pub struct Failure<'a> {
+/// A run that failed although the port was open.
+pub struct FailedRun<'a> {
     pub cause: &'a str,
-    /// The run before it has passed. Failures in a row count once, because `fall` judges them.
+    /// Whether the previous run passed. Failures in a row count once, because `fall` judges them.
     pub follows_pass: bool,
     /// The answer was right, but came after the timeout.
     pub is_late: bool,
@@ -66,8 +72,8 @@ pub struct Failure<'a> {
 
 impl Score {
     /// The score of a new check whose app is known to be at `level`.
-    pub fn resumed(now: Instant, config: &CheckConfig, level: Level) -> Self {
-        let points = if level == Level::Flaky { FLAKY_POINTS } else { FAILURE_POINTS };
+    pub fn resumed(now: Instant, config: &CheckConfig, level: TroubleLevel) -> Self {
+        let points = if level == TroubleLevel::Flaky { FLAKY_POINTS } else { FAILURE_POINTS };
         let trouble = Trouble { points, level, failed_at: now, ..Trouble::default() };
         Self {
             trouble: Some(Box::new(trouble)),
@@ -77,8 +83,12 @@ impl Score {
     }
 
     pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
-        let delay = self.trouble().and_then(|trouble| trouble.delay).filter(|_| self.silent_at > Some(now));
-        self.awaited_until = delay.map(|delay| now + delay + config.timeout);
+        self.awaited_until = None;
+        if self.silent_at > Some(now)
+            && let Some(delay) = self.trouble().and_then(|trouble| trouble.delay)
+        {
+            self.awaited_until = Some(now + delay + config.timeout);
+        }
     }
 
     pub fn handle_run_end(&mut self) {
@@ -91,30 +101,35 @@ impl Score {
         let Some(trouble) = &mut self.trouble else { return };
         trouble.points = trouble.points.saturating_sub(1);
         trouble.count_check();
-        let calm_since = trouble.relapsed_at.filter(|_| trouble.points == 0).unwrap_or(trouble.failed_at);
+        // Once the points are back at zero, a single failure since the last relapse no longer counts.
+        let calm_since = match trouble.relapsed_at {
+            Some(relapsed_at) if trouble.points == 0 => relapsed_at,
+            _ => trouble.failed_at,
+        };
         if now.since(calm_since) >= calm_time(config) {
             self.trouble = None;
         }
     }
 
-    pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &Failure<'_>) {
+    pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &FailedRun<'_>) {
         if failure.is_late {
             self.silent_at = Some(now + silence_max(config));
         } else if !self.still_answers(now) && !failure.has_timed_out {
-            // Nothing but errors for this long is a plain outage, whatever came before it.
+            // The app has given only errors for `silence_max`. That is a plain outage, so its earlier score is dropped.
             self.trouble = Some(Box::new(Trouble { bursts: 1, ..Trouble::default() }));
         }
 
         self.trouble.get_or_insert_default().add(now, failure);
     }
 
-    /// A closed port is no sign of load, and restarts of the web server must not add up.
+    /// Handles a run that found the port closed. That adds no points: it is no sign of load, and restarts of the web
+    /// server must not add up.
     pub fn handle_closed_port(&mut self) {
         self.silent_at = None;
     }
 
-    pub fn level(&self) -> Level {
-        self.trouble.as_ref().map_or(Level::Steady, |trouble| trouble.level)
+    pub fn level(&self) -> TroubleLevel {
+        self.trouble.as_ref().map_or(TroubleLevel::Steady, |trouble| trouble.level)
     }
 
     pub fn trouble(&self) -> Option<&Trouble> {
@@ -125,12 +140,13 @@ impl Score {
         self.trouble.as_ref().is_some_and(|trouble| trouble.delay.is_some())
     }
 
-    /// A few results in a row prove nothing about an app that has failed again and again.
+    /// Says whether the app passes or fails now. After repeated failures the trend is mixed, because a few results in a
+    /// row prove nothing then.
     pub fn trend(&self, now: Instant, state: AppState) -> Trend {
         let Some(trouble) = self.trouble() else { return Trend::Passes };
-        let is_quiet = trouble.level != Level::Flaky && now.since(trouble.failed_at) >= QUIET_TIME;
+        let is_quiet = trouble.level != TroubleLevel::Flaky && now.since(trouble.failed_at) >= QUIET_TIME;
         let is_one_outage =
-            trouble.level != Level::Flaky && (1..=OUTAGE_BURSTS_MAX).contains(&trouble.bursts);
+            trouble.level != TroubleLevel::Flaky && (1..=OUTAGE_BURSTS_MAX).contains(&trouble.bursts);
 
         match state {
             AppState::Up if is_quiet || (is_one_outage && trouble.has_been_down) => Trend::Passes,
@@ -156,7 +172,7 @@ impl Score {
 }
 
 impl Trouble {
-    fn add(&mut self, now: Instant, failure: &Failure<'_>) {
+    fn add(&mut self, now: Instant, failure: &FailedRun<'_>) {
         // A late answer says nothing about a fault that begins after a quiet time.
         if failure.follows_pass && now.since(self.failed_at) >= QUIET_TIME {
             self.delay = None;
@@ -173,13 +189,15 @@ impl Trouble {
         }
 
         if self.points == FLAKY_POINTS {
-            self.level = Level::Flaky;
+            self.level = TroubleLevel::Flaky;
         } else if is_relapse || failure.is_late || (failure.was_busy && failure.has_timed_out) {
-            self.level = self.level.max(Level::Suspected);
+            self.level = self.level.max(TroubleLevel::Suspected);
         }
 
         self.has_been_down |= failure.is_down;
-        self.delay = failure.is_late.then_some(failure.took).or(self.delay);
+        if failure.is_late {
+            self.delay = Some(failure.took);
+        }
         self.failed_at = now;
         self.cause = failure.cause.into();
         self.failures += 1;
@@ -225,12 +243,13 @@ pub fn silence_max(config: &CheckConfig) -> Duration {
     config.interval * 2 * u32::from(config.fall)
 }
 
-/// A pass takes off one point.
+/// The points for a failure that follows a pass. Each pass takes off one point.
 const FAILURE_POINTS: u16 = 20;
-/// It takes at least six separate failures to get here.
+/// The points at which a check is flaky. It takes at least six separate failures to get there.
 const FLAKY_POINTS: u16 = 100;
-/// An outage, and one failure shortly before it.
+/// The most bursts that still count as one outage: the outage itself, and one failure shortly before it.
 const OUTAGE_BURSTS_MAX: u8 = 2;
+/// The time without a failure after which earlier failures no longer affect the trend, or explain a new one.
 const QUIET_TIME: Duration = Duration::from_secs(60);
 const CHECKS_COUNTED_MAX: u16 = 200;
 const CALM_TIME_MAX: Duration = Duration::from_secs(600);

@@ -14,7 +14,9 @@ impl App {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
-        if let Some(text) = self.trouble_text(now).filter(|_| self.is_out_as_flaky()) {
+        if self.is_out_as_flaky()
+            && let Some(text) = self.trouble_text(now)
+        {
             return text;
         }
         match self.checks().min_by_key(|schedule| weight(schedule)) {
@@ -47,7 +49,7 @@ fn weight(schedule: &Schedule) -> u8 {
         (AppState::Up, true) if schedule.is_untried() => 2,
         (AppState::Up, true) => 4,
         (AppState::Up, false) if schedule.lacks_text() => 5,
-        (AppState::Up, false) if schedule.last().is_some_and(|(_, it)| it.remarks().is_rate_limited) => 5,
+        (AppState::Up, false) if schedule.last().is_some_and(|(_, last)| last.remarks().is_rate_limited) => 5,
         (AppState::Up, false) => 6,
     }
 }

@@ -12,9 +12,10 @@ use crate::time::Instant;
 /// The internal command that prints the [`Digest`] of a file: `__version PATH`.
 pub const READ_FILE: &str = "__version";
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-/// A hash follows this in the text of an outcome.
+/// The word before the hash in the text of an outcome.
 const LABEL: &str = "version ";
 
+/// What is known about an app's version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reading {
     /// The app has no `version`.
@@ -27,23 +28,27 @@ pub enum Reading {
 
 impl Reading {
     pub fn of(outcome: &Outcome) -> Self {
-        // `picored-https` puts a remark about the certificate before or after it.
-        let labelled = outcome.text().split_once(LABEL).filter(|_| outcome.passed());
+        if !outcome.passed() {
+            return Self::Unreadable;
+        }
+
+        // `picored-https` puts a remark about the certificate before or after the hash.
+        let labelled = outcome.text().split_once(LABEL);
         let hash = labelled.and_then(|(_, rest)| u32::from_str_radix(rest.get(..8)?, 16).ok());
         hash.map_or(Self::Unreadable, Self::Hash)
     }
 }
 
 #[derive(Default)]
-pub struct Reader {
+pub struct VersionReader {
     pub last: Reading,
-    running: Option<Running>,
+    running: Option<RunningRead>,
 }
 
 #[derive(Clone, Copy)]
-struct Running {
+struct RunningRead {
     until: Instant,
-    /// The end of a child is reported even after an abort. That of a connection is not.
+    /// Whether a child process does the reading. Its end is reported even after an abort, unlike that of a connection.
     is_child: bool,
 }
 
@@ -53,7 +58,8 @@ impl App {
 
         match self.version.running {
             None => {
-                self.version.running = Some(Running { until: now + TIMEOUT, is_child: target.is_child() });
+                self.version.running =
+                    Some(RunningRead { until: now + TIMEOUT, is_child: target.is_child() });
                 self.actions.push_back(Action::Start { check: VERSION_READING, target, timeout: TIMEOUT });
             }
             Some(running) if running.until <= now => {

@@ -44,14 +44,19 @@ fn meant(text: &str) -> Option<String> {
     let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let host = inside.filter(|inside| !inside.contains(':')).unwrap_or(host);
     let is_ipv4 = host.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    let number = |part: &str| part.trim_start_matches('0').to_owned();
-    let number = |part| Some(number(part)).filter(|digits| !digits.is_empty()).unwrap_or_else(|| "0".into());
     let host = match is_ipv4 {
-        true => host.split('.').map(number).collect::<Vec<_>>().join("."),
+        true => host.split('.').map(without_leading_zeros).collect::<Vec<_>>().join("."),
         false => host.to_owned(),
     };
     let meant = port.map_or(host.clone(), |port| format!("{host}:{port}"));
     read_host_port(&meant).is_ok().then_some(meant)
+}
+
+fn without_leading_zeros(digits: &str) -> &str {
+    match digits.trim_start_matches('0') {
+        "" => "0",
+        rest => rest,
+    }
 }
 
 /// Returns a warning if the last group of an IPv6 address may have been meant as a port.
@@ -105,11 +110,8 @@ fn host(text: &str) -> Result<Host<'_>, String> {
     if let Ok(ip) = text.parse() {
         return Ok(Host::Ip(ip));
     }
-    let label = |l: &str| {
-        (1..=63).contains(&l.len()) && l.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
-    };
     let name = text.strip_suffix('.').unwrap_or(text);
-    if name.len() > 253 || !name.split('.').all(label) {
+    if name.len() > 253 || !name.split('.').all(is_dns_label) {
         return Err(format!("{} is neither an IP address nor a host name", quoted(text)));
     }
     // No top-level domain is numeric, so `10.0.0.256` is a typo rather than a name.
@@ -119,12 +121,17 @@ fn host(text: &str) -> Result<Host<'_>, String> {
     Ok(Host::Name(text))
 }
 
+fn is_dns_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+}
+
 fn port(digits: &str) -> Result<u16, String> {
     let number = units::whole(digits).and_then(|n| u16::try_from(n).ok()).filter(|n| *n > 0);
     number.ok_or_else(|| format!("{} is not a port; ports are 1 to 65535", quoted(digits)))
 }
 
-/// An IP address with or without a port.
+/// Parses an IP address with or without a port.
 pub fn socket(text: &str, default_port: u16) -> Result<SocketAddr, String> {
     match host_port(text)? {
         (Host::Ip(ip), port) => Ok(SocketAddr::new(ip, port.unwrap_or(default_port))),
@@ -134,7 +141,7 @@ pub fn socket(text: &str, default_port: u16) -> Result<SocketAddr, String> {
     }
 }
 
-/// An entry of `join`.
+/// Parses an entry of `join`.
 pub fn join_target(text: &str) -> Result<Target, String> {
     let (host, port) = host_port(text)?;
     let port = port.unwrap_or(GOSSIP_PORT);
@@ -145,7 +152,7 @@ pub fn join_target(text: &str) -> Result<Target, String> {
     }
 }
 
-/// An address that can be published in DNS.
+/// Parses an address that can be published in DNS.
 pub fn public_ip(text: &str) -> Result<IpAddr, String> {
     let ip = match host_port(text)? {
         (Host::Ip(ip), None) => ip,
@@ -158,22 +165,16 @@ pub fn public_ip(text: &str) -> Result<IpAddr, String> {
     Ok(ip)
 }
 
-/// `203.0.113.0/24`, or one address.
+/// Parses a network such as `203.0.113.0/24`, or a single address.
 pub fn cidr(text: &str) -> Result<Cidr, String> {
-    let not = || {
-        let not =
-            format!("{} is not a network such as \"203.0.113.0/24\" or \"2001:db8::/32\"", quoted(text));
-        match host_port(text) {
-            Ok((Host::Ip(ip), _)) => format!("{not}; write \"{ip}\""),
-            _ => not,
-        }
-    };
     let (addr, prefix) = text.split_once('/').map_or((text, None), |(addr, prefix)| (addr, Some(prefix)));
-    let addr: IpAddr = addr.parse().map_err(|_| not())?;
+    let addr: IpAddr = addr.parse().map_err(|_| not_a_network(text))?;
     let bits = if addr.is_ipv4() { 32 } else { 128 };
     let prefix = match prefix {
         None => bits,
-        Some(digits) => units::whole(digits).filter(|n| *n <= u64::from(bits)).ok_or_else(not)? as u8,
+        Some(digits) => {
+            units::whole(digits).filter(|n| *n <= u64::from(bits)).ok_or_else(|| not_a_network(text))? as u8
+        }
     };
     let (addr, prefix) = match addr.to_canonical() {
         IpAddr::V4(ip) if bits == 128 && prefix >= 96 => (ip.into(), prefix - 96),
@@ -184,6 +185,15 @@ pub fn cidr(text: &str) -> Result<Cidr, String> {
         return Err(format!("has address bits beyond its prefix; did you mean \"{network}/{prefix}\"?"));
     }
     Ok(Cidr { addr, prefix })
+}
+
+/// The error for a text that [`cidr`] cannot parse.
+fn not_a_network(text: &str) -> String {
+    let error = format!("{} is not a network such as \"203.0.113.0/24\" or \"2001:db8::/32\"", quoted(text));
+    match host_port(text) {
+        Ok((Host::Ip(ip), _)) => format!("{error}; write \"{ip}\""),
+        _ => error,
+    }
 }
 
 /// The address of a check.
@@ -209,7 +219,7 @@ pub fn literal(text: &str, default_port: Option<u16>) -> Result<Literal, String>
     Ok(Literal { addr: SocketAddr::new(ip, port), is_localhost })
 }
 
-/// The target of a tcp check.
+/// Parses the target of a tcp check.
 pub fn tcp(text: &str) -> Result<Literal, String> {
     if let Some((scheme, _)) = text.split_once("://") {
         let prefix = quoted(&format!("{scheme}://"));
@@ -218,7 +228,7 @@ pub fn tcp(text: &str) -> Result<Literal, String> {
     literal(text, None)
 }
 
-/// A node's name: what Serf allows (letters, digits, dashes, dots; at most 128 bytes).
+/// Checks a node's name. It must be one that Serf allows: letters, digits, dashes and dots, at most 128 bytes.
 pub fn node_name(name: &str) -> Result<(), String> {
     let good = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'.';
     if !name.is_empty() && name.len() <= NAME_MAX && name.bytes().all(good) {
@@ -227,7 +237,7 @@ pub fn node_name(name: &str) -> Result<(), String> {
     Err(format!("{} is not a valid node name: use at most {NAME_MAX} letters, digits, - and .", quoted(name)))
 }
 
-/// The name of an app or a handler: it becomes part of a tag's name.
+/// Checks the name of an app or a handler, which becomes part of a tag's name.
 pub fn plain_name(name: &str) -> Result<(), String> {
     let good = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     if !name.is_empty() && name.len() <= 64 && name.bytes().all(good) {

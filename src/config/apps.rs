@@ -14,25 +14,25 @@ use super::schema::check::{self, Check, CheckKind};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::{Command, List};
-use super::web_check::Server;
-use super::{Reader, safety, units, verify, version, web_check};
+use super::web_check::LocalServer;
+use super::{NodeContext, safety, units, verify, version, web_check};
 use crate::agent::AppConfig;
 use crate::check::attempt::{ExecTarget, Target};
 use crate::check::{CheckConfig, https, names};
 use crate::delivery;
 use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 
-/// All apps, sorted by name.
+/// Reads all apps, and sorts them by name. `gossip` is the node's advertised address, if the file gives one.
 pub fn read(
     report: &mut Report,
     root: &Section<'_, Top>,
-    reader: &Reader<'_>,
+    context: &NodeContext<'_>,
     gossip: Option<IpAddr>,
 ) -> Vec<AppConfig> {
     let addr = addresses(&mut Report::default(), root.field(&top::PUBLISH)).first().copied().or(gossip);
     let all = root.field(&top::APPS).members(report);
     let names: Vec<&str> = all.iter().map(|(name, ..)| *name).collect();
-    let served = reader.entry.and_then(|entry| entry.apps(report, &names));
+    let served = context.entry.and_then(|entry| entry.apps(report, &names));
     let mut read = Vec::new();
     for (name, at, spot) in &all {
         if let Err(why) = address::plain_name(name) {
@@ -41,8 +41,9 @@ pub fn read(
         read.push(report.nested(name, |report| {
             let programs = report.programs.len();
             let is_served = served.as_ref().is_none_or(|served| served.contains(name));
-            let app =
-                app(report, name, spot, reader, addr.or((!is_served).then_some(Ipv4Addr::LOCALHOST.into())));
+            // The checks of an app that is not served here never run, so any address will do for `{addr}`.
+            let addr = if is_served { addr } else { addr.or(Some(Ipv4Addr::LOCALHOST.into())) };
+            let app = app(report, name, spot, context, addr);
             if is_served {
                 return app;
             }
@@ -56,18 +57,19 @@ pub fn read(
     read
 }
 
+/// Reads one app. `addr` replaces `{addr}` in its checks, unless the app has its own `publish`.
 fn app(
     report: &mut Report,
     name: &str,
     spot: &Spot<'_>,
-    reader: &Reader<'_>,
+    context: &NodeContext<'_>,
     addr: Option<IpAddr>,
 ) -> AppConfig {
     let section = Section::<App>::open(report, spot);
-    if reader.is_first {
-        reader.nodes.check_names(report, section.field(&app::PREFER));
+    if context.is_first {
+        context.nodes.check_names(report, section.field(&app::PREFER));
     }
-    reader.nodes.note_common(report, &section.field(&app::PUBLISH));
+    context.nodes.note_common(report, &section.field(&app::PUBLISH));
     // These values are shown with each check, not with the app.
     let ((interval, timeout), _) = report.capture(|report| defaults(report, &section));
     if !section.is_set(&app::CHECKS) && matches!(spot.value.kind, Kind::Object(_)) {
@@ -77,22 +79,26 @@ fn app(
     }
     let always_up = section.field(&app::CHECKS).word(report) == Some(ChecksWord::AlwaysUp);
     let publish = addresses(report, section.field(&app::PUBLISH));
-    let server = Server { addr: publish.first().copied().or(addr), secrets_allowed: reader.secrets_allowed };
+    let server =
+        LocalServer { addr: publish.first().copied().or(addr), secrets_allowed: context.secrets_allowed };
     let problems_before = report.problem_count();
     let mut checks = if always_up { Vec::new() } else { checks(report, &section, server) };
-    let shared = |check: &CheckConfig| (Some(check.timeout), check.interval) == (timeout, interval);
-    if let (Some(check), Some(spot)) =
-        (checks.iter().find(|check| shared(check)), section.spot(&app::TIMEOUT))
+    // The app's timeout and interval only have to fit together if a check uses both.
+    if let Some(timeout) = timeout
+        && let Some(spot) = section.spot(&app::TIMEOUT)
+        && checks.iter().any(|check| check.timeout == timeout && check.interval == interval)
     {
-        longer_than_interval(report, spot, check.timeout, check.interval);
+        check_timeout_fits(report, spot, timeout, interval);
     }
-    // A wrong check gives no endpoint, which is no further mistake.
+    // An invalid check supplies no default for `verify`. That must not be reported as a second mistake.
     let has_default_verify = !always_up && report.problem_count() == problems_before;
     let has_verify = has_default_verify || section.is_set(&app::VERIFY);
-    let verify = has_verify.then(|| verify::read(report, &section, &checks)).flatten();
+    let verify = if has_verify { verify::read(report, &section, &checks) } else { None };
     let may_verify = verify.is_some() || report.problem_count() > problems_before;
     report.show(&app::VERIFY, verify::show(verify.as_ref()));
-    checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
+    for check in &mut checks {
+        check.listener = listener(check, verify.as_ref());
+    }
     if publish.is_empty() {
         report.hide(&app::PUBLISH);
     }
@@ -117,7 +123,7 @@ fn app(
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
             outside: safety::outside(report, &section, may_verify),
-            backup: if reader.is_first { safety::backup(report, &section) } else { None },
+            backup: if context.is_first { safety::backup(report, &section) } else { None },
             verify: verify.map(Into::into),
             hold_up,
         },
@@ -155,7 +161,7 @@ fn dns_name(text: &str) -> Box<str> {
     text.trim_end_matches('.').to_ascii_lowercase().into()
 }
 
-fn checks(report: &mut Report, app: &Section<'_, App>, server: Server<'_>) -> Vec<CheckConfig> {
+fn checks(report: &mut Report, app: &Section<'_, App>, server: LocalServer<'_>) -> Vec<CheckConfig> {
     let spots = match app.spot(&app::CHECKS) {
         Some(spot) if spot.value.text().is_some() => {
             report.wrong_type(spot, "a list of checks, or \"always_up\"");
@@ -193,7 +199,7 @@ fn check(
     report: &mut Report,
     spot: &Spot<'_>,
     app: &Section<'_, App>,
-    server: Server<'_>,
+    server: LocalServer<'_>,
 ) -> Option<CheckConfig> {
     let section = Section::<Check>::open(report, spot);
     let quiet = &mut Report::default();
@@ -212,7 +218,7 @@ fn check(
     let rise = section.field(&check::RISE).get_or(report, app.get(&app::RISE, quiet)) as u16;
     let fall = section.field(&check::FALL).get_or(report, app.get(&app::FALL, quiet)) as u16;
     if let Some(place) = section.spot(&check::TIMEOUT).or_else(|| section.spot(&check::INTERVAL)) {
-        longer_than_interval(report, place, timeout, interval);
+        check_timeout_fits(report, place, timeout, interval);
     }
     let target = target(report, spot, &section, server)?;
     let confirms_fall = !app.is_set(&app::FALL) && !section.is_set(&check::FALL);
@@ -222,22 +228,25 @@ fn check(
 /// The address whose listener makes the check run early. A check without an address, such as `checks/https`, takes the
 /// port of `verify`. Only checks with a shorter `fastinter` have one, so that this one setting restores a fixed pace.
 fn listener(check: &CheckConfig, verify: Option<&Verify>) -> Option<SocketAddr> {
-    let addr = check.target.addr().or_else(|| verify?.target(Ipv4Addr::LOCALHOST.into()).addr());
-    addr.filter(|_| check.fastinter < check.interval)
+    if check.fastinter >= check.interval {
+        return None;
+    }
+    check.target.addr().or_else(|| verify?.target(Ipv4Addr::LOCALHOST.into()).addr())
 }
 
-fn longer_than_interval(report: &mut Report, spot: &Spot<'_>, timeout: Duration, interval: Duration) {
+fn check_timeout_fits(report: &mut Report, spot: &Spot<'_>, timeout: Duration, interval: Duration) {
     if timeout > interval {
         let (timeout, interval) = (units::show_duration(timeout), units::show_duration(interval));
         report.at(spot, format!("the timeout ({timeout}) must not be longer than the interval ({interval})"));
     }
 }
 
+/// Reads what a check connects to or runs, and reports the keys that belong to other kinds of check.
 fn target(
     report: &mut Report,
     spot: &Spot<'_>,
     section: &Section<'_, Check>,
-    server: Server<'_>,
+    server: LocalServer<'_>,
 ) -> Option<Target> {
     let mut kinds = section
         .all_fields()
@@ -311,8 +320,9 @@ pub fn note_others(report: &mut Report, root: &Section<'_, Top>, addresses: &[Ip
     let joins = root.field(&top::JOIN).list(&mut Report::default());
     let hosts = joins.iter().filter_map(|spot| address::host_port(spot.value.text()?).ok());
     let is_joined = |ip: &&IpAddr| hosts.clone().any(|(host, _)| host == Host::Ip(**ip));
-    let of = |is_ipv4: bool| addresses.iter().filter(|ip| ip.is_ipv4() == is_ipv4).filter(is_joined).count();
-    if of(true).max(of(false)) > 1 {
+    let joined_ipv4 = addresses.iter().filter(|ip| ip.is_ipv4()).filter(is_joined).count();
+    let joined_ipv6 = addresses.iter().filter(|ip| ip.is_ipv6()).filter(is_joined).count();
+    if joined_ipv4 > 1 || joined_ipv6 > 1 {
         let text = "lists several servers from \"join\"; list only this server's own addresses";
         root.field(&top::PUBLISH).warn(report, text);
     }

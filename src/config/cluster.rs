@@ -9,14 +9,20 @@ use super::report::{Report, quoted};
 use super::schema::top::{self, Peers, Top};
 use super::section::Section;
 use super::setting::Text;
-use super::{Reader, address, keys, profile};
+use super::{NodeContext, address, keys, profile};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
 
-/// `bind` and `advertise`.
-type Addresses = (Vec<SocketAddr>, Option<SocketAddr>);
+/// A node's addresses for gossip.
+pub struct GossipAddresses {
+    /// The addresses to try to bind, in order.
+    pub bind: Vec<SocketAddr>,
+    /// The address to advertise. `None` if the driver has to detect it.
+    pub advertise: Option<SocketAddr>,
+}
 
-pub fn addresses(report: &mut Report, root: &Section<'_, Top>) -> Addresses {
+/// Reads `bind` and `advertise`.
+pub fn addresses(report: &mut Report, root: &Section<'_, Top>) -> GossipAddresses {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
     let dual_stack = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
     let bind =
@@ -25,7 +31,7 @@ pub fn addresses(report: &mut Report, root: &Section<'_, Top>) -> Addresses {
     let Some(advertise) = socket(report, root.field(&top::ADVERTISE), port) else {
         // A specific `bind` address is the default for `advertise`.
         let specific = bind.first().copied().filter(|addr| !addr.ip().is_unspecified());
-        return (bind, specific);
+        return GossipAddresses { bind, advertise: specific };
     };
     if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
         root.field(&top::ADVERTISE)
@@ -33,7 +39,7 @@ pub fn addresses(report: &mut Report, root: &Section<'_, Top>) -> Addresses {
     } else if advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4) {
         root.field(&top::ADVERTISE).reject(report, "is an IPv6 address, but \"bind\" listens on IPv4 only");
     }
-    (bind, Some(advertise))
+    GossipAddresses { bind, advertise: Some(advertise) }
 }
 
 fn socket(report: &mut Report, field: Field<'_, '_, Option<Text>>, default_port: u16) -> Option<SocketAddr> {
@@ -51,20 +57,24 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
 }
 
 /// Reads the settings of the membership layer. [`own`] adds the address.
-pub fn read(report: &mut Report, root: &Section<'_, Top>, reader: &mut Reader<'_>) -> Config {
-    let keys = keys::read(report, root, reader);
+pub fn read(report: &mut Report, root: &Section<'_, Top>, context: &mut NodeContext<'_>) -> Config {
+    let keys = keys::read(report, root, context);
     root.get(&top::INSECURE, report);
     match root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE) {
         true => report.hide(&top::INSECURE),
         false => report.show(&top::INSECURE, true),
     }
     let allow = allow(report, root);
-    let join = if root.is_set(&top::JOIN) { join(report, root, &allow) } else { reader.nodes.join() };
-    if let Some(spot) = root.spot(&top::ALLOW).filter(|_| !root.is_set(&top::JOIN)) {
-        join.iter().for_each(|target| check_allowed(report, spot, target, &allow));
+    let join = if root.is_set(&top::JOIN) { join(report, root, &allow) } else { context.nodes.join() };
+    if !root.is_set(&top::JOIN)
+        && let Some(spot) = root.spot(&top::ALLOW)
+    {
+        for target in &join {
+            check_allowed(report, spot, target, &allow);
+        }
     }
     report.show_list(&top::JOIN, join.iter().map(address::show_target));
-    report.show(&top::NODE, reader.name);
+    report.show(&top::NODE, context.name);
     Config {
         cluster: name(report, root),
         advertise: (Ipv6Addr::UNSPECIFIED, 0).into(),
@@ -76,8 +86,8 @@ pub fn read(report: &mut Report, root: &Section<'_, Top>, reader: &mut Reader<'_
         },
         timing: profile::read(report, root),
         join,
-        members: members(report, root, reader),
-        node: reader.name.into(),
+        members: members(report, root, context),
+        node: context.name.into(),
         allow,
         forget_after: root.get(&top::FORGET_AFTER, report),
     }
@@ -87,10 +97,10 @@ pub fn read(report: &mut Report, root: &Section<'_, Top>, reader: &mut Reader<'_
 pub fn own(
     report: &mut Report,
     root: &Section<'_, Top>,
-    reader: &Reader<'_>,
+    context: &NodeContext<'_>,
     config: &mut Config,
-) -> Addresses {
-    let (bind, mut advertise) = addresses(report, root);
+) -> GossipAddresses {
+    let GossipAddresses { bind, mut advertise } = addresses(report, root);
     let keys_given = root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE);
     let insecure = root.get(&top::INSECURE, &mut Report::default());
     // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
@@ -108,20 +118,23 @@ pub fn own(
         _ => Ipv6Addr::UNSPECIFIED.into(),
     };
     if advertise.is_none() {
-        let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
-        advertise = reader.entry.and_then(|entry| entry.joined_at(&config.join, port)).filter(is_heard);
+        let is_bound_family = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
+        advertise =
+            context.entry.and_then(|entry| entry.joined_at(&config.join, port)).filter(is_bound_family);
     }
-    advertise.iter().for_each(|addr| report.show(&top::ADVERTISE, address::show_addr(addr)));
+    if let Some(addr) = &advertise {
+        report.show(&top::ADVERTISE, address::show_addr(addr));
+    }
     let is_own = |target: &Target| match target {
         Target::Addr(addr) => advertise == Some(*addr),
-        Target::Name { host, .. } => host.eq_ignore_ascii_case(reader.name),
+        Target::Name { host, .. } => host.eq_ignore_ascii_case(context.name),
     };
     if !config.join.is_empty() && config.join.iter().all(is_own) {
         root.field(&top::JOIN)
             .warn(report, "lists only this server, so it cannot find the others; list all servers");
     }
     config.advertise = advertise.unwrap_or(SocketAddr::new(unspecified, port));
-    (bind, advertise)
+    GossipAddresses { bind, advertise }
 }
 
 const NO_KEYS: &str = "the address is not loopback and there are no keys, so anybody could join; set \"keys_file\" or \
@@ -195,11 +208,11 @@ fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &
     }
 }
 
-fn members(report: &mut Report, root: &Section<'_, Top>, reader: &Reader<'_>) -> Vec<Box<str>> {
+fn members(report: &mut Report, root: &Section<'_, Top>, context: &NodeContext<'_>) -> Vec<Box<str>> {
     let mut names = node_names(report, root.field(&top::MEMBERS));
-    names.retain(|name| reader.nodes.find(name).is_none());
-    names.extend(reader.nodes.names().map(Into::into));
-    let node = reader.name;
+    names.retain(|name| context.nodes.find(name).is_none());
+    names.extend(context.nodes.names().map(Into::into));
+    let node = context.name;
     if !names.iter().any(|name| name.as_ref() == node) {
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {

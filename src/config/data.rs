@@ -4,7 +4,7 @@ use crate::safety::ranking::backup::AGE_PREFIX;
 
 pub const FORMS: &str = "must be a folder such as \"/srv/uploads\", or like \"sqlite:/srv/site.db\", \"mariadb:NAME\", \
     \"postgresql:NAME\", \"mariadb:NAME@CONTAINER\" or \"age:/usr/local/bin/lag\"";
-/// Both databases allow 63 characters, and version 0.9 adds a prefix.
+/// The longest name of a database. MariaDB and PostgreSQL allow 63 characters, but version 0.9 adds a prefix.
 const NAME_MAX: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,7 +55,7 @@ impl<'a> DatabaseName<'a> {
     }
 }
 
-/// Whether it has only letters, digits and these signs, and cannot be taken for an option.
+/// Whether `text` has only letters, digits and these signs, and cannot be taken for an option.
 fn is_word(text: &str, signs: &[u8]) -> bool {
     !text.is_empty()
         && !text.starts_with('-')

@@ -13,7 +13,9 @@ pub fn variables(report: &mut Report, section: &Section<'_, Handler>) -> Variabl
         if let Err(why) = check_name(name) {
             report.problem(at, &spot.path, why);
         }
-        variables.extend(spot.argument(report).map(|text| (name.into(), text.into())));
+        if let Some(text) = spot.argument(report) {
+            variables.push((name.into(), text.into()));
+        }
     }
     variables
 }
@@ -30,7 +32,11 @@ pub fn secrets(
         return Variables::new();
     };
     let found = env_file::read(&report.ok(spot, read_secret(path)).unwrap_or_default());
-    found.wrong.into_iter().for_each(|why| report.at(spot, why));
-    found.notes.into_iter().for_each(|why| report.warn(spot, why));
+    for why in found.wrong {
+        report.at(spot, why);
+    }
+    for why in found.notes {
+        report.warn(spot, why);
+    }
     found.variables
 }

@@ -6,10 +6,10 @@ use super::report::{Report, quoted};
 /// RFC 2606 reserves this name for examples.
 const NAME: &str = "example.com";
 
-/// Warns once, at the first placeholder.
+/// Warns about each string that shows a trace of pasting, and once about the placeholders.
 pub fn note(report: &mut Report, file: &Value<'_>) {
     let mut found = Vec::new();
-    look(file, "", &mut found);
+    collect_strings(file, "", &mut found);
     for (at, path, text) in &found {
         if let Some(trace) = trace_of_pasting(text) {
             let text =
@@ -31,34 +31,36 @@ fn trace_of_pasting(text: &str) -> Option<&'static str> {
     let is_wrapped = |start, end| text.len() > 2 && text.starts_with(start) && text.ends_with(end);
     let begins_with_dash = text.starts_with(['\u{2010}', '\u{2011}', '–', '—', '\u{2212}']);
     let is_autolink = is_wrapped('<', '>') && text.contains(['@', ':']) && !text.contains(' ');
-    Some(match () {
-        () if text.contains(['\u{a0}', '\u{202f}', '\u{2007}']) => "a no-break space",
-        () if text.contains(['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}']) => {
-            "an invisible character"
-        }
-        () if text.starts_with(['“', '”', '„', '‘', '’']) => "typographic quotes",
-        () if begins_with_dash || (!text.contains(' ') && text.contains(['\u{2010}', '\u{2011}', '–'])) => {
-            "a typographic dash instead of -"
-        }
-        () if text.contains("](http") || text.contains("](mailto:") => "a Markdown link",
-        () if is_wrapped('`', '`') || is_autolink => "Markdown's marks around it",
-        () => return None,
-    })
+    if text.contains(['\u{a0}', '\u{202f}', '\u{2007}']) {
+        Some("a no-break space")
+    } else if text.contains(['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}']) {
+        Some("an invisible character")
+    } else if text.starts_with(['“', '”', '„', '‘', '’']) {
+        Some("typographic quotes")
+    } else if begins_with_dash || (!text.contains(' ') && text.contains(['\u{2010}', '\u{2011}', '–'])) {
+        Some("a typographic dash instead of -")
+    } else if text.contains("](http") || text.contains("](mailto:") {
+        Some("a Markdown link")
+    } else if is_wrapped('`', '`') || is_autolink {
+        Some("Markdown's marks around it")
+    } else {
+        None
+    }
 }
 
-/// Collects all strings.
-fn look<'a>(value: &'a Value<'_>, path: &str, found: &mut Vec<(usize, String, &'a str)>) {
+/// Adds every string in `value` to `found`, with its offset and its path.
+fn collect_strings<'a>(value: &'a Value<'_>, path: &str, found: &mut Vec<(usize, String, &'a str)>) {
     match &value.kind {
         Kind::Text(text) => found.push((value.at, path.into(), text)),
         Kind::List(items) => {
             for (index, item) in items.iter().enumerate() {
-                look(item, &format!("{path}[{index}]"), found);
+                collect_strings(item, &format!("{path}[{index}]"), found);
             }
         }
         Kind::Object(entries) => {
             for entry in entries {
                 let dot = if path.is_empty() { "" } else { "." };
-                look(&entry.value, &format!("{path}{dot}{}", entry.key), found);
+                collect_strings(&entry.value, &format!("{path}{dot}{}", entry.key), found);
             }
         }
         _ => {}

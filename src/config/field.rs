@@ -21,13 +21,13 @@ pub struct Field<'s, 'v, T> {
 /// The part of a [`Field`] that is the same for all types.
 #[derive(Clone, Copy)]
 pub struct AnyField<'s, 'v> {
-    object: &'s Fields<'v>,
+    object: &'s ObjectValues<'v>,
     pub key: &'static Key,
 }
 
 /// The values that one object of the file has for its known keys.
 #[derive(Clone)]
-pub struct Fields<'v> {
+pub struct ObjectValues<'v> {
     pub path: String,
     pub at: usize,
     /// The file's profile or the handler's mode. Defaults can depend on it.
@@ -44,7 +44,7 @@ pub trait Read<'v>: Sized {
 }
 
 impl<'s, 'v, T> Field<'s, 'v, T> {
-    pub fn new<O>(object: &'s Fields<'v>, setting: &'static Setting<O, T>) -> Self {
+    pub fn new<O>(object: &'s ObjectValues<'v>, setting: &'static Setting<O, T>) -> Self {
         AnyField::new(object, setting).typed()
     }
 
@@ -209,6 +209,7 @@ impl<'s, 'v, W: Named, T> Field<'s, 'v, WordOr<W, T>> {
         self.optional_word(report).map(W::at)
     }
 
+    /// The same key, to be read as its other type if it is not one of the words.
     pub fn otherwise(self) -> Field<'s, 'v, T> {
         self.typed()
     }
@@ -230,12 +231,12 @@ impl<W: Named> Read<'_> for Words<W> {
 }
 
 impl<'v> Field<'_, 'v, List> {
-    /// The elements; none if the file has none.
+    /// Returns the list's elements. There are none if the key is not set.
     pub fn list(self, report: &mut Report) -> Vec<Spot<'v>> {
         self.spot().and_then(|spot| spot.list(report)).unwrap_or_default()
     }
 
-    /// The elements up to the limit. The message about further ones calls them `what`.
+    /// Returns the list's elements up to the key's limit, and reports any more. That message calls them `what`.
     pub fn limited(self, report: &mut Report, what: &str) -> Vec<Spot<'v>> {
         let (mut spots, max) = (self.list(report), self.key.of.length_max());
         if let Some(spot) = spots.get(max) {
@@ -257,7 +258,7 @@ impl<'v> Field<'_, 'v, List> {
 }
 
 impl<'v> Field<'_, 'v, Map> {
-    /// The [members](Spot::members) up to the limit.
+    /// Returns the object's [members](Spot::members) up to the key's limit, and refuses the file if there are more.
     pub fn members(self, report: &mut Report) -> Vec<(&'v str, usize, Spot<'v>)> {
         let Some(spot) = self.spot() else { return Vec::new() };
         let mut members = spot.members(report).unwrap_or_default();
@@ -272,7 +273,7 @@ impl<'v> Field<'_, 'v, Map> {
 }
 
 impl<'s, 'v> AnyField<'s, 'v> {
-    pub fn new(object: &'s Fields<'v>, key: &'static Key) -> Self {
+    pub fn new(object: &'s ObjectValues<'v>, key: &'static Key) -> Self {
         Self { object, key }
     }
 
@@ -316,10 +317,10 @@ impl<'s, 'v> AnyField<'s, 'v> {
     }
 
     /// Reads the value as an object with these keys.
-    pub fn open(self, report: &mut Report, keys: &[&'static Key]) -> Fields<'v> {
+    pub fn open(self, report: &mut Report, keys: &[&'static Key]) -> ObjectValues<'v> {
         match self.spot() {
-            Some(spot) => Fields::open(report, spot, keys),
-            None => Fields::empty(self.path(), self.object.at),
+            Some(spot) => ObjectValues::open(report, spot, keys),
+            None => ObjectValues::empty(self.path(), self.object.at),
         }
     }
 
@@ -354,7 +355,7 @@ impl<'s, 'v> AnyField<'s, 'v> {
     }
 }
 
-impl<'v> Fields<'v> {
+impl<'v> ObjectValues<'v> {
     pub fn open(report: &mut Report, spot: &Spot<'v>, keys: &[&'static Key]) -> Self {
         let mut fields = Self::empty(spot.path.clone(), spot.value.at);
         let known: Vec<&str> = keys.iter().map(|key| key.name()).collect();
@@ -371,7 +372,7 @@ impl<'v> Fields<'v> {
         Self { path, at, variant: 0, values: Vec::new() }
     }
 
-    /// The value that is set last counts.
+    /// Sets a key's value, replacing any earlier one.
     pub fn set(&mut self, key: &'static Key, value: Spot<'v>) {
         self.values.push((key, value));
     }

@@ -49,7 +49,7 @@ pub struct Spot<'v> {
 }
 
 impl Value<'_> {
-    /// `a list`, for "must be …, not …".
+    /// The name of the value's type, such as `a list`, for "must be …, not …".
     pub fn kind_name(&self) -> &'static str {
         match self.kind {
             Kind::Null => "null",
@@ -61,11 +61,13 @@ impl Value<'_> {
         }
     }
 
+    /// The value as a whole number, if it is written as one.
     pub fn whole(&self) -> Option<u64> {
         if let Kind::Number(digits) = self.kind { units::whole(digits) } else { None }
     }
 
-    /// Also takes `"1"` and `1.0`, as templates and other programs write them.
+    /// The value as a whole number. Unlike [`Value::whole`], this also accepts `"1"` and `1.0`, which templates and
+    /// other programs write.
     pub fn count(&self) -> Option<u64> {
         let written = if let Kind::Number(digits) = self.kind { digits } else { self.text()? };
         units::whole(written.strip_suffix(".0").unwrap_or(written))
@@ -84,7 +86,7 @@ pub fn parse(text: &str) -> Result<Value<'_>, Problem> {
     read(text, raw.get(), 0)
 }
 
-/// `part` is the slice of `text` that holds one value, without surrounding whitespace.
+/// Parses one value. `part` is the slice of `text` that holds it, without surrounding whitespace.
 fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Problem> {
     let at = offset(text, part);
     if depth > DEPTH_MAX {
@@ -94,7 +96,7 @@ fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Pro
     let bad = |_| error_at(text, at, "a string here is not valid (half of a surrogate pair?)");
     let kind = match part.as_bytes().first() {
         Some(b'{') => {
-            let Pairs(pairs) = json::read(part).map_err(bad)?;
+            let RawMembers(pairs) = json::read(part).map_err(bad)?;
             let mut entries = Vec::new();
             for (key, value) in pairs {
                 let at = offset(text, key.get());
@@ -132,18 +134,18 @@ fn offset(text: &str, part: &str) -> usize {
 }
 
 /// Converts offsets to lines and columns. Ascending offsets need only one pass over the text.
-pub struct Places<'a> {
+pub struct LineCounter<'a> {
     text: &'a str,
     at: usize,
     place: (usize, usize),
 }
 
-impl<'a> Places<'a> {
+impl<'a> LineCounter<'a> {
     pub fn new(text: &'a str) -> Self {
         Self { text, at: 0, place: (1, 1) }
     }
 
-    /// Line and column, from 1, of an offset; columns count characters.
+    /// Returns the line and the column of a byte offset. Both start at 1, and columns count characters.
     pub fn of(&mut self, at: usize) -> (usize, usize) {
         if at < self.at {
             *self = Self::new(self.text);
@@ -159,7 +161,7 @@ impl<'a> Places<'a> {
 }
 
 fn error_at(text: &str, at: usize, what: &str) -> Problem {
-    Problem::placed(Places::new(text).of(at), "", what.into())
+    Problem::placed(LineCounter::new(text).of(at), "", what.into())
 }
 
 /// Turns serde_json's error into advice, using the text at the error's position.
@@ -174,7 +176,7 @@ fn explain(text: &str, error: &serde_json::Error) -> Problem {
     Problem::placed((error.line().max(1), error.column().max(1)), "", sentence.into())
 }
 
-/// `before` and `rest` are the text on either side of the error.
+/// Chooses the advice for serde_json's `message`. `before` and `rest` are the text on either side of the error.
 fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str {
     let is_in_string = message.contains("string") && !message.starts_with("key must")
         || message.starts_with("invalid escape");
@@ -216,23 +218,23 @@ fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str
     }
 }
 
-/// An object's members in their order, doubled keys too.
-struct Pairs<'a>(Vec<(&'a RawValue, &'a RawValue)>);
+/// An object's unparsed keys and values in their order, including duplicate keys.
+struct RawMembers<'a>(Vec<(&'a RawValue, &'a RawValue)>);
 
-impl<'de: 'a, 'a> Deserialize<'de> for Pairs<'a> {
+impl<'de: 'a, 'a> Deserialize<'de> for RawMembers<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(Self(Vec::new()))
     }
 }
 
-impl<'de: 'a, 'a> Visitor<'de> for Pairs<'a> {
-    type Value = Pairs<'a>;
+impl<'de: 'a, 'a> Visitor<'de> for RawMembers<'a> {
+    type Value = RawMembers<'a>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Pairs<'a>, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<RawMembers<'a>, A::Error> {
         while let Some(pair) = map.next_entry()? {
             self.0.push(pair);
         }
@@ -245,7 +247,7 @@ mod tests {
     use super::*;
 
     fn place(text: &str, at: usize) -> (usize, usize) {
-        Places::new(text).of(at)
+        LineCounter::new(text).of(at)
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
 use crate::encoding::names::Named;
 use crate::limits::{PARALLEL_MAX, RUNS_PER_PROGRAM_MAX};
 
-/// All handlers, sorted by name.
+/// Reads all handlers, and sorts them by name.
 pub fn read(
     report: &mut Report,
     root: &Section<'_, Top>,
@@ -47,7 +47,7 @@ fn handler(
 ) -> Config {
     let mode = section.get(&handler::MODE, report);
     section.use_defaults_of(mode);
-    let (events, member_events) = events(report, section, mode);
+    let EventFilter { events, member_events } = events(report, section, mode);
     let place = place(report, section, mode);
     if place == Place::One && !section.is_set(&handler::QUORUM) && is_silent_alone(&events) {
         let text = "is not set, so if one of two servers dies, the other sends no alert; set \"off\" if this \
@@ -68,7 +68,7 @@ fn handler(
         place,
         events,
         member_events,
-        // The default of a fence is short, because a slower run would leave the door open between renewals.
+        // A fence has a short default, because a slower run would let visitors in between two renewals.
         timeout: section.get(&handler::TIMEOUT, report),
         debounce,
         removal_debounce: if section.is_set(&handler::DEBOUNCE) { debounce } else { Duration::ZERO },
@@ -79,8 +79,7 @@ fn handler(
         remind: section.get(&handler::REMIND, report),
         group: section.get(&handler::GROUP, report),
         after: section.get(&handler::AFTER, report),
-        retest: (section.is_set(&handler::RETEST) && mode != Mode::Serf)
-            .then(|| section.get(&handler::RETEST, report).unwrap_or_default()),
+        retest: retest(report, section, mode),
         env: Vec::new(),
         env_file: section.get(&handler::ENV_FILE, &mut Report::default()).map(Into::into), // any error is already reported
         own_env: env,
@@ -97,7 +96,16 @@ fn handler(
     config
 }
 
-/// The shipped handlers for providers far away take little memory, and mostly wait.
+/// Reads `retest`, which a `serf` handler ignores.
+fn retest(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Option<Duration> {
+    if !section.is_set(&handler::RETEST) || mode == Mode::Serf {
+        return None;
+    }
+    Some(section.get(&handler::RETEST, report).unwrap_or_default())
+}
+
+/// The default of `parallel`. It is higher for the shipped handlers that call a provider's API, because they take
+/// little memory and mostly wait.
 fn default_parallel(run: &[Box<str>]) -> usize {
     match run.first().and_then(|path| path.rsplit('/').next()) {
         Some("cloudflare" | "desec" | "digitalocean" | "gandi" | "hetzner") => PARALLEL_MAX,
@@ -126,7 +134,7 @@ fn ignore_unused_keys(report: &mut Report, section: &Section<'_, Handler>, mode:
     }
 }
 
-/// Which node runs it, and whether that takes a quorum.
+/// Reads `where` and `quorum`, which say which node runs the handler, and whether that takes a quorum.
 fn place(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
     let is_off = section.get(&handler::QUORUM, report) == Quorum::Off;
@@ -142,7 +150,7 @@ fn place(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Pla
     place
 }
 
-/// The default depends on the mode.
+/// Reads `where`, and refuses the values that the mode does not allow.
 fn read_where(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
     match (section.get(&handler::WHERE, report), mode) {
         (Where::One | Where::All, Mode::Fence) => {
@@ -214,22 +222,27 @@ fn is_silent_alone(events: &[EventKind]) -> bool {
     (has(EventKind::NodeFailed) || has(EventKind::AppDown)) && !has(EventKind::NoQuorum)
 }
 
-/// Reads the event filter of an `event` or `serf` handler. An empty filter selects all events.
-fn events(
-    report: &mut Report,
-    section: &Section<'_, Handler>,
-    mode: Mode,
-) -> (Vec<EventKind>, Vec<MemberEvent>) {
-    let none = (Vec::new(), Vec::new());
-    let Some(spot) = section.spot(&handler::EVENTS) else { return none };
+/// The events that a handler has chosen. An empty list selects all events.
+#[derive(Default)]
+struct EventFilter {
+    /// The choice of an `event` handler.
+    events: Vec<EventKind>,
+    /// The choice of a `serf` handler.
+    member_events: Vec<MemberEvent>,
+}
+
+/// Reads the event filter of an `event` or `serf` handler.
+fn events(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> EventFilter {
+    let mut filter = EventFilter::default();
+    let Some(spot) = section.spot(&handler::EVENTS) else { return filter };
     match mode {
-        Mode::Serf => (Vec::new(), chosen(report, spot)),
-        Mode::Event => (chosen(report, spot), Vec::new()),
+        Mode::Serf => filter.member_events = chosen(report, spot),
+        Mode::Event => filter.events = chosen(report, spot),
         Mode::Sync | Mode::Picored1 | Mode::Fence => {
             report.at(spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
-            none
         }
     }
+    filter
 }
 
 /// The events that the list at `spot` names.
@@ -239,7 +252,8 @@ fn chosen<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>) -> Vec<E> 
     for spot in items.iter().flatten() {
         match spot.word(report, E::NAMES).map(E::at) {
             Some(event) if events.contains(&event) => report.at(spot, "is the same event again; remove it"),
-            event => events.extend(event),
+            Some(event) => events.push(event),
+            None => {}
         }
     }
     if items.is_some_and(|items| items.is_empty()) {

@@ -5,9 +5,9 @@ use super::report::Report;
 use super::schema::check::{self, Check};
 use super::section::Section;
 
-/// In bytes. Many web servers refuse more.
+/// The most bytes that all headers may have together. Many web servers refuse more.
 const HEADERS_MAX: usize = 8 * 1024;
-/// picored needs these as it sends them.
+/// The headers that cannot be set, because picored relies on its own values or on their absence.
 const RESERVED: [&str; 5] = ["host", "connection", "content-length", "transfer-encoding", "accept-encoding"];
 
 /// Returns the lines of the request, each with its CRLF. For `secrets_allowed`, see [`super::Config::parse`].

@@ -13,6 +13,7 @@ use crate::encoding::names::names;
 pub struct Key {
     name: [u8; NAME_LENGTH_MAX],
     name_length: u8,
+    /// The type that the value must have.
     pub of: Type,
     /// The choices of [`Type::Word`]. Beside another type they are alternatives to it, such as `off`.
     pub words: &'static [&'static str],
@@ -41,7 +42,7 @@ pub enum Type {
         min: u32,
         max: u32,
     },
-    /// In bytes.
+    /// A size in bytes.
     Size {
         min: u32,
         max: u32,
@@ -59,7 +60,7 @@ pub enum Type {
     Word,
     /// The name of an event. The handler's mode decides which there are.
     Event,
-    /// A set has no duplicates.
+    /// A list. If it is a set, it may have no duplicates.
     List {
         min: u8,
         max: u32,
@@ -136,7 +137,7 @@ names! {
     }
 }
 
-/// Both ends are included.
+/// A range of numbers that includes both ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Range {
     pub min: u64,
@@ -160,7 +161,8 @@ impl Key {
         self.only == 0 || self.only & (1 << variant) != 0
     }
 
-    /// Picks the variants that the key is limited to from the names of all. Empty if it is not limited.
+    /// Returns the names of the variants that the key is limited to, given the names of all. Empty if it is not
+    /// limited.
     pub fn only(&self, variants: &[&'static str]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for (variant, name) in variants.iter().enumerate() {
@@ -213,7 +215,7 @@ impl Type {
         }
     }
 
-    /// A number of this type's range in the notation of the file.
+    /// Formats a number of this type as one would write it in the file.
     pub fn written(&self, number: u64) -> String {
         match self {
             Self::Duration { .. } => units::show_duration(Duration::from_millis(number)),
@@ -231,8 +233,9 @@ impl Range {
 
 /// The end of a range without a limit.
 pub const UNLIMITED: usize = u32::MAX as usize;
-/// Linux's length limits for paths of files and of Unix sockets.
+/// Linux's length limit for the path of a file.
 pub const PATH_MAX: u32 = 4_095;
+/// Linux's length limit for the path of a Unix socket.
 pub(super) const SOCKET_PATH_MAX: u32 = 107;
 /// The most profiles or modes.
 pub(super) const VARIANTS_MAX: usize = 5;

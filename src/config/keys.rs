@@ -1,6 +1,6 @@
 //! Gossip keys: base64 in the file or in a key file (Serf's keyring format).
 
-use super::Reader;
+use super::NodeContext;
 use super::file::{self, Spot, Value};
 use super::report::Report;
 use super::schema::top::{self, Top};
@@ -10,14 +10,14 @@ use crate::wire::base64;
 use crate::wire::crypt::{Key, KeyRing};
 
 /// Reads `keys` or `keys_file`.
-pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, reader: &mut Reader<'_>) -> KeyRing {
+pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, context: &mut NodeContext<'_>) -> KeyRing {
     let path = config.get(&top::KEYS_FILE, report);
     let mut ring = KeyRing::default();
     if let Some(spot) = config.spot(&top::KEYS) {
         if config.is_set(&top::KEYS_FILE) {
             report.at(spot, "cannot be combined with keys_file; use only one of them");
         }
-        if let Err(why) = reader.secrets_allowed {
+        if let Err(why) = context.secrets_allowed {
             report
                 .at(spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
         }
@@ -27,7 +27,7 @@ pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, reader: &mut 
             report.at(spot, "holds no key; `picored keygen` makes one, or leave it out");
         }
     } else if let (Some(path), Some(spot)) = (path, config.spot(&top::KEYS_FILE)) {
-        let parsed = (reader.read_secret)(path).and_then(|text| parse_file(&text));
+        let parsed = (context.read_secret)(path).and_then(|text| parse_file(&text));
         ring = report.ok(spot, parsed).unwrap_or_default();
     }
     report.hide(&top::KEYS_FILE);
@@ -42,7 +42,7 @@ pub fn file_text(keys: &KeyRing) -> String {
     format!("[\n{}\n]\n", lines.join(",\n"))
 }
 
-/// A JSON list of base64 keys. The error names the first thing that is wrong in it.
+/// Parses a key file, which is a JSON list of base64 keys. The error names the first mistake.
 pub fn parse_file(text: &str) -> Result<KeyRing, String> {
     let list: Value<'_> = file::parse(text)
         .map_err(|e| format!("the file is not a JSON list of keys: line {}: {}", e.line, e.text))?;
@@ -52,7 +52,7 @@ pub fn parse_file(text: &str) -> Result<KeyRing, String> {
     };
     let mut wrong = None;
     let ring = decode(&items, &mut |spot, what| {
-        let (line, column) = file::Places::new(text).of(spot.value.at);
+        let (line, column) = file::LineCounter::new(text).of(spot.value.at);
         wrong.get_or_insert_with(|| format!("line {line}, column {column} of the file: {what}"));
     });
     match wrong {
@@ -62,7 +62,7 @@ pub fn parse_file(text: &str) -> Result<KeyRing, String> {
     }
 }
 
-/// Messages never repeat any part of a key.
+/// Decodes the keys, and calls `problem` for each invalid one. The messages never repeat any part of a key.
 fn decode(items: &[Spot<'_>], problem: &mut dyn FnMut(&Spot<'_>, String)) -> KeyRing {
     let mut ring = KeyRing::default();
     if let Some(spot) = items.get(KEYS_MAX) {

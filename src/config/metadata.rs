@@ -13,8 +13,22 @@ const PARTS_MAX: usize = 40;
 /// The error message shortens tag names to this length.
 const PART_NAME_MAX: usize = 128;
 
-/// Returns an error if the tags could exceed a limit. `true` blames the node's own tags, `false` apps and handlers.
-pub fn problem(config: &agent::Config) -> Option<(String, bool)> {
+/// Why a node's tags could exceed a limit.
+pub struct TagsProblem {
+    pub text: String,
+    pub blame: TagsBlame,
+}
+
+/// The part of the configuration that has to shrink.
+#[derive(Clone, Copy, PartialEq)]
+pub enum TagsBlame {
+    /// The node's own tags, its addresses, or the cluster's name.
+    OwnTags,
+    AppsAndHandlers,
+}
+
+/// Returns a problem if the tags could exceed a limit.
+pub fn problem(config: &agent::Config) -> Option<TagsProblem> {
     let cluster = &config.membership;
     let node = Node { cluster: &cluster.cluster, gossip: None, publish: &config.publish, tags: &config.tags };
     let all = longest(&node, &config.apps, &config.handlers);
@@ -22,11 +36,13 @@ pub fn problem(config: &agent::Config) -> Option<(String, bool)> {
     if total <= META_MAX {
         return None;
     }
-    // Serf agents read the operator's tags, and know no long tags.
+    // Serf agents cannot read long tags, so the operator's tags must fit into the metadata itself.
     let mut in_meta = longest(&node, &[], &[]);
-    in_meta.extend((size(&in_meta) <= META_MAX).then(|| Announcement::entry(&[], true)));
-    if let Some(problem) = too_long(&in_meta) {
-        return Some((problem, true));
+    if size(&in_meta) <= META_MAX {
+        in_meta.push(Announcement::entry(&[], true));
+    }
+    if let Some(text) = too_long(&in_meta) {
+        return Some(TagsProblem { text, blame: TagsBlame::OwnTags });
     }
     let (servers, apps) = (cluster.members.len().max(cluster.join.len()), config.apps.len());
     if servers > LONG_TAGS_NODES_MAX || servers * apps > INSTANCES_MAX {
@@ -35,13 +51,17 @@ pub fn problem(config: &agent::Config) -> Option<(String, bool)> {
              gossip metadata, which works for up to {LONG_TAGS_NODES_MAX} servers, and up to {INSTANCES_MAX} servers \
              times apps; split the cluster, or give one app several DNS names"
         );
-        return Some((text, false));
+        return Some(TagsProblem { text, blame: TagsBlame::AppsAndHandlers });
     }
     let (bytes_max, count_max) = (LONG_TAGS_MAX / 2, LONG_TAGS_COUNT_MAX / 2);
-    (total > bytes_max || all.len() > count_max).then(|| (format!(
+    if total <= bytes_max && all.len() <= count_max {
+        return None;
+    }
+    let text = format!(
         "these apps and handlers need more than {count_max} tags or {bytes_max} bytes of them; a handler takes one \
          for each of its \"apps\", which are all by default, so list only those that it is for"
-    ), false))
+    );
+    Some(TagsProblem { text, blame: TagsBlame::AppsAndHandlers })
 }
 
 /// Returns an error with the size of each tag if they do not fit.

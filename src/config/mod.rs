@@ -47,8 +47,10 @@ use crate::agent;
 use crate::encoding::packed::reads_back;
 use crate::history::Page;
 use crate::safety::Waiver;
+use cluster::GossipAddresses;
 use file::Spot;
-use nodes::{Node, Nodes};
+use metadata::{TagsBlame, TagsProblem};
+use nodes::{ListedNode, Nodes};
 use report::Report;
 pub use report::fold;
 use schema::log::Level;
@@ -59,12 +61,12 @@ use section::Section;
 /// An error or a warning about the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Counts from 1. It is 0 if the problem has no position.
+    /// The line in the file, counting from 1. It is 0 if the problem has no position.
     pub line: usize,
     pub column: usize,
-    /// `apps.web.checks[0].interval`
+    /// The path of the key, such as `apps.web.checks[0].interval`.
     pub path: String,
-    /// `unknown key; did you mean "interval"?`
+    /// The message, such as `unknown key; did you mean "interval"?`.
     pub text: String,
     /// How many problems it stands for. Only the last entry of a list that was cut has more than 1.
     pub count: usize,
@@ -104,13 +106,14 @@ pub struct Config {
     pub state: Box<str>,
     pub log: Log,
     pub profile: Profile,
-    /// Its `membership.advertise` is the unspecified address until one is configured or detected.
+    /// The agent's settings. `membership.advertise` is the unspecified address until one is configured or detected.
     pub agent: agent::Config,
     /// Warnings, such as a cluster of two without a witness.
     pub notes: Vec<Problem>,
     /// The programs for the driver to check. Each `text` is a program's path.
     pub programs: Vec<Problem>,
-    /// This machine is not in `nodes`. The daemon refuses that, but `check-config` may run on a workstation.
+    /// The problem that this machine is not in `nodes`. The daemon refuses that, but `check-config` may run on a
+    /// workstation.
     pub unlisted: Option<Problem>,
     /// The entries of `nodes`, for the command line. The daemon drops them.
     pub servers: Vec<Server>,
@@ -120,7 +123,7 @@ pub struct Config {
 #[derive(Clone, PartialEq)]
 pub struct Server {
     pub name: Box<str>,
-    /// Where the others reach it.
+    /// The address at which the other nodes reach this server.
     pub gossip: Option<SocketAddr>,
     /// The apps that it serves, with the addresses that it publishes for each.
     pub apps: Vec<(Box<str>, Vec<IpAddr>)>,
@@ -129,7 +132,7 @@ pub struct Server {
 }
 
 impl Server {
-    fn new(entry: &Node<'_>, agent: &agent::Config) -> Self {
+    fn new(entry: &ListedNode<'_>, agent: &agent::Config) -> Self {
         let gossip = Vec::from_iter(entry.gossip.map(|addr| addr.ip()));
         let of_app = |app: &agent::AppConfig| {
             let addrs = [&app.publish, &agent.publish].into_iter().find(|addrs| !addrs.is_empty());
@@ -149,13 +152,13 @@ impl Server {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
     pub level: log::LevelFilter,
-    /// `None`: stderr.
+    /// The log file's path. `None` means stderr.
     pub file: Option<Box<str>>,
-    /// In bytes; one old file is kept.
+    /// The size in bytes at which the file is rotated. One old file is kept.
     pub max_size: u64,
 }
 
-/// See [`Config::parse`].
+/// A function that reads a file of secrets. See [`Config::parse`].
 pub type ReadSecret<'a> = &'a mut dyn FnMut(&str) -> Result<String, String>;
 
 impl Config {
@@ -216,19 +219,21 @@ fn read(
     let entry = nodes.find(name).or(nodes.iter().next());
     let own = entry.map_or(name, |entry| entry.name);
     let read_secret = &mut read_once;
-    let mut reader = Reader { name: own, entry, nodes: &nodes, secrets_allowed, read_secret, is_first: true };
-    let mut config = read_node(report, &root, &mut reader);
+    let mut context =
+        NodeContext { name: own, entry, nodes: &nodes, secrets_allowed, read_secret, is_first: true };
+    let mut config = read_node(report, &root, &mut context);
     // Only what an entry can change is read again, or the lists of servers would be read once for each server.
     let mut agent = config.agent.clone();
     for entry in nodes.iter() {
         if report.is_full() {
             break;
         }
-        let (mut other, root) = (Report::default(), &root.overlaid(&entry.section));
-        reader = Reader { name: entry.name, entry: Some(entry), is_first: false, ..reader };
-        let (_, advertise) = cluster::own(&mut other, root, &reader, &mut agent.membership);
-        agent.apps = apps::read(&mut other, root, &reader, advertise.map(|addr| addr.ip()));
-        read_tags(&mut other, root, reader.entry, &mut agent);
+        let mut other = Report::default();
+        let root = &root.overlaid(&entry.section);
+        context = NodeContext { name: entry.name, entry: Some(entry), is_first: false, ..context };
+        let advertise = cluster::own(&mut other, root, &context, &mut agent.membership).advertise;
+        agent.apps = apps::read(&mut other, root, &context, advertise.map(|addr| addr.ip()));
+        read_tags(&mut other, root, context.entry, &mut agent);
         config.servers.push(Server::new(entry, &agent));
         report.merge(other);
     }
@@ -240,45 +245,46 @@ fn read(
 }
 
 /// The node for which the file is read.
-struct Reader<'a> {
+struct NodeContext<'a> {
     name: &'a str,
-    entry: Option<&'a Node<'a>>,
+    entry: Option<&'a ListedNode<'a>>,
     nodes: &'a Nodes<'a>,
-    /// See [`Config::parse`].
+    /// An error if the file is too open to hold secrets. See [`Config::parse`].
     secrets_allowed: &'a Result<(), String>,
     read_secret: ReadSecret<'a>,
-    /// False while the entries are checked. What they have in common has been read by then.
+    /// Whether this is the first pass, for this machine. Later passes check each entry of `nodes`, and skip what all
+    /// entries share.
     is_first: bool,
 }
 
-fn read_node(report: &mut Report, common: &Section<'_, Top>, reader: &mut Reader<'_>) -> Config {
-    let overlaid = reader.entry.map(|entry| common.overlaid(&entry.section));
+fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeContext<'_>) -> Config {
+    let overlaid = context.entry.map(|entry| common.overlaid(&entry.section));
     let root = overlaid.as_ref().unwrap_or(common);
-    let mut membership = cluster::read(report, root, reader);
-    let (bind, advertise) = cluster::own(report, root, reader, &mut membership);
+    let mut membership = cluster::read(report, root, context);
+    let GossipAddresses { bind, advertise } = cluster::own(report, root, context, &mut membership);
     let gossip = advertise.map(|addr| addr.ip());
-    let mut apps = report.nested(top::APPS.name(), |report| apps::read(report, root, reader, gossip));
-    let handlers =
-        report.nested(top::HANDLERS.name(), |report| handlers::read(report, root, &apps, reader.read_secret));
+    let mut apps = report.nested(top::APPS.name(), |report| apps::read(report, root, context, gossip));
+    let handlers = report
+        .nested(top::HANDLERS.name(), |report| handlers::read(report, root, &apps, context.read_secret));
     apps::add_names(&mut apps, &handlers);
     let safety = report.nested(top::SAFETY.name(), |report| safety::read(report, root));
     let keys_file = root.get(&top::KEYS_FILE, &mut Report::default()).map(Into::into); // any error is already reported
     let status_page = report.nested(top::STATUS_PAGE.name(), |report| read_status_page(report, root));
-    let (publish, tags) = Default::default();
     let mut agent = agent::Config {
         membership,
         apps,
         handlers,
         safety,
-        publish,
-        tags,
+        // `read_tags` fills in these two.
+        publish: Vec::new(),
+        tags: Vec::new(),
         keys_file,
         status_page,
         setup: None,
     };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
-    read_tags(report, root, reader.entry, &mut agent);
+    read_tags(report, root, context.entry, &mut agent);
     root.get(&top::SCHEMA, report); // only editors use it
     report.hide(&top::SCHEMA);
     Config {
@@ -314,7 +320,7 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
 fn read_tags(
     report: &mut Report,
     root: &Section<'_, Top>,
-    entry: Option<&Node<'_>>,
+    entry: Option<&ListedNode<'_>>,
     agent: &mut agent::Config,
 ) {
     agent.publish = apps::addresses(report, root.field(&top::PUBLISH));
@@ -323,14 +329,17 @@ fn read_tags(
     if let Some(text) = private_default(agent, agent.membership.advertise.ip()) {
         report.note(root.at, top::PUBLISH.name(), text);
     }
-    let Some((text, is_own)) = metadata::problem(agent) else { return };
-    let blamed = if is_own {
-        root.spot(&top::TAGS).or(root.spot(&top::PUBLISH)).or(root.spot(&top::CLUSTER))
-    } else {
-        root.spot(&top::SITES).or(root.spot(&top::APPS)).or(root.spot(&top::HANDLERS))
+    let Some(TagsProblem { text, blame }) = metadata::problem(agent) else { return };
+    let blamed = match blame {
+        TagsBlame::OwnTags => root.spot(&top::TAGS).or(root.spot(&top::PUBLISH)).or(root.spot(&top::CLUSTER)),
+        TagsBlame::AppsAndHandlers => {
+            root.spot(&top::SITES).or(root.spot(&top::APPS)).or(root.spot(&top::HANDLERS))
+        }
     };
     match (entry, blamed) {
-        (_, Some(spot)) if !is_own => report.refuse(spot.value.at, &spot.path, text),
+        (_, Some(spot)) if blame == TagsBlame::AppsAndHandlers => {
+            report.refuse(spot.value.at, &spot.path, text)
+        }
         (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
         (None, Some(spot)) => report.at(spot, text),
         (None, None) => report.problem(root.at, "", text),

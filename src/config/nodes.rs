@@ -2,6 +2,7 @@
 
 use core::net::{IpAddr, SocketAddr};
 
+use super::cluster::GossipAddresses;
 use super::field::{AnyField, Field};
 use super::report::{Report, quoted};
 use super::schema::node::{self, NodeEntry};
@@ -11,30 +12,32 @@ use super::setting::List;
 use super::{address, apps, cluster};
 use crate::membership::Target;
 
-/// Empty if the file has no `nodes`.
-pub struct Nodes<'v>(Vec<Node<'v>>);
+/// The entries of `nodes`. There are none if the file lacks that key.
+pub struct Nodes<'v>(Vec<ListedNode<'v>>);
 
-pub struct Node<'v> {
+/// An entry of `nodes`.
+pub struct ListedNode<'v> {
     pub name: &'v str,
     pub section: Section<'v, NodeEntry>,
-    /// Where the other nodes reach it, if its entry tells.
+    /// The address at which the other nodes reach this one, if its entry gives one.
     pub gossip: Option<SocketAddr>,
     publish: Vec<IpAddr>,
 }
 
 impl<'v> Nodes<'v> {
     pub fn read(report: &mut Report, root: &Section<'v, Top>) -> Self {
-        let mut nodes: Vec<Node<'v>> = Vec::new();
+        let mut nodes: Vec<ListedNode<'v>> = Vec::new();
         for (name, at, spot) in root.field(&top::NODES).members(report) {
             if let Err(why) = address::node_name(name) {
                 report.problem(at, &spot.path, why);
                 continue;
             }
-            let node = Node::new(name, Section::open(report, &spot), root);
+            let node = ListedNode::new(name, Section::open(report, &spot), root);
             // Only scripts/deploy uses it.
             node.section.get(&node::SSH, report);
             report.hide(&node::SSH);
-            let shares = |other: &&Node<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
+            let shares =
+                |other: &&ListedNode<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
             if let Some(other) = nodes.iter().find(shares) {
                 let text = format!("shares an address with {}; list only each server's own", other.name);
                 report.note(at, &node.section.field(&node::PUBLISH).path(), text);
@@ -48,7 +51,7 @@ impl<'v> Nodes<'v> {
         let nodes = Self(nodes);
         // A file with `node` is one server's own copy.
         if !root.is_set(&top::NODE) {
-            let has_address = cluster::addresses(&mut Report::default(), root).1.is_some();
+            let has_address = cluster::addresses(&mut Report::default(), root).advertise.is_some();
             let key = if root.is_set(&top::ADVERTISE) || !has_address { &top::ADVERTISE } else { &top::BIND };
             nodes.note_common(report, &root.field(key));
             nodes.note_common(report, &root.field(&top::PUBLISH));
@@ -56,7 +59,7 @@ impl<'v> Nodes<'v> {
         nodes
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Node<'v>> {
+    pub fn iter(&self) -> impl Iterator<Item = &ListedNode<'v>> {
         self.0.iter()
     }
 
@@ -64,12 +67,15 @@ impl<'v> Nodes<'v> {
         self.0.iter().map(|node| node.name)
     }
 
-    pub fn find(&self, name: &str) -> Option<&Node<'v>> {
+    pub fn find(&self, name: &str) -> Option<&ListedNode<'v>> {
         self.iter().find(|node| node.name == name)
     }
 
     /// The error for a machine called `name`, if the file has entries but none for it.
     pub fn unlisted(&self, name: &str) -> Option<String> {
+        if self.0.is_empty() || self.find(name).is_some() {
+            return None;
+        }
         let advice = match self.names().find(|other| Target::are_alike(other, name)).map(quoted) {
             Some(alike) => {
                 format!(
@@ -78,9 +84,10 @@ impl<'v> Nodes<'v> {
             }
             None => "add it, change the host name, or set \"node\" in this machine's copy".into(),
         };
-        (!self.0.is_empty() && self.find(name).is_none()).then(|| {
-            format!("does not list this machine, {}, so picored would not start here; {advice}", quoted(name))
-        })
+        Some(format!(
+            "does not list this machine, {}, so picored would not start here; {advice}",
+            quoted(name)
+        ))
     }
 
     /// Warns of an address outside the entries, which all servers would take for their own.
@@ -103,7 +110,10 @@ impl<'v> Nodes<'v> {
 
     /// Reports the names in a list that have no entry.
     pub fn check_names(&self, report: &mut Report, field: Field<'_, '_, List>) {
-        for spot in field.list(&mut Report::default()).iter().filter(|_| !self.0.is_empty()) {
+        if self.0.is_empty() {
+            return;
+        }
+        for spot in field.list(&mut Report::default()) {
             if let Some(name) = spot.value.text().filter(|name| self.find(name).is_none()) {
                 let text = format!("there is no node {} in \"nodes\"", quoted(name));
                 report.unknown(spot.value.at, &spot.path, &text, name, &Vec::from_iter(self.names()));
@@ -112,15 +122,18 @@ impl<'v> Nodes<'v> {
     }
 }
 
-impl<'v> Node<'v> {
-    /// Errors in the values are reported later, when the file is read for this node.
+impl<'v> ListedNode<'v> {
+    /// Reads an entry's addresses. Errors in them are reported later, when the file is read for this node.
     fn new(name: &'v str, section: Section<'v, NodeEntry>, root: &Section<'v, Top>) -> Self {
         let quiet = &mut Report::default();
         let publish = apps::addresses(quiet, section.field(&node::PUBLISH));
-        let (bind, advertise) = cluster::addresses(quiet, &root.overlaid(&section));
-        let advertise = advertise.filter(|_| section.is_set(&node::ADVERTISE) || section.is_set(&node::BIND));
-        let is_heard = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
-        let published = || Some(SocketAddr::new(*publish.iter().find(is_heard)?, bind.first()?.port()));
+        let GossipAddresses { bind, advertise } = cluster::addresses(quiet, &root.overlaid(&section));
+        // An address from the top level is the same for all entries, so it does not locate this node.
+        let has_own_address = section.is_set(&node::ADVERTISE) || section.is_set(&node::BIND);
+        let advertise = if has_own_address { advertise } else { None };
+        let is_bound_family = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
+        let published =
+            || Some(SocketAddr::new(*publish.iter().find(is_bound_family)?, bind.first()?.port()));
         Self { name, gossip: advertise.or_else(published), publish, section }
     }
 

@@ -10,31 +10,35 @@ impl Config {
     /// Adopts the settings that can change at run time and returns them for the agent. The others keep their
     /// old values, so each reload reports them until a restart.
     pub fn reload(&mut self, new: Self) -> Reload {
-        let mut at_restart = differences(self, &new);
-        let parts = parts(self, &new);
+        let mut at_restart = changes_needing_restart(self, &new);
+        let tag_changes = changes_affecting_tags(self, &new);
         let fits = self.new_tags_fit(&new);
-        let (ours, theirs) = (&mut self.agent, new.agent);
-        let membership = Changeable::of(&theirs.membership);
-        let before = &mut ours.membership;
-        let looked_at = [
+        let running = &mut self.agent;
+        let reloaded = new.agent;
+        let membership = Changeable::of(&reloaded.membership);
+        let before = &mut running.membership;
+        let compared = [
             (&top::JOIN.key, before.join != membership.join),
             (&top::MEMBERS.key, before.members != membership.members),
             (&top::ALLOW.key, before.allow != membership.allow),
             (&top::FORGET_AFTER.key, before.forget_after != membership.forget_after),
-            (&top::SAFETY.key, ours.safety != theirs.safety),
-            (&top::STATUS_PAGE.key, ours.status_page != theirs.status_page),
+            (&top::SAFETY.key, running.safety != reloaded.safety),
+            (&top::STATUS_PAGE.key, running.status_page != reloaded.status_page),
             (&top::LOG.key, self.log != new.log),
         ];
-        let mut changed = differing(&looked_at);
+        let mut changed = differing(&compared);
         if fits {
-            changed.extend(parts);
-            (ours.tags, ours.publish) = (theirs.tags, theirs.publish);
-            (ours.apps, ours.handlers) = (theirs.apps, theirs.handlers);
-            ours.setup = theirs.setup;
+            changed.extend(tag_changes);
+            running.tags = reloaded.tags;
+            running.publish = reloaded.publish;
+            running.apps = reloaded.apps;
+            running.handlers = reloaded.handlers;
+            running.setup = reloaded.setup;
         } else {
-            at_restart.extend(parts);
+            at_restart.extend(tag_changes);
         }
-        (ours.safety, ours.status_page) = (theirs.safety, theirs.status_page);
+        running.safety = reloaded.safety;
+        running.status_page = reloaded.status_page;
         before.join.clone_from(&membership.join);
         before.members.clone_from(&membership.members);
         before.allow.clone_from(&membership.allow);
@@ -48,15 +52,15 @@ impl Config {
             self.notes.iter().filter(is_new).map(|note| note.to_string().trim_start().to_owned()).collect();
         Reload {
             membership,
-            keys: theirs.membership.keys,
-            keys_file: theirs.keys_file,
-            tags: ours.tags.clone(),
-            publish: ours.publish.clone(),
-            apps: ours.apps.clone(),
-            handlers: ours.handlers.clone(),
-            safety: ours.safety.clone(),
-            status_page: ours.status_page.clone(),
-            setup: ours.setup,
+            keys: reloaded.membership.keys,
+            keys_file: reloaded.keys_file,
+            tags: running.tags.clone(),
+            publish: running.publish.clone(),
+            apps: running.apps.clone(),
+            handlers: running.handlers.clone(),
+            safety: running.safety.clone(),
+            status_page: running.status_page.clone(),
+            setup: running.setup,
             log_level: self.log.level,
             changed,
             at_restart,
@@ -73,61 +77,70 @@ impl Config {
 }
 
 /// Returns the changed keys that affect the metadata.
-fn parts(ours: &Config, theirs: &Config) -> Vec<String> {
-    let (agent, new) = (&ours.agent, &theirs.agent);
-    let looked_at =
+fn changes_affecting_tags(running: &Config, reloaded: &Config) -> Vec<String> {
+    let (agent, new) = (&running.agent, &reloaded.agent);
+    let compared =
         [(&top::TAGS.key, agent.tags != new.tags), (&top::PUBLISH.key, agent.publish != new.publish)];
-    let mut names = differing(&looked_at);
-    names.extend(each(top::APPS.name(), &agent.apps, &new.apps, |app| &app.check.name));
-    names.extend(each(top::HANDLERS.name(), &agent.handlers, &new.handlers, |handler| &handler.name));
+    let mut names = differing(&compared);
+    names.extend(changed_entries(top::APPS.name(), &agent.apps, &new.apps, |app| &app.check.name));
+    names.extend(changed_entries(top::HANDLERS.name(), &agent.handlers, &new.handlers, |handler| {
+        &handler.name
+    }));
     names
 }
 
 /// Returns the changed keys that need a restart.
-fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
-    let (agent, new) = (&ours.agent, &theirs.agent);
+fn changes_needing_restart(running: &Config, reloaded: &Config) -> Vec<String> {
+    let (agent, new) = (&running.agent, &reloaded.agent);
     let (member, new_member) = (&agent.membership, &new.membership);
-    let bind = ours.bind != theirs.bind;
-    let looked_at = [
+    let bind = running.bind != reloaded.bind;
+    let compared = [
         (&top::NODE.key, member.node != new_member.node),
         (&top::CLUSTER.key, member.cluster != new_member.cluster),
         (&top::BIND.key, bind),
         // By default it follows `bind`.
-        (&top::ADVERTISE.key, !bind && ours.advertise != theirs.advertise),
-        (&top::PROFILE.key, ours.profile != theirs.profile),
+        (&top::ADVERTISE.key, !bind && running.advertise != reloaded.advertise),
+        (&top::PROFILE.key, running.profile != reloaded.profile),
         (&top::LABEL.key, member.label != new_member.label),
         (&top::PEERS.key, member.delegate_versions != new_member.delegate_versions),
-        (&top::STATE.key, ours.state != theirs.state),
-        (&top::CONTROL.key, ours.control != theirs.control),
+        (&top::STATE.key, running.state != reloaded.state),
+        (&top::CONTROL.key, running.control != reloaded.control),
     ];
-    let mut names = differing(&looked_at);
-    if ours.profile == theirs.profile {
+    let mut names = differing(&compared);
+    if running.profile == reloaded.profile {
         names.extend(timing(&member.timing, &new_member.timing));
     }
     names
 }
 
-/// The single values of the profile that can be set.
-fn timing(ours: &Timing, theirs: &Timing) -> Vec<String> {
+/// Returns the changed keys among those that override a value of the profile.
+fn timing(running: &Timing, reloaded: &Timing) -> Vec<String> {
     differing(&[
-        (&top::PROBE_INTERVAL.key, ours.probe_interval != theirs.probe_interval),
-        (&top::PROBE_TIMEOUT.key, ours.probe_timeout != theirs.probe_timeout),
-        (&top::GOSSIP_INTERVAL.key, ours.gossip_interval != theirs.gossip_interval),
-        (&top::GOSSIP_NODES.key, ours.gossip_nodes != theirs.gossip_nodes),
-        (&top::SUSPICION_MULT.key, ours.suspicion_mult != theirs.suspicion_mult),
-        (&top::INDIRECT_CHECKS.key, ours.indirect_checks != theirs.indirect_checks),
-        (&top::PUSH_PULL_INTERVAL.key, ours.push_pull_interval != theirs.push_pull_interval),
-        (&top::RECLAIM_AFTER.key, ours.reclaim_after != theirs.reclaim_after),
+        (&top::PROBE_INTERVAL.key, running.probe_interval != reloaded.probe_interval),
+        (&top::PROBE_TIMEOUT.key, running.probe_timeout != reloaded.probe_timeout),
+        (&top::GOSSIP_INTERVAL.key, running.gossip_interval != reloaded.gossip_interval),
+        (&top::GOSSIP_NODES.key, running.gossip_nodes != reloaded.gossip_nodes),
+        (&top::SUSPICION_MULT.key, running.suspicion_mult != reloaded.suspicion_mult),
+        (&top::INDIRECT_CHECKS.key, running.indirect_checks != reloaded.indirect_checks),
+        (&top::PUSH_PULL_INTERVAL.key, running.push_pull_interval != reloaded.push_pull_interval),
+        (&top::RECLAIM_AFTER.key, running.reclaim_after != reloaded.reclaim_after),
     ])
 }
 
+/// Returns the names of the keys that are paired with `true`.
 fn differing(keys: &[(&Key, bool)]) -> Vec<String> {
     keys.iter().filter(|(_, differs)| *differs).map(|(key, _)| key.name().to_owned()).collect()
 }
 
 /// Returns a path such as `apps.web` for each added, removed or changed entry.
-fn each<T: PartialEq>(part: &str, ours: &[T], theirs: &[T], name: impl Fn(&T) -> &str) -> Vec<String> {
-    let changed = ours.iter().chain(theirs).filter(|item| !ours.contains(item) || !theirs.contains(item));
+fn changed_entries<T: PartialEq>(
+    part: &str,
+    running: &[T],
+    reloaded: &[T],
+    name: impl Fn(&T) -> &str,
+) -> Vec<String> {
+    let changed =
+        running.iter().chain(reloaded).filter(|item| !running.contains(item) || !reloaded.contains(item));
     let mut names: Vec<String> = changed.map(|item| format!("{part}.{}", name(item))).collect();
     names.sort_unstable();
     names.dedup();

@@ -9,27 +9,28 @@ use super::{Config, Problem, units};
 use crate::encoding::hash::gist;
 use crate::text::passwords;
 
-/// Further problems are only counted, to keep the output readable.
+/// The most problems that are listed. Further ones are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
-/// A mistake that more entries share is said once.
+/// The number of repetitions from which a mistake is reported only once.
 const ALIKE_MAX: usize = 2;
 /// Messages shorten quoted strings to this length.
 const QUOTED_MAX: usize = 60;
 
-/// Positions are byte offsets until [`Report::finish`] converts them.
+/// The errors, warnings and effective values so far. Positions are byte offsets until [`Report::finish`] converts them.
 #[derive(Default)]
 pub struct Report {
-    problems: Vec<Found>,
-    refusal: Option<Found>,
-    notes: Vec<Found>,
+    problems: Vec<ProblemAtOffset>,
+    /// The reason why the file is too large. If there is one, no other problem is reported.
+    refusal: Option<ProblemAtOffset>,
+    notes: Vec<ProblemAtOffset>,
     /// The programs that the file names. Each `text` is a program's path.
-    pub programs: Vec<Found>,
+    pub programs: Vec<ProblemAtOffset>,
     /// The effective values of the object that is being read. Only `check-config --show` collects them.
     pub shown: Option<Map<String, Value>>,
 }
 
 #[derive(PartialEq)]
-pub struct Found {
+pub struct ProblemAtOffset {
     at: usize,
     path: String,
     text: String,
@@ -37,28 +38,29 @@ pub struct Found {
 
 impl Report {
     pub fn problem(&mut self, at: usize, path: &str, text: impl Into<String>) {
-        self.problems.push(Found { at, path: path.into(), text: text.into() });
+        self.problems.push(ProblemAtOffset { at, path: path.into(), text: text.into() });
     }
 
     pub fn problem_count(&self) -> usize {
         self.problems.len()
     }
 
-    /// The file is too large. Only the first such problem is told, because the others may follow from it.
+    /// Reports that the file is too large. Only the first such problem is shown, because all others may follow from it.
     pub fn refuse(&mut self, at: usize, path: &str, text: String) {
-        self.refusal.get_or_insert(Found { at, path: path.into(), text });
+        self.refusal.get_or_insert(ProblemAtOffset { at, path: path.into(), text });
     }
 
-    /// A problem with this value.
+    /// Reports an error about this value.
     pub fn at(&mut self, spot: &Spot<'_>, text: impl Into<String>) {
         self.problem(spot.value.at, &spot.path, text);
     }
 
+    /// Reports a warning at a byte offset.
     pub fn note(&mut self, at: usize, path: &str, text: impl Into<String>) {
-        self.notes.push(Found { at, path: path.into(), text: text.into() });
+        self.notes.push(ProblemAtOffset { at, path: path.into(), text: text.into() });
     }
 
-    /// A note about this value.
+    /// Reports a warning about this value.
     pub fn warn(&mut self, spot: &Spot<'_>, text: impl Into<String>) {
         self.note(spot.value.at, &spot.path, text);
     }
@@ -69,7 +71,11 @@ impl Report {
     }
 
     pub fn program(&mut self, spot: &Spot<'_>, program: &str) {
-        self.programs.push(Found { at: spot.value.at, path: spot.path.clone(), text: program.into() });
+        self.programs.push(ProblemAtOffset {
+            at: spot.value.at,
+            path: spot.path.clone(),
+            text: program.into(),
+        });
     }
 
     pub fn wrong_type(&mut self, spot: &Spot<'_>, wanted: &str) {
@@ -179,42 +185,39 @@ impl Report {
     }
 }
 
-fn placed(found: Vec<Found>, text: &str) -> Vec<Problem> {
-    let mut places = file::Places::new(text);
+/// Converts the offsets to lines and columns.
+fn placed(found: Vec<ProblemAtOffset>, text: &str) -> Vec<Problem> {
+    let mut places = file::LineCounter::new(text);
     found.into_iter().map(|found| Problem::placed(places.of(found.at), &found.path, found.text)).collect()
 }
 
-fn listed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
+/// Prepares problems for display: sorted, folded, limited in number, and without passwords.
+fn listed(mut found: Vec<ProblemAtOffset>, text: &str) -> Vec<Problem> {
     found.sort_by_key(|found| found.at);
     let mut problems = placed(found, text);
     fold(&mut problems);
     let more = problems.len().saturating_sub(PROBLEMS_MAX);
     problems.truncate(PROBLEMS_MAX);
-    problems.iter_mut().for_each(|problem| problem.text = passwords::hidden(&problem.text));
+    for problem in &mut problems {
+        problem.text = passwords::hidden(&problem.text);
+    }
     if more > 0 {
         problems.push(Problem { count: more, ..Problem::unplaced("", format!("and {more} more")) });
     }
     problems
 }
 
-/// Says a mistake once if many nodes or sites share it.
+/// Reports a mistake only once if many nodes or sites share it, and says how many others there are.
 pub fn fold(found: &mut Vec<Problem>) {
-    // The same words about the same key, or the same place, which only the copies for `sites` share.
-    let kind = |it: &Problem| {
-        let (part, rest) = it.path.split_once('.')?;
-        let words = [gist(part), gist(&it.text), gist(rest.rsplit_once('.').map_or("", |(_, key)| key))];
-        let is_repeatable = part == top::APPS.name() || part == top::HANDLERS.name();
-        if is_repeatable && it.line > 0 {
-            return Some([0, it.line as u32, it.column as u32]);
-        }
-        (is_repeatable || part == top::NODES.name()).then_some(words)
-    };
     for index in 0..PROBLEMS_MAX {
-        let Some(first) = found.get(index).and_then(kind) else { continue };
+        let Some(likeness) = found.get(index).and_then(Likeness::of) else { continue };
         let path = found[index].path.clone();
         let part = path.split('.').next().unwrap_or_default();
-        let is_other = |it: &Problem| !it.path.split('.').take(2).eq(path.split('.').take(2));
-        let is_alike = |it: &Problem| kind(it) == Some(first) && (part == top::NODES.name() || is_other(it));
+        let is_alike = |other: &Problem| {
+            Likeness::of(other) == Some(likeness)
+                && (part == top::NODES.name() || !is_same_entry(&other.path, &path))
+        };
+
         let mut rest = found.split_off(index + 1);
         let others = rest.iter().filter(|other| is_alike(other)).count();
         if others >= ALIKE_MAX {
@@ -223,6 +226,37 @@ pub fn fold(found: &mut Vec<Problem>) {
         }
         found.append(&mut rest);
     }
+}
+
+/// What the problems that stem from one mistake have in common.
+#[derive(Clone, Copy, PartialEq)]
+enum Likeness {
+    /// The position in the file. Only the copies that `sites` makes of an app or a handler share one.
+    Position { line: usize, column: usize },
+    /// The hashes of the top-level key, of the message, and of the last key in the path.
+    Wording([u32; 3]),
+}
+
+impl Likeness {
+    /// Returns `None` for a problem outside `apps`, `handlers` and `nodes`, which is never folded.
+    fn of(problem: &Problem) -> Option<Self> {
+        let (part, rest) = problem.path.split_once('.')?;
+        let is_repeatable = part == top::APPS.name() || part == top::HANDLERS.name();
+        if is_repeatable && problem.line > 0 {
+            return Some(Self::Position { line: problem.line, column: problem.column });
+        }
+        if !is_repeatable && part != top::NODES.name() {
+            return None;
+        }
+
+        let key = rest.rsplit_once('.').map_or("", |(_, key)| key);
+        Some(Self::Wording([gist(part), gist(&problem.text), gist(key)]))
+    }
+}
+
+/// Whether two paths lead into the same entry, such as `apps.web`.
+fn is_same_entry(path: &str, other: &str) -> bool {
+    path.split('.').take(2).eq(other.split('.').take(2))
 }
 
 /// Returns `path.key`, with the key shortened and escaped.

@@ -56,7 +56,7 @@ fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> Option<
     }
 }
 
-/// The default is off if the file sets `node_down_after`, because it would shorten that tolerance.
+/// Reads `deadtime`. It is off by default if the file sets `node_down_after`, because it would shorten that tolerance.
 fn deadtime(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
     let field = section.field(&safety::DEADTIME);
     if section.is_set(&safety::NODE_DOWN_AFTER) && !field.is_set() {
@@ -119,6 +119,7 @@ pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
     backup
 }
 
+/// Reads the entries of `copy`.
 fn copied(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
     let entries = app.field(&app::COPY).texts(report, "entries");
     let mut copied: Vec<Box<str>> = Vec::new();
@@ -152,11 +153,13 @@ fn max_remove(report: &mut Report, section: &Section<'_, Safety>) -> Option<u8> 
     share
 }
 
-/// The endpoints, and how many must answer.
+/// Reads the witnesses, and how many of them must answer.
 fn witness(report: &mut Report, section: &Section<'_, Safety>) -> (Vec<Target>, usize) {
     let mut witnesses = Vec::new();
     for (text, spot) in section.field(&safety::WITNESS).texts(report, "witnesses") {
-        witnesses.extend(report.ok(&spot, url::witness(text)));
+        if let Some(target) = report.ok(&spot, url::witness(text)) {
+            witnesses.push(target);
+        }
     }
     let needed = section.get(&safety::WITNESS_MIN, report) as usize;
     let listed = section.field(&safety::WITNESS).list(&mut Report::default()).len();

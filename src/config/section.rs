@@ -5,7 +5,7 @@
 use core::marker::PhantomData;
 use core::ops::Deref;
 
-use super::field::{AnyField, Field, Fields, Read};
+use super::field::{AnyField, Field, ObjectValues, Read};
 use super::file::Spot;
 use super::key::Variant;
 use super::report::Report;
@@ -17,18 +17,19 @@ use crate::delivery::Mode;
 
 /// An object of the kind `O`. Its getters report an invalid value, and go on as if the key were not set.
 pub struct Section<'v, O> {
-    fields: Fields<'v>,
+    fields: ObjectValues<'v>,
     kind: PhantomData<O>,
 }
 
 impl<'v, O: Object> Section<'v, O> {
-    /// Reports unknown and duplicate keys. A value of another type is reported and treated as empty.
+    /// Opens an object, and reports unknown and duplicate keys. A value of another type is reported and treated as
+    /// empty.
     pub fn open(report: &mut Report, spot: &Spot<'v>) -> Self {
-        Self::of(Fields::open(report, spot, O::KEYS))
+        Self::of(ObjectValues::open(report, spot, O::KEYS))
     }
 
     pub fn empty() -> Self {
-        Self::of(Fields::empty(String::new(), 0))
+        Self::of(ObjectValues::empty(String::new(), 0))
     }
 
     /// Checks a single value, supplies the default, and records the result for `check-config --show`.
@@ -45,7 +46,8 @@ impl<'v, O: Object> Section<'v, O> {
         Section::of(self.field(setting).open(report, Inner::KEYS))
     }
 
-    /// For lists and maps, and for readers that several keys share.
+    /// Returns a key of this object without reading it. This is for lists and maps, and for readers that several keys
+    /// share.
     pub fn field<T>(&self, setting: &'static Setting<O, T>) -> Field<'_, 'v, T> {
         Field::new(&self.fields, setting)
     }
@@ -63,7 +65,7 @@ impl<'v, O: Object> Section<'v, O> {
         self.field(setting).is_set()
     }
 
-    fn of(fields: Fields<'v>) -> Self {
+    fn of(fields: ObjectValues<'v>) -> Self {
         Self { fields, kind: PhantomData }
     }
 }
@@ -96,9 +98,9 @@ impl Section<'_, Handler> {
 }
 
 impl<'v, O> Deref for Section<'v, O> {
-    type Target = Fields<'v>;
+    type Target = ObjectValues<'v>;
 
-    fn deref(&self) -> &Fields<'v> {
+    fn deref(&self) -> &ObjectValues<'v> {
         &self.fields
     }
 }

@@ -21,7 +21,7 @@ pub struct Setting<O, T> {
 /// A kind of object with fixed keys.
 pub trait Object {
     const KIND: ObjectKind;
-    /// In the order of the manual.
+    /// The object's keys, in the order of the manual.
     const KEYS: &'static [&'static Key];
 }
 
@@ -37,7 +37,7 @@ pub struct Command;
 /// A word of the enum `W`, or else a `T`.
 pub struct WordOr<W, T>(PhantomData<(W, T)>);
 
-/// A flag is false by default.
+/// Declares a flag, which is false by default.
 pub const fn flag<O>(name: &str) -> Setting<O, bool> {
     Setting::<O, bool>::new(name, Type::Flag).if_unset(Unset::False)
 }
@@ -84,7 +84,8 @@ pub const fn socket_path<O>(name: &str) -> Setting<O, Option<Text>> {
     Setting::new(name, Type::Path { max: SOCKET_PATH_MAX })
 }
 
-/// `default` is a variant's `as_str()`, which a generic `const fn` cannot call itself.
+/// Declares a key that takes one word of the enum `W`. `default` is a variant's `as_str()`, which a generic `const fn`
+/// cannot call itself.
 pub const fn word<O, W: Named>(name: &str, default: &str) -> Setting<O, W> {
     let mut setting = Setting::<O, W>::new(name, Type::Word);
     setting.key.words = W::NAMES;
@@ -231,7 +232,7 @@ const fn word_default(words: &[&str], word: &str) -> Unset {
     Unset::Word([position as u8; VARIANTS_MAX])
 }
 
-/// A `const fn` cannot compare slices with `==`.
+/// Compares two slices, which a `const fn` cannot do with `==`.
 const fn are_equal(left: &[u8], right: &[u8]) -> bool {
     match (left, right) {
         ([a, left @ ..], [b, right @ ..]) => *a == *b && are_equal(left, right),

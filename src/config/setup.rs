@@ -5,10 +5,10 @@ use super::file::{Kind, Value};
 use crate::agent::Setup;
 use crate::encoding::hash::Fnv;
 
-/// These may hold a secret, or matter only to deploy.
+/// The keys that are left out of the hashes, because they may hold a secret or matter only to deploy.
 const IGNORED: [&str; 3] = ["headers", "env", "ssh"];
 
-/// `None` without `nodes`, because each server then has a file of its own.
+/// Hashes the shared parts of the file. Returns `None` without `nodes`, because each server then has a file of its own.
 pub fn read(file: &Value<'_>) -> Option<Setup> {
     let nodes = member(file, "nodes")?;
 
@@ -42,11 +42,12 @@ fn entries<'a>(object: &'a Value<'a>) -> impl Iterator<Item = (&'a str, &'a Valu
     all.iter().map(|entry| (&*entry.key, &entry.value))
 }
 
+/// Hashes a value together with its key.
 fn named(name: &str, value: &Value<'_>) -> u32 {
     Fnv::start().field(name.as_bytes()).write(&hash(value).to_be_bytes()).hash()
 }
 
-/// Neither the layout nor the order of keys counts.
+/// Hashes a value. Neither the layout nor the order of keys affects the result.
 fn hash(value: &Value<'_>) -> u32 {
     let of_text = |text: &str| Fnv::start().write(text.as_bytes()).hash();
     match &value.kind {
@@ -62,7 +63,7 @@ fn hash(value: &Value<'_>) -> u32 {
     }
 }
 
-/// A URL loses its login and its query.
+/// Cuts the login and the query off a URL. Any other text is returned unchanged.
 fn without_secrets(text: &str) -> &str {
     if !text.contains("://") {
         return text;

@@ -8,8 +8,17 @@ use super::schema::node;
 use super::schema::top::{self, Top};
 use super::{address, section::Section};
 
+/// An entry of `sites`.
+struct SiteEntry {
+    name: String,
+    /// The site's DNS names, with spaces between them.
+    dns_names: String,
+}
+
+/// Replaces each app and handler that has `{site}` in its name with a copy for each site.
 pub fn expand(report: &mut Report, file: &mut Value<'_>) {
-    let (Some(sites), Kind::Object(parts)) = (read(report, file), &mut file.kind) else { return };
+    let Some(sites) = read(report, file) else { return };
+    let Kind::Object(parts) = &mut file.kind else { return };
     let mut has_template = false;
     let mut room = crate::limits::CONFIG_FILE_MAX;
     for part in
@@ -17,24 +26,18 @@ pub fn expand(report: &mut Report, file: &mut Value<'_>) {
     {
         let Kind::Object(entries) = &mut part.value.kind else { continue };
         for entry in core::mem::take(entries) {
-            let is_template = entry.key.contains("{site}");
-            has_template |= is_template;
-            for (site, names) in if is_template { &sites[..] } else { &[] } {
-                let Entry { at, mut key, mut value } = entry.clone();
-                let host = names.split(' ').next().unwrap_or_default().trim_end_matches('.');
-                let mut fill = |text: &mut Cow<'_, str>| {
-                    let growth = (text.split('{').count() - 1) * (site.len() + names.len());
-                    room = room.checked_sub(16 + text.len() + growth)?;
-                    *text =
-                        text.replace("{site}", site).replace("{host}", host).replace("{names}", names).into();
-                    Some(())
-                };
-                if fill(&mut key).and(visit(&mut value, &mut fill)).is_none() {
-                    return report.refuse(at, &part.key, "are too long to repeat for each site".into());
-                }
-                entries.push(Entry { at, key, value });
+            if !entry.key.contains("{site}") {
+                entries.push(entry);
+                continue;
             }
-            entries.extend((!is_template).then_some(entry));
+
+            has_template = true;
+            for site in &sites {
+                let Some(copy) = site.copy_of(&entry, &mut room) else {
+                    return report.refuse(entry.at, &part.key, "are too long to repeat for each site".into());
+                };
+                entries.push(copy);
+            }
         }
     }
 
@@ -43,9 +46,32 @@ pub fn expand(report: &mut Report, file: &mut Value<'_>) {
     }
 }
 
-/// Takes the sites that are no apps out of each node's `apps`. They become apps in the copy that deploy writes.
-fn drop_from_nodes(file: &mut Value<'_>, sites: &[(String, String)]) {
-    let mut unused = Vec::from_iter(sites.iter().map(|(site, _)| site));
+impl SiteEntry {
+    /// Returns this site's copy of an app or a handler, or `None` if it needs more than `room` bytes.
+    fn copy_of<'v>(&self, template: &Entry<'v>, room: &mut usize) -> Option<Entry<'v>> {
+        let mut copy = template.clone();
+        self.fill(&mut copy.key, room)?;
+        visit(&mut copy.value, &mut |text| self.fill(text, room))?;
+        Some(copy)
+    }
+
+    /// Replaces the placeholders in `text`, and takes a generous estimate of its new size off `room`. Returns `None` if
+    /// there is not enough left.
+    fn fill(&self, text: &mut Cow<'_, str>, room: &mut usize) -> Option<()> {
+        let Self { name, dns_names } = self;
+        let growth = text.matches('{').count() * (name.len() + dns_names.len());
+        *room = room.checked_sub(16 + text.len() + growth)?;
+
+        let host = dns_names.split(' ').next().unwrap_or_default().trim_end_matches('.');
+        *text = text.replace("{site}", name).replace("{host}", host).replace("{names}", dns_names).into();
+        Some(())
+    }
+}
+
+/// Removes the sites that have no app of their name from each node's `apps`. They only become apps in the copy that
+/// deploy writes.
+fn drop_from_nodes(file: &mut Value<'_>, sites: &[SiteEntry]) {
+    let mut unused = Vec::from_iter(sites.iter().map(|site| &site.name));
     for app in member(file, top::APPS.name()).map(entries).unwrap_or_default() {
         unused.retain(|site| **site != app.key);
     }
@@ -73,7 +99,10 @@ fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Optio
         Kind::Text(text) => return fill(text),
         Kind::List(all) => all.iter_mut().try_for_each(|item| visit(item, fill))?,
         Kind::Object(all) => {
-            all.iter_mut().try_for_each(|it| fill(&mut it.key).and(visit(&mut it.value, fill)))?
+            for entry in all {
+                fill(&mut entry.key)?;
+                visit(&mut entry.value, fill)?;
+            }
         }
         _ => {}
     }
@@ -81,10 +110,9 @@ fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Optio
 }
 
 /// The valid sites with their DNS names, if the file has the key.
-fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> {
+fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<SiteEntry>> {
     let root = Section::<Top>::open(&mut Report::default(), &Spot { path: String::new(), value: file });
     let (mut sites, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut is_known = |host: &&str| !seen.insert(host.trim_end_matches('.').to_ascii_lowercase());
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" .-_*".contains(&byte);
     for (name, at, spot) in root.field(&top::SITES).members(report) {
         let Some(names) = spot.text(report, top::SITES.of.element().length_max()) else { continue };
@@ -92,13 +120,24 @@ fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> 
             report.problem(at, &spot.path, "names of sites are letters, digits, - and _ only, at most 64");
         } else if names.starts_with(' ') || !names.bytes().all(is_allowed) {
             report.wrong_type(&spot, "DNS names in ASCII with spaces between them");
-        } else if let Some(host) = names.split_ascii_whitespace().find(&mut is_known) {
+        } else if let Some(host) = first_repeated(names, &mut seen) {
             report.at(&spot, format!("{} appears twice in \"sites\"; remove one", quoted(host)));
         } else {
-            sites.push((name.into(), names.into()));
+            sites.push(SiteEntry { name: name.into(), dns_names: names.into() });
         }
     }
-    root.is_set(&top::SITES).then_some(sites)
+    if root.is_set(&top::SITES) { Some(sites) } else { None }
+}
+
+/// Adds a site's DNS names to `seen`, up to the first one that is already there. Returns that one.
+fn first_repeated<'a>(dns_names: &'a str, seen: &mut BTreeSet<String>) -> Option<&'a str> {
+    for name in dns_names.split_ascii_whitespace() {
+        let is_new = seen.insert(name.trim_end_matches('.').to_ascii_lowercase());
+        if !is_new {
+            return Some(name);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -21,7 +21,8 @@ impl<'v> Spot<'v> {
         Some(items.iter().enumerate().map(spot).collect())
     }
 
-    /// The members of an object whose keys are names that the operator chose.
+    /// Returns the members of an object, each as its key, the key's offset and its value. Reports duplicate keys, and a
+    /// value that is not an object.
     pub fn members(&self, report: &mut Report) -> Option<Vec<(&'v str, usize, Spot<'v>)>> {
         let Kind::Object(entries) = &self.value.kind else {
             report.wrong_type(self, "an object");
@@ -40,7 +41,7 @@ impl<'v> Spot<'v> {
         Some(members)
     }
 
-    /// Returns any string, or reports that the value is none.
+    /// Returns any string, or reports that the value is not a string.
     pub fn string(&self, report: &mut Report) -> Option<&'v str> {
         if self.value.text().is_none() {
             report.wrong_type(self, "a string in double quotes");

@@ -1,7 +1,7 @@
 //! The operator's own tags.
 
 use super::field::Field;
-use super::nodes::Node;
+use super::nodes::ListedNode;
 use super::report::Report;
 use super::schema::node;
 use super::schema::top::{self, Top};
@@ -10,15 +10,15 @@ use super::setting::Map;
 use crate::agent::AppConfig;
 use crate::tags::Name;
 
-type Tags = Vec<(Box<str>, Box<str>)>;
+type OperatorTags = Vec<(Box<str>, Box<str>)>;
 
-/// The common tags and the node's own, which win.
+/// Reads the common tags and those in the node's entry. The node's own value wins.
 pub fn read(
     report: &mut Report,
     root: &Section<'_, Top>,
-    entry: Option<&Node<'_>>,
+    entry: Option<&ListedNode<'_>>,
     apps: &[AppConfig],
-) -> Tags {
+) -> OperatorTags {
     let mut all = of_field(report, root.field(&top::TAGS), apps);
     let own = entry.map(|entry| of_field(report, entry.section.field(&node::TAGS), apps)).unwrap_or_default();
     all.retain(|(name, _)| own.iter().all(|(other, _)| other != name));
@@ -26,27 +26,27 @@ pub fn read(
     all
 }
 
-fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) -> Tags {
+fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) -> OperatorTags {
     let mut tags = Vec::new();
     for (name, at, spot) in field.members(report) {
         let usage = usage(name, apps);
         match usage {
-            Usage::Reserved(what) => {
+            NameUse::Reserved(what) => {
                 report.problem(at, &spot.path, format!("{what} reserved by picored; choose another name"));
             }
-            Usage::Collides => {
+            NameUse::Collides => {
                 let text = "is a tag that picored uses itself, so it is left out; choose another name";
                 report.note(at, &spot.path, text);
             }
-            Usage::Free if name.is_empty() || name.chars().any(char::is_control) => {
+            NameUse::Free if name.is_empty() || name.chars().any(char::is_control) => {
                 report.problem(at, &spot.path, "is not a valid tag name");
             }
-            Usage::Free => {}
+            NameUse::Free => {}
         }
         let Some(text) = spot.string(report) else { continue };
         if text.chars().any(char::is_control) {
             report.at(&spot, "must not contain control characters");
-        } else if usage != Usage::Collides {
+        } else if usage != NameUse::Collides {
             report.show_as(name, text);
             tags.push((name.into(), text.into()));
         }
@@ -54,22 +54,23 @@ fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) 
     tags
 }
 
+/// Whether picored uses a tag's name itself.
 #[derive(Clone, Copy, PartialEq)]
-enum Usage {
+enum NameUse {
     Free,
-    /// An error since version 0.1. The text begins the message.
+    /// picored has used the name since version 0.1, so it is an error. The text begins the message.
     Reserved(&'static str),
-    /// A later version took the name, and the file must stay valid.
+    /// A later version began to use the name. Old files must stay valid, so the tag is left out with a warning.
     Collides,
 }
 
-fn usage(name: &str, apps: &[AppConfig]) -> Usage {
+fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
     let app = |name: &str| apps.iter().find(|app| *app.check.name == *name);
     let collides = match Name::parse(name) {
         None => false,
-        Some(Name::Cluster | Name::Version | Name::Publish) => return Usage::Reserved("is a tag"),
+        Some(Name::Cluster | Name::Version | Name::Publish) => return NameUse::Reserved("is a tag"),
         Some(Name::App(_) | Name::PublishApp(_) | Name::Handler(_) | Name::Maint(_)) => {
-            return Usage::Reserved("begins like a tag");
+            return NameUse::Reserved("begins like a tag");
         }
         Some(
             Name::Start
@@ -111,7 +112,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
         Some(Name::Why(name)) => app(name).is_some(),
         Some(Name::Observer(name)) => app(name).is_some_and(|app| app.policy.outside.is_some()),
     };
-    if collides { Usage::Collides } else { Usage::Free }
+    if collides { NameUse::Collides } else { NameUse::Free }
 }
 
 #[cfg(test)]

@@ -17,13 +17,13 @@ const SIZE_UNITS: [(&str, u64); 6] = [
 pub use crate::text::{nearest, parse_duration as duration};
 pub use crate::time::duration::exact as show_duration;
 
-/// `1MiB`, `64KiB`, or bytes.
+/// Parses a size such as `1MiB` or `64KiB`, or a number of bytes.
 pub fn size(text: &str) -> Option<u64> {
     let with_unit = |(unit, factor): &(&str, u64)| whole(text.strip_suffix(unit)?)?.checked_mul(*factor);
     whole(text).or_else(|| SIZE_UNITS.iter().find_map(with_unit))
 }
 
-/// `50%`: 1 to 100.
+/// Parses a percentage from `1%` to `100%`.
 pub fn percent(text: &str) -> Option<u8> {
     let number = whole(text.strip_suffix('%')?)?;
     u8::try_from(number).ok().filter(|n| (1..=100).contains(n))

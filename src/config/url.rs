@@ -68,6 +68,7 @@ fn split<'a>(text: &'a str, scheme: &str) -> Result<(&'a str, String), String> {
     Ok((authority, format!("{slash}{path}")))
 }
 
+/// Returns the host of a URL unchanged, or fails if it is an IPv6 address without brackets.
 fn bracketed(host: &str) -> Result<&str, String> {
     match host.parse::<Ipv6Addr>() {
         Ok(_) => Err(format!("an IPv6 address in a URL needs brackets: [::1] or [::1]:8080, not {host}")),
@@ -85,14 +86,16 @@ pub fn credentials(login: &str) -> Box<str> {
         bytes.push(byte.unwrap_or(b'%'));
         bytes.extend_from_slice(&part.as_bytes()[digits.map_or(0, str::len)..]);
     }
-    bytes.extend((!login.contains(':')).then_some(b':'));
+    if !login.contains(':') {
+        bytes.push(b':');
+    }
     base64::encode(&bytes).into()
 }
 
 /// An entry of `witness`: `tcp://ADDRESS:PORT` or `http://ADDRESS[:PORT]/…`. Any HTTP status is an answer.
 pub fn witness(text: &str) -> Result<Target, String> {
     if let Some(rest) = text.strip_prefix("tcp://") {
-        return literal(rest, None).map(|it| Target::Tcp(it.addr));
+        return literal(rest, None).map(|literal| Target::Tcp(literal.addr));
     }
     if !text.starts_with("http") || has_scheme(text, "https") {
         return Err(format!("{} is not like \"tcp://192.0.2.1:443\" or \"http://192.0.2.1/\"", quoted(text)));

@@ -12,7 +12,7 @@ use crate::safety::Verify;
 const NO_SITE: &str = "https takes the site's name from an \"https\" check, and this app has none; test the \
     connection instead: \"tcp://{addr}:443\"";
 
-/// `off`, an endpoint, or by default the port of the first check that has one.
+/// Reads `verify`, which is `off` or an endpoint. The default is the port of the first check that has one.
 pub fn read(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConfig]) -> Option<Verify> {
     match section.get(&app::VERIFY, report) {
         Some(text) if word_position(&["off"], text).is_some() => None,
@@ -64,28 +64,23 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
         Target::Http(http) => Some((public_port(&check.target)?, &**http)),
         _ => None,
     });
-    let of_check = |port: u16, http: &HttpTarget| Verify::Http {
-        port,
-        host: site(http),
-        path: http.path.clone(),
-        status: http.status.clone(),
-        body: http.body.clone(),
-        extras: extras_at(port, http),
-        tls: http.tls.as_deref().map(of_probe),
-    };
     match verify {
-        Verify::Tcp { port } => {
-            requests.find(|(its, _)| *its == port).map_or(verify, |(_, http)| of_check(port, http))
-        }
+        Verify::Tcp { port } => requests
+            .find(|(check_port, _)| *check_port == port)
+            .map_or(verify, |(_, http)| of_check(port, http)),
         Verify::Http { port, path, status, body, tls, .. } => {
-            let alike = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
-            let same_path = alike.clone().filter(|it| it.1.path == path);
-            if let Some((_, http)) = same_path.min_by_key(|it| it.0 != port) {
+            let same_scheme = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
+            let same_path = same_scheme.clone().filter(|(_, http)| http.path == path);
+            if let Some((_, http)) = same_path.min_by_key(|(check_port, _)| *check_port != port) {
                 return of_check(port, http);
             }
             // The headers of an https check are never sent in the clear.
-            let extras = alike.clone().find(|it| it.0 == port).map(|(_, http)| extras_at(port, http));
-            let named = alike.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
+            let extras = same_scheme
+                .clone()
+                .find(|(check_port, _)| *check_port == port)
+                .map(|(_, http)| extras_at(port, http));
+            let named =
+                same_scheme.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
             let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
             let host = named.and_then(site);
             Verify::Http { port, host, path, status, body, extras: extras.unwrap_or_default(), tls }
@@ -93,12 +88,27 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
     }
 }
 
-/// The PROXY protocol belongs to the port that the check connects to.
+/// Returns a `verify` that makes the check's request at `port`, and expects the same response.
+fn of_check(port: u16, http: &HttpTarget) -> Verify {
+    Verify::Http {
+        port,
+        host: site(http),
+        path: http.path.clone(),
+        status: http.status.clone(),
+        body: http.body.clone(),
+        extras: extras_at(port, http),
+        tls: http.tls.as_deref().map(of_probe),
+    }
+}
+
+/// Returns the check's extras for a request to `port`. The PROXY protocol is only used at the port that the check
+/// connects to.
 fn extras_at(port: u16, http: &HttpTarget) -> Extras {
     Extras { proxy_protocol: http.extras.proxy_protocol && port == http.addr.port(), ..http.extras.clone() }
 }
 
-/// A password goes only to a server that has proved who it is. Without it, healthy servers answer 401 too.
+/// Returns a check's TLS settings for probing another server. The password is only sent to a server whose certificate
+/// is verified. Without the password, healthy servers answer 401 too.
 fn of_probe(tls: &Tls) -> Box<Tls> {
     let credentials = tls.credentials.clone().filter(|_| !tls.any_certificate);
     Box::new(Tls { credentials, is_probe: true, ..tls.clone() })

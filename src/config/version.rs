@@ -4,7 +4,7 @@ use super::report::Report;
 use super::schema::app::{self, App};
 use super::section::Section;
 use super::url;
-use super::web_check::Server;
+use super::web_check::LocalServer;
 use crate::check::attempt::{Body, HttpTarget, Target};
 use crate::check::{CheckConfig, https, version};
 use crate::text::passwords::hidden;
@@ -13,7 +13,7 @@ pub fn read(
     report: &mut Report,
     section: &Section<'_, App>,
     checks: &[CheckConfig],
-    server: Server<'_>,
+    server: LocalServer<'_>,
 ) -> Option<Target> {
     let spot = section.spot(&app::VERSION)?;
     let text = section.get(&app::VERSION, report)?;
@@ -30,7 +30,7 @@ pub fn read(
     Some(target)
 }
 
-fn target(text: &str, checks: &[CheckConfig], server: Server<'_>) -> Result<Target, String> {
+fn target(text: &str, checks: &[CheckConfig], server: LocalServer<'_>) -> Result<Target, String> {
     let mut page = match text.split_once("://") {
         _ if text.starts_with('/') => return Ok(version::file_target(text)),
         Some(("http", _)) => url::http(&server.fill(text)?)?,
@@ -45,7 +45,8 @@ fn target(text: &str, checks: &[CheckConfig], server: Server<'_>) -> Result<Targ
     Ok(Target::Http(HttpTarget { status: vec![200], body: Body::Version, ..page }.into()))
 }
 
-/// Such a check knows the address, the headers and the certificates that the page needs.
+/// Returns the check's request if it goes to the same site as `page`. It then has the address, the headers and the
+/// certificates that the page needs.
 fn request_to_same_site<'a>(check: &'a CheckConfig, page: &HttpTarget) -> Option<&'a HttpTarget> {
     let Target::Http(request) = &check.target else { return None };
     let is_same = match (&request.tls, &page.tls) {

@@ -16,14 +16,14 @@ pub const ADDR: &str = "{addr}";
 
 /// The server that makes a check.
 #[derive(Clone, Copy)]
-pub struct Server<'a> {
+pub struct LocalServer<'a> {
     /// The first address that it publishes for the app, if the file tells.
     pub addr: Option<IpAddr>,
-    /// See [`super::Config::parse`].
+    /// An error if the file is too open to hold secrets. See [`super::Config::parse`].
     pub secrets_allowed: &'a Result<(), String>,
 }
 
-impl Server<'_> {
+impl LocalServer<'_> {
     /// Replaces `{addr}`. An IPv6 address gets brackets in a URL and before a port.
     pub fn fill(self, text: &str) -> Result<String, String> {
         let Some((before, after)) = text.split_once(ADDR) else { return Ok(text.into()) };
@@ -35,7 +35,7 @@ impl Server<'_> {
     }
 }
 
-pub fn http(report: &mut Report, section: &Section<'_, Check>, server: Server<'_>) -> Option<Target> {
+pub fn http(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let host = section.get(&check::HOST, report);
     if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
         let text = format!("{} is not a Host header, as in \"www.example.com\"", quoted(text));
@@ -48,7 +48,7 @@ pub fn http(report: &mut Report, section: &Section<'_, Check>, server: Server<'_
     Some(Target::Http(target.into()))
 }
 
-pub fn https(report: &mut Report, section: &Section<'_, Check>, server: Server<'_>) -> Option<Target> {
+pub fn https(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let ca_file = section.get(&check::CA_FILE, report).map(Into::into);
     let client_cert = section.get(&check::CLIENT_CERT, report).map(Into::into);
     let any_certificate = section.get(&check::ANY_CERTIFICATE, report);
@@ -67,7 +67,9 @@ pub fn https(report: &mut Report, section: &Section<'_, Check>, server: Server<'
     report.show(&check::HTTPS, hidden(section.field(&check::HTTPS).written()));
     report.show(&check::ADDRESS, place(&target));
     let tls = target.tls.as_mut()?;
-    (tls.ca_file, tls.client_cert, tls.any_certificate) = (ca_file, client_cert, any_certificate);
+    tls.ca_file = ca_file;
+    tls.client_cert = client_cert;
+    tls.any_certificate = any_certificate;
     Some(Target::Http(target.into()))
 }
 
@@ -75,7 +77,7 @@ pub fn https(report: &mut Report, section: &Section<'_, Check>, server: Server<'
 fn request(
     report: &mut Report,
     section: &Section<'_, Check>,
-    server: Server<'_>,
+    server: LocalServer<'_>,
     key: &'static Setting<Check, Option<Text>>,
     parse: fn(&str) -> Result<HttpTarget, String>,
 ) -> Option<HttpTarget> {
@@ -125,7 +127,9 @@ fn body_text(report: &mut Report, field: Field<'_, '_, Option<Text>>) -> Option<
 fn body(report: &mut Report, section: &Section<'_, Check>) -> Body {
     let contains = body_text(report, section.field(&check::BODY_CONTAINS));
     let equals = body_text(report, section.field(&check::BODY_EQUALS));
-    if let (true, Some(spot)) = (section.is_set(&check::BODY_CONTAINS), section.spot(&check::BODY_EQUALS)) {
+    if section.is_set(&check::BODY_CONTAINS)
+        && let Some(spot) = section.spot(&check::BODY_EQUALS)
+    {
         report.at(spot, "cannot be combined with \"body_contains\"; use only one of them");
     }
     if contains.as_deref() == Some("") {

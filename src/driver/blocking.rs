@@ -22,6 +22,7 @@ use crate::text::duration;
 /// How much of a program's output is kept. `picored-https` may print a whole page.
 const KEPT_MAX: usize = 3 * HTTP_BODY_MAX;
 
+/// Makes one attempt of a check as the daemon would, and waits for its outcome.
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
     let target = &advertise::without_nat(target.clone());
     let result = match Job::check(target, timeout, &Default::default()) {
@@ -31,6 +32,7 @@ pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
     result.unwrap_or_else(|error| Outcome::Fail(why(&error, timeout).into()))
 }
 
+/// Makes an attempt that needs no child process, and follows its redirect.
 fn connect(target: &Target, timeout: Duration) -> io::Result<Outcome> {
     if let Target::Unix(path) = target {
         UnixStream::connect(&**path)?;
@@ -50,7 +52,7 @@ fn connect(target: &Target, timeout: Duration) -> io::Result<Outcome> {
     Ok(Outcome::Pass("connected".into()))
 }
 
-/// An error of this module in words.
+/// Describes an error of [`run`] or of a connection. `timeout` is the limit that the caller has used.
 pub fn why(error: &io::Error, timeout: Duration) -> String {
     match error.kind() {
         io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {
@@ -66,7 +68,9 @@ pub fn run(job: Job<'_>, timeout: Duration) -> io::Result<(Exit, Vec<u8>)> {
     let mut child =
         job.command(&trampoline()).stdin(Stdio::piped()).stdout(write.try_clone()?).stderr(write).spawn()?;
     // The input of a dry run fits into the pipe, and the program need not read it.
-    let _ = child.stdin.take().map(|mut stdin| stdin.write_all(&job.stdin));
+    if let Some(mut stdin) = child.stdin.take() {
+        let _ = stdin.write_all(&job.stdin);
+    }
     let pipe = Receiver::from(read);
     pipe.set_nonblocking(true)?;
     let mut output = Vec::new();

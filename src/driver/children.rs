@@ -53,15 +53,16 @@ pub const COPY: &str = "__copy";
 /// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
 
-/// How many bytes of a check's output are kept.
-const HEAD_MAX: usize = 1024;
+/// How many bytes are kept of the output of a check, or of a child that writes the state or the keys.
+const SHORT_OUTPUT_MAX: usize = 1024;
 /// How long the start-up waits for a disk. Starting without the state loses the operator's overrides, but a long wait
 /// makes the peers declare this node failed.
 const HANGS_AFTER: Duration = Duration::from_secs(15);
 /// How long the start-up waits for a child that it has killed. A hung disk can keep the child alive.
 const KILL_MAX: Duration = Duration::from_secs(1);
-/// Room for the configuration, each handler's secrets, the key file and /etc/passwd.
-const ANSWERS_MAX: usize = (HANDLERS_MAX + 3) * CONFIG_FILE_MAX;
+/// How many bytes are kept of the output of a child that prints data. This leaves room for the configuration, each
+/// handler's secrets, the key file and /etc/passwd.
+const LONG_OUTPUT_MAX: usize = (HANDLERS_MAX + 3) * CONFIG_FILE_MAX;
 /// Limits the output read in one turn, so that a child that prints endlessly cannot delay the loop.
 const READ_PER_TURN: usize = 256 * 1024;
 /// The most output that can remain in the pipe after an exit. This is the kernel's limit.
@@ -79,12 +80,12 @@ pub enum Purpose {
 #[derive(Clone, PartialEq)]
 pub enum DiskJob {
     WriteState,
-    /// The `env_file` of this handler.
+    /// Reads the `env_file` of the handler with this name.
     ReadSecrets(Box<str>),
     ReadConfig,
     WriteKeys,
     History(HistoryJob),
-    /// It reads the configuration, and asks name servers.
+    /// Reads the configuration, and asks the name servers which records they have.
     Audit,
     HandOver(HandOverJob),
     Standby(StandbyJob),
@@ -95,6 +96,7 @@ pub enum DiskJob {
 pub struct OutputFilter {
     pub(super) handler: Box<str>,
     pub(super) secrets: Secrets,
+    /// Why the handler's `env_file` could not be read for this run.
     pub(super) problem: Option<String>,
 }
 
@@ -112,7 +114,7 @@ impl OutputFilter {
 
 /// The arguments, environment and input of a child.
 pub struct Job<'a> {
-    /// Arguments for the trampoline.
+    /// The arguments for picored itself, through which every child starts (see [`trampoline`]).
     args: Vec<OsString>,
     env: &'a [(Box<str>, Box<str>)],
     pub stdin: Vec<u8>,
@@ -133,7 +135,7 @@ impl<'a> Job<'a> {
         command
     }
 
-    /// Returns `None` for a target that needs no child.
+    /// Builds the job for one attempt of a check. Returns `None` for a target that needs no child.
     pub fn check(target: &'a Target, timeout: Duration, trusted: &https::Trusted) -> Option<Self> {
         let mut stdin = Vec::new();
         let mut args = match target {
@@ -151,6 +153,7 @@ impl<'a> Job<'a> {
         Some(Self { args, env: &[], stdin })
     }
 
+    /// Builds a job for one of picored's internal commands.
     fn internal(args: &[&dyn AsRef<OsStr>], stdin: String) -> Self {
         Self { args: args.iter().map(OsString::from).collect(), env: &[], stdin: stdin.into_bytes() }
     }
@@ -167,6 +170,7 @@ impl<'a> Job<'a> {
         Self::internal(&[&PARSE, &STATE, &text.len().to_string()], text.into())
     }
 
+    /// Builds the job that loads the configuration for a reload. See [`READ`].
     pub fn read(config: &Path, open_log: &str, trampoline: &Path, build: &str) -> Self {
         Self::internal(&[&STORE, &READ, &config, &open_log, &trampoline, &build], String::new())
     }
@@ -175,15 +179,14 @@ impl<'a> Job<'a> {
         Self::internal(&[&STORE, &SECRETS, &path], String::new())
     }
 
+    /// Builds the job that writes `ring` to the key file. `known` is what the file should hold now.
     pub fn keys(path: &str, ring: &KeyRing, known: &KeyRing) -> Self {
         Self::internal(&[&STORE, &KEYS, &path], [keys::file_text(ring), keys::file_text(known)].join("\0"))
     }
 
     pub fn history(job: HistoryJob, config: &Path, input: String) -> Self {
-        Self::internal(
-            &[&STORE, &HISTORY, &if job == HistoryJob::Write { WRITE } else { "answer" }, &config],
-            input,
-        )
+        let step = if job == HistoryJob::Write { WRITE } else { "answer" };
+        Self::internal(&[&STORE, &HISTORY, &step, &config], input)
     }
 
     pub fn audit(config: &Path, questions: String) -> Self {
@@ -198,6 +201,7 @@ impl<'a> Job<'a> {
         Self::internal(&[&COPY, &job.as_str(), &config], String::new())
     }
 
+    /// Builds the job that writes `text` to the state file.
     pub fn store(state: &StateFile, text: String) -> Self {
         let daemon = std::process::id().to_string();
         let length = text.len().to_string();
@@ -275,18 +279,18 @@ pub(super) fn is_running(process: &mut std::process::Child) -> bool {
 /// A running child.
 pub struct Child {
     pub purpose: Purpose,
-    /// The agent keeps the deadlines of checks and runs.
+    /// When the driver gives up on the child. `None` for checks and runs, whose deadlines the agent keeps.
     pub deadline: Option<Instant>,
-    /// It has missed a deadline.
+    /// Whether the child has missed its deadline.
     pub is_late: bool,
     process: std::process::Child,
-    input: Option<Input>,
+    input: Option<PendingInput>,
     output: Option<Receiver>,
-    kept: Kept,
+    kept: KeptOutput,
 }
 
 /// What is still to be written to stdin.
-struct Input {
+struct PendingInput {
     pipe: Sender,
     bytes: Unsent,
 }
@@ -312,10 +316,10 @@ impl Child {
         let input = process.stdin.take().map(Sender::from).and_then(|pipe| {
             // Drop the input rather than block the loop.
             pipe.set_nonblocking(true).ok()?;
-            Some(Input { pipe, bytes: job.stdin.into() })
+            Some(PendingInput { pipe, bytes: job.stdin.into() })
         });
         let kept = match purpose {
-            Purpose::Run { .. } => Kept::End(Vec::new()),
+            Purpose::Run { .. } => KeptOutput::End(Vec::new()),
             Purpose::Disk(
                 DiskJob::ReadConfig
                 | DiskJob::ReadSecrets(_)
@@ -324,8 +328,8 @@ impl Child {
                 | DiskJob::HandOver(_)
                 | DiskJob::Standby(_),
             )
-            | Purpose::Resolve { .. } => Kept::Start(Vec::new(), ANSWERS_MAX),
-            _ => Kept::Start(Vec::new(), HEAD_MAX),
+            | Purpose::Resolve { .. } => KeptOutput::Start(Vec::new(), LONG_OUTPUT_MAX),
+            _ => KeptOutput::Start(Vec::new(), SHORT_OUTPUT_MAX),
         };
         Ok(Self { purpose, deadline: None, is_late: false, process, input, output: Some(output), kept })
     }
@@ -344,9 +348,8 @@ impl Child {
     /// Writes and reads without blocking. Output beyond one turn's budget raises another event.
     pub fn handle_ready(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) {
         self.write();
-        if self.read(scratch, READ_PER_TURN)
-            && let Some(output) = &mut self.output
-        {
+        let may_have_more = self.read(scratch, READ_PER_TURN);
+        if may_have_more && let Some(output) = &mut self.output {
             // Cannot fail for a descriptor that is registered.
             let _ = registry.reregister(output, token, Interest::READABLE);
         }
@@ -362,13 +365,18 @@ impl Child {
         })
     }
 
-    /// Closes the pipe after the last byte.
+    /// Writes pending input without blocking, and closes the child's stdin after the last byte.
     fn write(&mut self) {
+        let Some(input) = &mut self.input else { return };
         // An error means that the child has closed its stdin, which is fine.
-        self.input.take_if(|input| input.bytes.write_to(&mut input.pipe).unwrap_or(true));
+        let is_done = input.bytes.write_to(&mut input.pipe).unwrap_or(true);
+        if is_done {
+            self.input = None;
+        }
     }
 
-    /// Closes the pipe at its end. Returns whether the budget is used up.
+    /// Reads about `budget` bytes of output at most, and closes the pipe at its end. Returns whether the budget is used
+    /// up.
     fn read(&mut self, scratch: &mut [u8], mut budget: usize) -> bool {
         while budget > 0
             && let Some(output) = &mut self.output
@@ -439,14 +447,14 @@ impl Drop for Child {
 }
 
 /// The part of the output that is kept.
-enum Kept {
+enum KeptOutput {
     /// The first bytes, up to this limit.
     Start(Vec<u8>, usize),
-    /// Its last [`OUTPUT_MAX`] bytes (up to twice as many in between).
+    /// The last [`OUTPUT_MAX`] bytes. Up to twice as many are held, so that not every read moves them.
     End(Vec<u8>),
 }
 
-impl Kept {
+impl KeptOutput {
     fn push(&mut self, data: &[u8]) {
         match self {
             Self::Start(kept, max) => {
@@ -476,6 +484,7 @@ impl Kept {
     }
 }
 
+/// Drops all but the last [`OUTPUT_MAX`] bytes.
 fn trim(kept: &mut Vec<u8>) {
     let surplus = kept.len().saturating_sub(OUTPUT_MAX);
     kept.drain(..surplus);
@@ -519,10 +528,11 @@ pub fn resolved(exit: &Exit, output: &[u8]) -> Result<Vec<IpAddr>, String> {
 pub fn stored(exit: &Exit, output: &[u8]) -> Result<Option<String>, String> {
     let text = String::from_utf8_lossy(output).trim_end().to_owned();
     match exit {
-        Exit::Code(0) => Ok((!text.is_empty()).then_some(text)),
+        Exit::Code(0) if text.is_empty() => Ok(None),
+        Exit::Code(0) => Ok(Some(text)),
         Exit::Code(_) if !text.is_empty() => Err(text),
         Exit::NotStarted(why) => Err(why.to_string()),
-        // See `StateFile::found`.
+        // The state's writer prints a line as soon as it has replaced the file. See `StateFile::found`.
         Exit::Signal(signal) if !output.is_empty() => Ok(Some(format!(
             "the state was written, but the writer was killed by signal {signal} before it was synced to disk"
         ))),
@@ -545,7 +555,7 @@ mod tests {
 
     #[test]
     fn the_end_of_a_handlers_output_is_kept() {
-        let mut kept = Kept::End(Vec::new());
+        let mut kept = KeptOutput::End(Vec::new());
         for n in 0..10_000u32 {
             kept.push(format!("line {n}\n").as_bytes());
         }
@@ -557,10 +567,10 @@ mod tests {
 
     #[test]
     fn the_start_of_a_checks_output_is_kept() {
-        let mut kept = Kept::Start(Vec::new(), HEAD_MAX);
+        let mut kept = KeptOutput::Start(Vec::new(), SHORT_OUTPUT_MAX);
         kept.push(b"DISK CRITICAL\n");
         kept.push(&[b'x'; 5000]);
-        assert_eq!(kept.bytes().len(), HEAD_MAX);
+        assert_eq!(kept.bytes().len(), SHORT_OUTPUT_MAX);
         assert!(kept.bytes().starts_with(b"DISK CRITICAL\nxxx"));
     }
 

@@ -24,7 +24,7 @@ use std::path::PathBuf;
 
 use mio::event::Event;
 use mio::{Events, Poll};
-use rustix::process::Signal as Unix;
+use rustix::process::Signal as UnixSignal;
 use signal_hook_mio::v1_0::Signals;
 
 use crate::agent::reload::Reload;
@@ -59,16 +59,16 @@ use tasks::streams::Stream;
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the driver looks for changes to its address, the routes, the control socket and the handlers' secrets.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
-/// Streams and pipes use only this much of the buffer, so the rest need not become resident.
+/// How much of the read buffer streams and pipes use. The rest need not become resident.
 const READ_SIZE: usize = 8 * 1024;
 /// Events taken from the kernel in one turn; the rest come in the next.
 const EVENTS_PER_TURN: usize = 64;
 
-/// See [`Reader::reload`].
+/// The function that applies a reloaded configuration. See [`ConfigReader::reload`].
 pub type Reloader = Box<dyn FnMut(Config, &Agent) -> Box<Reload>>;
 
 /// What the driver needs to reload the configuration.
-pub struct Reader {
+pub struct ConfigReader {
     /// Takes the configuration that a child has loaded, applies its log settings, and returns the changes for the agent.
     pub reload: Reloader,
     pub path: PathBuf,
@@ -86,30 +86,32 @@ pub struct Driver {
     slots: Slots<Slot>,
     /// The program that children are started through.
     trampoline: PathBuf,
-    /// The result of [`parsers::build_of`] at the start, or empty.
+    /// The text that identifies this build ([`parsers::build_of`]). It is empty if the program's file could not be
+    /// found.
     build: String,
     state: StateFile,
     storing: Storing,
-    reader: Reader,
+    reader: ConfigReader,
     loading: Loading,
     preparing: Preparing,
     trusted: Trusted,
     /// The buffer for all reads. It holds the largest datagram.
     scratch: Box<[u8]>,
     packet: Vec<u8>,
-    /// There may be more datagrams.
+    /// Whether more datagrams may be waiting.
     udp_ready: bool,
-    /// More connections may be waiting. Each turn tries again, but the loop does not wake up for them.
+    /// Whether more gossip connections may be waiting. Each turn tries again, but the loop does not wake up for them.
     accept_again: bool,
+    /// Whether more clients may be waiting at the control socket.
     accept_clients_again: bool,
     next_client: u32,
     /// TERM or INT has been received.
     stopping: bool,
     last_housekeeping: Instant,
-    /// See [`Sources::found`].
-    found: Option<IpAddr>,
-    /// The address that the last check found in place of the advertised one.
-    moves_to: Option<IpAddr>,
+    /// The advertised address, if it was detected and not configured.
+    detected_address: Option<IpAddr>,
+    /// The address that should replace the advertised one, as [`Driver::watch_address`] last found it.
+    next_address: Option<IpAddr>,
     last_rescan: Instant,
     notify: Notify,
     exit: Option<End>,
@@ -134,15 +136,15 @@ pub enum End {
 
 /// The result of the loop. Only the clients' connections are still open.
 pub struct Ended {
-    /// An error means that polling failed.
+    /// How the loop has ended. An error means that polling failed.
     pub how: io::Result<End>,
-    /// `picored stop` returns when its connection closes, so drop these last.
+    /// The control socket's clients. `picored stop` returns when its connection closes, so drop these last.
     pub clients: Vec<Client>,
 }
 
 impl Driver {
-    pub fn new(sources: Sources, agent: Agent, state: StateFile, reader: Reader) -> Self {
-        let Sources { poll, signals, sockets, control, notify, found } = sources;
+    pub fn new(sources: Sources, agent: Agent, state: StateFile, reader: ConfigReader) -> Self {
+        let Sources { poll, signals, sockets, control, notify, detected_address } = sources;
         let trampoline = children::trampoline();
         Self {
             agent,
@@ -168,8 +170,8 @@ impl Driver {
             next_client: 0,
             stopping: false,
             last_housekeeping: Instant::ZERO,
-            found,
-            moves_to: None,
+            detected_address,
+            next_address: None,
             last_rescan: clock::now(),
             notify,
             exit: None,
@@ -210,17 +212,12 @@ impl Driver {
         log::report_lost_lines();
         log::use_writer();
         self.notify.ready(&self.ready_text());
-        let join = self.agent.membership().join_entries().flat_map(|entry| entry.addrs);
-        let join: Vec<IpAddr> = join.map(|addr| addr.ip()).collect();
-        let about = |found| advertise::private_address_warning(found, self.sockets.local, &join);
-        if let Some(text) = self.found.and_then(about) {
-            log::event(Level::Warn, LogEvent::Config, &[("path", "advertise")], &text);
-        }
+        self.warn_of_private_address();
         loop {
             if let Some(end) = self.exit {
                 return Ok(end);
             }
-            match self.poll.poll(&mut events, self.wait(clock::now())) {
+            match self.poll.poll(&mut events, self.sleep_time(clock::now())) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 other => other?,
             }
@@ -242,8 +239,18 @@ impl Driver {
         }
     }
 
-    /// The machine may have been cloned while the loop slept. If the kernel returns no random bytes, the agent keeps
-    /// counting from its last nonce.
+    /// Logs a warning if the detected address is private, although the node probably should advertise a public one.
+    fn warn_of_private_address(&self) {
+        let Some(address) = self.detected_address else { return };
+        let join = self.agent.membership().join_entries().flat_map(|entry| entry.addrs);
+        let join: Vec<IpAddr> = join.map(|addr| addr.ip()).collect();
+        if let Some(text) = advertise::private_address_warning(address, self.sockets.local, &join) {
+            log::event(Level::Warn, LogEvent::Config, &[("path", "advertise")], &text);
+        }
+    }
+
+    /// Gives the agent a new random start for its nonces, because the machine may have been cloned while the loop
+    /// slept. If the kernel returns no random bytes, the agent keeps counting from its last nonce.
     fn renew_nonces(&mut self) {
         let mut start = [0; 12];
         if getrandom::fill(&mut start).is_ok() {
@@ -256,7 +263,7 @@ impl Driver {
     }
 
     /// Returns how long the loop may sleep.
-    fn wait(&self, now: Instant) -> Option<Duration> {
+    fn sleep_time(&self, now: Instant) -> Option<Duration> {
         if self.udp_ready {
             return Some(Duration::ZERO);
         }
@@ -321,13 +328,13 @@ impl Driver {
     fn handle_signals(&mut self, now: Instant) {
         let pending: Vec<i32> = self.signals.pending().collect();
         for signal in pending {
-            match Unix::from_named_raw(signal) {
-                Some(Unix::TERM | Unix::INT) => self.stop(now, signal),
-                Some(Unix::CHILD) => {
+            match UnixSignal::from_named_raw(signal) {
+                Some(UnixSignal::TERM | UnixSignal::INT) => self.stop(now, signal),
+                Some(UnixSignal::CHILD) => {
                     log::handle_child();
                     self.reap(now);
                 }
-                Some(Unix::HUP) => {
+                Some(UnixSignal::HUP) => {
                     self.reload(now, None);
                     self.drain(now);
                 }
@@ -336,26 +343,29 @@ impl Driver {
         }
     }
 
-    /// Restores the control socket first, so that HUP repairs it even if the configuration is invalid.
+    /// Starts a reload. It restores the control socket first, so that HUP repairs the socket even if the configuration
+    /// is invalid.
     fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
         self.restore_control(Level::Warn);
         self.read_config(now, ReadRequest::Reload(client));
     }
 
-    /// The first signal stops the daemon gracefully, and the second at once.
+    /// Handles TERM or INT. The first signal stops the daemon gracefully, and the second at once.
     fn stop(&mut self, now: Instant, signal: i32) {
-        if core::mem::replace(&mut self.stopping, true) {
+        if self.stopping {
             log::event(Level::Warn, LogEvent::Stop, &[("reason", "second-signal")], &"exiting at once");
             self.exit = Some(End::Exit(u8::try_from(128 + signal).unwrap_or(u8::MAX)));
             return;
         }
+        self.stopping = true;
         self.agent.stop(now);
         self.drain(now);
     }
 
     fn has_stop_signal(&mut self) -> bool {
-        let ends = |signal| matches!(Unix::from_named_raw(signal), Some(Unix::TERM | Unix::INT));
+        let ends =
+            |signal| matches!(UnixSignal::from_named_raw(signal), Some(UnixSignal::TERM | UnixSignal::INT));
         self.stopping || self.signals.pending().any(ends)
     }
 
@@ -369,7 +379,7 @@ impl Driver {
         self.report_interfaces(now);
         let is_rescan_due = now.since(self.last_rescan) >= RESCAN_INTERVAL;
         let source_failed = core::mem::take(&mut self.sockets.source_failed);
-        if is_rescan_due || source_failed || self.moves_to.is_some() {
+        if is_rescan_due || source_failed || self.next_address.is_some() {
             self.watch_address(now);
         }
         if is_rescan_due || self.sockets.looks_spoofed || (source_failed && self.sockets.prefers_ipv6()) {
@@ -397,29 +407,29 @@ impl Driver {
     /// Restarts the daemon if its address has changed. Otherwise it would keep refuting suspicions, and its peers would
     /// consider it alive at the old address.
     fn watch_address(&mut self, now: Instant) {
-        let Some(old) = self.found else { return };
+        let Some(old) = self.detected_address else { return };
         let new = advertise::new_address(old, self.sockets.local, &self.sockets.join);
-        let before = core::mem::replace(&mut self.moves_to, new);
+        let before = core::mem::replace(&mut self.next_address, new);
         // Require the same result twice, because an address may appear briefly while an interface is reconfigured.
         if new.is_some() && before == new {
             self.read_config(now, ReadRequest::Restart);
         }
     }
 
-    /// `check` is the result of validating the configuration file.
+    /// Restarts the daemon to advertise its new address, unless `check` says that the configuration file is invalid.
     fn restart_for_address(&mut self, now: Instant, check: Result<(), String>) {
-        let (Some(old), Some(new)) = (self.found, self.moves_to) else { return };
+        let (Some(old), Some(new)) = (self.detected_address, self.next_address) else { return };
         let fields = [("old", &*old.to_string()), ("new", &*new.to_string())];
         match check.and_then(|()| self.agent.restart(now)) {
             Ok(()) => {
-                self.found = None;
+                self.detected_address = None;
                 let text = "restarting to advertise the new address";
                 log::event(Level::Warn, LogEvent::AddressChanged, &fields, &text);
                 self.drain(now);
             }
             // `watch_address` tries again later.
             Err(error) => {
-                self.moves_to = None;
+                self.next_address = None;
                 let text =
                     format!("still advertising the old address, because picored cannot restart: {error}");
                 log::event(Level::Error, LogEvent::AddressChanged, &fields, &text);
@@ -429,10 +439,10 @@ impl Driver {
 
     fn look_up_listeners(&mut self, now: Instant) {
         while let (Some(listeners), Some(addr)) = (&self.listeners, self.agent.poll_listener(now)) {
-            // `localhost` also means ::1. The answer is only a hint, so it need not matter how the address was written.
-            let at_ipv6 =
-                || addr.ip().is_loopback() && listeners.exists((Ipv6Addr::LOCALHOST, addr.port()).into());
-            self.agent.handle_listener(now, addr, listeners.exists(addr) || at_ipv6());
+            // `localhost` also means ::1. The answer is only a hint, so every loopback address is treated that way.
+            let exists = listeners.exists(addr)
+                || (addr.ip().is_loopback() && listeners.exists((Ipv6Addr::LOCALHOST, addr.port()).into()));
+            self.agent.handle_listener(now, addr, exists);
             self.drain(now);
         }
     }

@@ -30,7 +30,7 @@ pub struct Parsers {
 /// The configuration as a reload has found it.
 pub struct NewConfig {
     pub config: Config,
-    /// Why the daemon could not switch to its log file.
+    /// Why the daemon cannot switch to the new log file.
     pub log_problem: Option<String>,
 }
 
@@ -83,7 +83,8 @@ pub fn build_of(trampoline: &Path) -> Option<String> {
     Some(format!("{VERSION} {} {}", file.ino(), file.mtime()))
 }
 
-/// Returns `None` if the child cannot be started, hangs, or does not print a whole value.
+/// Runs a parser in a child, and unpacks its result. Returns `None` if the child cannot be started, hangs, or does not
+/// print a whole value.
 fn ask_child<T: Pack>(job: Job<'_>) -> Option<T> {
     packed::read(&output_of(job, PARSING_MAX)?)
 }

@@ -14,13 +14,13 @@ use signal_hook_mio::v1_0::Signals;
 use super::log;
 use crate::agent::LogEvent;
 
-/// This link leads to the running program, even if its file was replaced or removed.
+/// The link to the running program. It works even if the file was replaced or removed.
 const RUNNING: &str = "/proc/self/exe";
 
 /// The program that a restart executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
-    /// The one that is running, even if its file was replaced.
+    /// The running program, even if its file was replaced.
     Running,
     /// The file that is now at [`path`]. Only `picored restart` asks for this.
     OnDisk,
@@ -34,7 +34,7 @@ pub fn path() -> PathBuf {
         // `replace` passes the path on in this form. The file there need not be the running program.
         _ if named.is_absolute() => Some(named),
         1 => env::var_os("PATH").and_then(|folders| {
-            env::split_paths(&folders).map(|folder| folder.join(&named)).find(|path| is_running(path))
+            env::split_paths(&folders).map(|folder| folder.join(&named)).find(|path| is_running_program(path))
         }),
         _ => Some(named).filter(|path| path.is_file()),
     };
@@ -49,7 +49,7 @@ pub fn name_process(path: &Path) {
     }
 }
 
-fn is_running(path: &Path) -> bool {
+fn is_running_program(path: &Path) -> bool {
     let file = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
     // Without /proc there is nothing to compare with.
     file(path).is_some_and(|found| file(Path::new(RUNNING)).is_none_or(|running| found == running))

@@ -30,15 +30,15 @@ use crate::membership::Target;
 /// The pause between attempts while the network is coming up.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// Sockets, signals, control socket, all registered.
+/// The loop's event sources: the gossip port, the signals and the control socket. All are registered with `poll`.
 pub struct Sources {
     pub(super) poll: Poll,
     pub(super) signals: Signals,
     pub(super) sockets: Sockets,
     pub(super) control: Control,
     pub(super) notify: Notify,
-    /// The address that is advertised, if it was found and not configured.
-    pub(super) found: Option<IpAddr>,
+    /// The advertised address, if it was detected and not configured.
+    pub(super) detected_address: Option<IpAddr>,
 }
 
 /// The message and exit code of a failed start.
@@ -87,7 +87,7 @@ impl ConfigFile<'_> {
 
 /// The result of [`Sources::open`].
 pub enum Opened {
-    /// Holds the address to advertise.
+    /// The sources are open. The address is the one to advertise.
     Ready(Box<Sources>, SocketAddr),
     /// The operator stopped or restarted the daemon while it waited.
     Ended(Ended),
@@ -107,7 +107,7 @@ impl Sources {
         host_name: Option<String>,
         join: &[Target],
     ) -> Result<Opened, Failure> {
-        let mut waiting = Waiting::new(poller, config_file, Path::new(&*config.control))?;
+        let mut waiting = NetworkWait::new(poller, config_file, Path::new(&*config.control))?;
         let mut sockets = match waiting.wait_for(|| bind_once(&config.bind))? {
             Continue(sockets) => sockets,
             Break(interrupt) => return Ok(waiting.end(interrupt)),
@@ -122,14 +122,15 @@ impl Sources {
             log::info(LogEvent::Restart, &"the host name changed while picored waited for its address");
             return Ok(Opened::StartOver(waiting.poller));
         }
-        let found = (config.advertise.is_none() && local.ip().is_unspecified()).then(|| advertise.ip());
-        if found.is_some() {
+        let mut detected_address = None;
+        if config.advertise.is_none() && local.ip().is_unspecified() {
+            detected_address = Some(advertise.ip());
             explain_choice(advertise, local);
         }
         sockets.join = join.to_vec();
         sockets.send_from(advertise.ip());
-        let Waiting { poller: Poller { poll, signals }, control, notify, .. } = waiting;
-        let mut sources = Self { poll, signals, sockets, control, notify, found };
+        let NetworkWait { poller: Poller { poll, signals }, control, notify, .. } = waiting;
+        let mut sources = Self { poll, signals, sockets, control, notify, detected_address };
         sources.register().map_err(|error| Failure::system("cannot register sockets", &error))?;
         Ok(Opened::Ready(Box::new(sources), advertise))
     }
@@ -143,11 +144,18 @@ impl Sources {
     }
 }
 
-/// Returns `Ok(Err(why))` if a later attempt may succeed.
-fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
+/// The result of a step of the start-up that needs the network.
+enum Readiness<T> {
+    Ready(T),
+    /// The step failed for this reason, but a later attempt may succeed.
+    NotYet(String),
+}
+
+/// Makes one attempt to bind the gossip port.
+fn bind_once(bind: &[SocketAddr]) -> Result<Readiness<Sockets>, Failure> {
     match Sockets::bind(bind) {
-        Ok(sockets) => Ok(Ok(sockets)),
-        Err(error @ BindError::NotYet(_)) => Ok(Err(error.to_string())),
+        Ok(sockets) => Ok(Readiness::Ready(sockets)),
+        Err(error @ BindError::NotYet(_)) => Ok(Readiness::NotYet(error.to_string())),
         Err(error) => Err(Failure { code: exit::SYSTEM, text: error.to_string() }),
     }
 }
@@ -156,9 +164,13 @@ fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
 const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns the address to advertise, or the reason why there is none yet.
-fn find_advertise(config: &Config, local: SocketAddr, join: &[Target]) -> Result<SocketAddr, String> {
+fn find_advertise(config: &Config, local: SocketAddr, join: &[Target]) -> Readiness<SocketAddr> {
     if let Some(addr) = config.advertise {
-        return Ok(if addr.port() == 0 { SocketAddr::new(addr.ip(), local.port()) } else { addr });
+        return Readiness::Ready(if addr.port() == 0 {
+            SocketAddr::new(addr.ip(), local.port())
+        } else {
+            addr
+        });
     }
     let found = advertise::find_advertise(local, join);
     let is_ipv6_only =
@@ -166,12 +178,17 @@ fn find_advertise(config: &Config, local: SocketAddr, join: &[Target]) -> Result
     if is_ipv6_only && clock::now().since(clock::started()) < IPV4_COMES_WITHIN {
         let why = "no address to advertise yet: only IPv6 has a default route; waiting for IPv4 until one minute \
              after boot (set \"advertise\" to skip this)";
-        return Err(why.into());
+        return Readiness::NotYet(why.into());
     }
-    found
-        .ok_or_else(|| "no address to advertise: no default route (yet), and \"advertise\" is not set".into())
+    match found {
+        Some(addr) => Readiness::Ready(addr),
+        None => Readiness::NotYet(
+            "no address to advertise: no default route (yet), and \"advertise\" is not set".into(),
+        ),
+    }
 }
 
+/// Logs why the advertised address is not that of the default route, if they differ.
 fn explain_choice(advertise: SocketAddr, local: SocketAddr) {
     if let Some(default) = advertise::default_advertise(local).filter(|default| *default != advertise) {
         let text = format!(
@@ -183,7 +200,7 @@ fn explain_choice(advertise: SocketAddr, local: SocketAddr) {
 }
 
 /// Handles signals and the control socket while the daemon waits for the network.
-struct Waiting<'a> {
+struct NetworkWait<'a> {
     poller: Poller,
     control: Control,
     clients: Vec<Client>,
@@ -200,7 +217,7 @@ enum Interrupt {
     Stop,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> NetworkWait<'a> {
     fn new(poller: Poller, config_file: ConfigFile<'a>, socket: &Path) -> Result<Self, Failure> {
         let mut control = Control::bind(socket).map_err(|error| control_failure(socket, &error))?;
         (poller.poll.registry().register(&mut control.listener, CONTROL, Interest::READABLE))
@@ -226,18 +243,19 @@ impl<'a> Waiting<'a> {
         Opened::Ended(Ended { how: Ok(how), clients: self.clients })
     }
 
-    /// Repeats `attempt` until it succeeds. It returns `Ok(Err(why))` to be tried again.
+    /// Repeats `attempt` until it is ready, fails for good, or the operator interrupts the wait.
     fn wait_for<T>(
         &mut self,
-        mut attempt: impl FnMut() -> Result<Result<T, String>, Failure>,
+        mut attempt: impl FnMut() -> Result<Readiness<T>, Failure>,
     ) -> Result<ControlFlow<Interrupt, T>, Failure> {
         let mut is_logged = false;
         loop {
             let why = match attempt()? {
-                Ok(done) => return Ok(Continue(done)),
-                Err(why) => why,
+                Readiness::Ready(done) => return Ok(Continue(done)),
+                Readiness::NotYet(why) => why,
             };
-            if !core::mem::replace(&mut is_logged, true) {
+            if !is_logged {
+                is_logged = true;
                 log::warn(LogEvent::Waiting, &format!("{why}; trying again every {} s", RETRY.as_secs()));
                 self.notify.status(&format!("waiting: {why}"));
             }
@@ -267,7 +285,9 @@ impl<'a> Waiting<'a> {
             }
             self.accept_clients();
             // Signals come last, because a restart would lose one that is still pending.
-            if let Some(interrupt) = self.answer_clients(why).max(self.handle_signals()) {
+            let from_clients = self.answer_clients(why);
+            let from_signals = self.handle_signals();
+            if let Some(interrupt) = from_clients.max(from_signals) {
                 return Ok(Some(interrupt));
             }
         }

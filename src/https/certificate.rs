@@ -11,7 +11,7 @@ pub struct Certificate<'a> {
     pub subject: &'a [u8],
     /// The value of subjectPublicKeyInfo.
     pub public_key: &'a [u8],
-    /// In Unix time.
+    /// The start of the validity, in Unix time.
     pub not_before: u64,
     pub not_after: u64,
 }
@@ -22,9 +22,11 @@ impl<'a> Certificate<'a> {
         // The serial number and the signature's algorithm come first.
         let mut fields =
             elements(signed).skip_while(|(tag, _)| *tag == VERSION).skip(2).map(|(_, value)| value);
-        let (issuer, mut validity, subject) =
-            (fields.next()?, elements(fields.next()?).map(time), fields.next()?);
-        let (not_before, not_after) = (validity.next()??, validity.next()??);
+        let issuer = fields.next()?;
+        let mut validity = elements(fields.next()?).map(time);
+        let subject = fields.next()?;
+        let not_before = validity.next()??;
+        let not_after = validity.next()??;
         Some(Self { issuer, subject, public_key: fields.next()?, not_before, not_after })
     }
 
@@ -32,16 +34,21 @@ impl<'a> Certificate<'a> {
         self.issuer == self.subject
     }
 
-    /// The issuer's name for a person.
+    /// The issuer's name, for use in a message.
     pub fn issuer_name(&self) -> String {
-        let value = |wanted: &[u8]| {
-            elements(self.issuer).find_map(|(_, set)| {
-                let mut attribute = elements(elements(set).next()?.1).map(|(_, value)| value);
-                attribute.next().filter(|id| *id == wanted).and_then(|_| attribute.next())
-            })
-        };
-        String::from_utf8_lossy(NAME_PARTS.into_iter().find_map(value).unwrap_or_default()).into()
+        let name = NAME_PARTS.into_iter().find_map(|id| attribute_value(self.issuer, id));
+        String::from_utf8_lossy(name.unwrap_or_default()).into()
     }
+}
+
+/// Returns the value of the attribute with the object identifier `wanted` in a distinguished name.
+fn attribute_value<'a>(name: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
+    elements(name).find_map(|(_, set)| {
+        let (_, attribute) = elements(set).next()?;
+        let mut parts = elements(attribute).map(|(_, value)| value);
+        let id = parts.next()?;
+        if id == wanted { parts.next() } else { None }
+    })
 }
 
 /// Returns the tag and the value of each DER element. It stops at the first malformed one.

@@ -9,7 +9,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::sign::CertifiedKey;
 
 use crate::https::certificate::{Certificate, element};
-use crate::https::file::{CertificateFile, Contents};
+use crate::https::file::{CertificateFile, CertificatesAndKeys};
 
 const NO_KEY: &str = "has no private key; append the certificate's key to the file, in PEM format";
 const UNSUPPORTED: &str = "its key is of an unsupported kind, such as P-521; use P-256, P-384, Ed25519, or RSA with \
@@ -23,7 +23,8 @@ pub struct ClientCert {
 }
 
 impl ClientCert {
-    /// `path` is a file with the certificate, its chain and its key.
+    /// Loads the file at `path`, which holds the certificate, its chain and its key. Without a path, no certificate is
+    /// sent.
     pub fn load(path: Option<&str>, provider: &CryptoProvider) -> Result<Self, String> {
         let key = path.map(|path| {
             let file = CertificateFile::open("\"client_cert\"", path)?;
@@ -38,15 +39,17 @@ impl ClientCert {
     }
 }
 
-/// Puts the key's certificate first. `CertifiedKey::from_der` would refuse X.509 version 1, which servers accept.
-fn pair(contents: Contents, provider: &CryptoProvider) -> Result<CertifiedKey, &'static str> {
+/// Pairs the file's first key with its certificate, and puts that first in the chain. `CertifiedKey::from_der` would
+/// refuse X.509 version 1, which servers accept.
+fn pair(contents: CertificatesAndKeys, provider: &CryptoProvider) -> Result<CertifiedKey, &'static str> {
     let key = contents.keys.into_iter().next().ok_or(contents.key_flaw.unwrap_or(NO_KEY))?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| UNSUPPORTED)?;
     let public_der = key.public_key().ok_or(UNSUPPORTED)?;
     let (_, public_key, _) = element(&public_der).ok_or(UNSUPPORTED)?;
     let mut chain = contents.certificates;
-    let own =
-        chain.iter().position(|der| Certificate::parse(der).is_some_and(|it| it.public_key == public_key));
+    let own = chain.iter().position(|der| {
+        Certificate::parse(der).is_some_and(|certificate| certificate.public_key == public_key)
+    });
     let own = chain.remove(own.ok_or(contents.certificate_flaw.unwrap_or(MISMATCH))?);
     chain.insert(0, own);
     Ok(CertifiedKey::new(chain, key))

@@ -22,16 +22,29 @@ pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
         Error::AlertReceived(UnrecognisedName | InternalError) => {
             format!("the server refuses the TLS handshake; has it a certificate for {}?", target.host)
         }
-Error::AlertReceived(CertificateRequired) => "the server refuses this client".into(),
-Error::AlertReceived(CertificateExpired) => "the server refuses this client: \"client_cert\" has expired; renew it".into(),
-Error::AlertReceived(BadCertificate | UnknownCA | UnsupportedCertificate | CertificateUnknown | CertificateRevoked) =>
- "the server refuses this client; it needs a valid client certificate from a CA that it trusts".into(),
-Error::AlertReceived(ProtocolVersion | HandshakeFailure | InsufficientSecurity) | Error::PeerIncompatible(_) =>
- "the TLS handshake failed; for a server with a P-521 key, or an old TLS version or cipher, use checks/https".into(),
-Error::AlertReceived(alert) => format!("the server ended the connection with TLS alert {}; see its log", u8::from(*alert)),
-// The chain has passed by now, so this is about the signature of the handshake.
-Error::InvalidCertificate(_) => "certificate: its key is unsupported or not the server's; use P-256, P-384, or RSA from 2048 bits".into(),
-_ => "the server's answer is not valid TLS; see its log, or use checks/https".into(),
+        Error::AlertReceived(CertificateRequired) => "the server refuses this client".into(),
+        Error::AlertReceived(CertificateExpired) => {
+            "the server refuses this client: \"client_cert\" has expired; renew it".into()
+        }
+        Error::AlertReceived(
+            BadCertificate | UnknownCA | UnsupportedCertificate | CertificateUnknown | CertificateRevoked,
+        ) => "the server refuses this client; it needs a valid client certificate from a CA that it trusts"
+            .into(),
+        Error::AlertReceived(ProtocolVersion | HandshakeFailure | InsufficientSecurity)
+        | Error::PeerIncompatible(_) => {
+            "the TLS handshake failed; for a server with a P-521 key, or an old TLS version or cipher, use \
+             checks/https"
+                .into()
+        }
+        Error::AlertReceived(alert) => {
+            format!("the server ended the connection with TLS alert {}; see its log", u8::from(*alert))
+        }
+        // The chain has passed by now, so this is about the signature of the handshake.
+        Error::InvalidCertificate(_) => {
+            "certificate: its key is unsupported or not the server's; use P-256, P-384, or RSA from 2048 bits"
+                .into()
+        }
+        _ => "the server's answer is not valid TLS; see its log, or use checks/https".into(),
     };
     Outcome::Fail(text.into())
 }

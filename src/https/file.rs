@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::https::certificate::{Certificate, element};
 
-/// The file is read into memory. Debian's whole trust store has about 220 kB.
+/// The size of the largest file that is read into memory. Debian's whole trust store has about 220 kB.
 const FILE_MAX: u64 = 4 << 20;
 
 const DAMAGED: &str = "has a PEM block that is damaged or cut short; copy the file again";
@@ -35,9 +35,10 @@ pub struct CertificateFile {
     path: Box<str>,
 }
 
-/// A part that cannot be used is skipped. Its flaw is reported only if something needed is missing.
+/// The contents of a file. A part that cannot be used is skipped, and its flaw is reported only if something needed is
+/// missing.
 #[derive(Default)]
-pub struct Contents {
+pub struct CertificatesAndKeys {
     pub certificates: Vec<CertificateDer<'static>>,
     pub certificate_flaw: Option<&'static str>,
     pub keys: Vec<PrivateKeyDer<'static>>,
@@ -53,8 +54,8 @@ impl CertificateFile {
         Ok(Self { metadata: file.metadata().map_err(failed)?, file, role, path: path.into() })
     }
 
-    /// The result has at least one certificate.
-    pub fn read(&self) -> Result<Contents, String> {
+    /// Reads and parses the file. Fails unless it has at least one certificate.
+    pub fn read(&self) -> Result<CertificatesAndKeys, String> {
         let size = self.metadata.len();
         if !self.metadata.is_file() {
             return Err(self.complaint("is not a regular file; name one file with the certificates"));
@@ -66,7 +67,7 @@ impl CertificateFile {
         let mut bytes = Vec::with_capacity(size as usize);
         let read = (&self.file).take(size).read_to_end(&mut bytes);
         read.map_err(|error| self.complaint(&error_text(&error)))?;
-        let contents = Contents::parse(bytes);
+        let contents = CertificatesAndKeys::parse(bytes);
         match contents.certificates.is_empty() {
             true => Err(self.complaint(contents.certificate_flaw.unwrap_or(NONE))),
             false => Ok(contents),
@@ -78,12 +79,12 @@ impl CertificateFile {
     }
 }
 
-/// A long path is shortened, so that the advice fits into a reason.
+/// Formats an error about the file. A long path is shortened, so that the advice fits into [`REASON_MAX`] bytes.
 fn complaint(role: &str, path: &str, why: &str) -> String {
     format!("{role} {}: {why}", shortened(path, REASON_MAX.saturating_sub(role.len() + why.len() + 3)))
 }
 
-impl Contents {
+impl CertificatesAndKeys {
     fn parse(mut bytes: Vec<u8>) -> Self {
         let mut contents = Self::default();
         let text_size = contents.add_der(&bytes).len();
@@ -96,7 +97,7 @@ impl Contents {
         contents
     }
 
-    /// Returns the bytes after the DER.
+    /// Adds the DER items at the start of the file, and returns the bytes after them.
     fn add_der<'a>(&mut self, mut rest: &'a [u8]) -> &'a [u8] {
         while let [0x30, length, after @ ..] = rest {
             // PKCS#12 and PKCS#7 may leave their length open, which `element` refuses.
@@ -116,9 +117,11 @@ impl Contents {
         rest
     }
 
-    /// Finds blocks by their dashes, not by lines: people indent them, and join files that lack the last newline.
+    /// Adds the PEM blocks. It finds them by their dashes and not by lines, because people indent them, and join files
+    /// that lack the last newline.
     fn add_pem(&mut self, text: &str) {
-        let (mut pieces, mut before) = (text.split('-').filter(|piece| !piece.is_empty()).peekable(), "");
+        let mut pieces = text.split('-').filter(|piece| !piece.is_empty()).peekable();
+        let mut before = "";
         while let Some(piece) = pieces.next() {
             if let Some(label) = piece.strip_prefix("BEGIN ") {
                 // Other text on the line means that the block is commented out.
@@ -162,7 +165,7 @@ mod tests {
     proptest! {
         #[test]
         fn scraps_are_no_certificate(pieces in prop::collection::vec(prop::sample::select(&PIECES), 0..12)) {
-            let contents = Contents::parse(pieces.concat());
+            let contents = CertificatesAndKeys::parse(pieces.concat());
             prop_assert!(contents.certificates.iter().all(|der| Certificate::parse(der).is_none()));
         }
     }

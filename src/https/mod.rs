@@ -66,11 +66,15 @@ pub fn serve() -> u8 {
     exit::DONE
 }
 
-/// Returns the reply. An error means that the request was not begun. See [`WITH_ANSWER`] for `answer`.
+/// Reads the request, makes it, and returns the reply. An error means that the request was not begun. If the caller
+/// asks for the server's raw answer ([`WITH_ANSWER`]), that is put into `answer`.
 fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
     let mut text = String::new();
     let _ = io::stdin().take(4 * CONFIG_FILE_MAX as u64).read_to_string(&mut text);
-    *answer = text.starts_with(WITH_ANSWER).then(|| vec![0]);
+    if text.starts_with(WITH_ANSWER) {
+        // A NUL separates the reply from the answer.
+        *answer = Some(vec![0]);
+    }
     let unreadable =
         || untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"));
     let (mut target, timeout, trusted) =
@@ -80,14 +84,14 @@ fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
     let client_cert = Arc::new(ClientCert::load(tls.client_cert.as_deref(), &provider).map_err(untried)?);
     let algorithms = provider.signature_verification_algorithms;
 
-    let limit = Limit { timeout, began: Instant::now() };
+    let limit = TimeLimit { timeout, began: Instant::now() };
     let (outcome, session, trust) = loop {
         // Each name may have a chain of its own, and a `Trust` verifies only one.
         let trust = Arc::new(Trust::open(tls, Trusted(trusted.0.clone()), algorithms).map_err(untried)?);
         let mut session = session(&target, provider.clone(), trust.clone(), client_cert.clone())?;
         match ask(&mut session, &target, limit, answer.as_mut()) {
-            Ok(Answer::Redirect(next)) => target = next,
-            Ok(Answer::Final(outcome)) | Err(outcome) => {
+            Ok(RequestEnd::Redirect(next)) => target = next,
+            Ok(RequestEnd::Final(outcome)) | Err(outcome) => {
                 break (redirect::noted(&target, outcome), session, trust);
             }
         }
@@ -133,19 +137,19 @@ fn session(
 
 /// The time for a request and its redirect together.
 #[derive(Clone, Copy)]
-struct Limit {
+struct TimeLimit {
     timeout: Duration,
     began: Instant,
 }
 
-impl Limit {
+impl TimeLimit {
     fn left(self) -> Duration {
         let usable = self.timeout - MARGIN_MAX.min(self.timeout / 10);
         usable.saturating_sub(self.began.elapsed()).max(Duration::from_millis(1))
     }
 }
 
-enum Answer {
+enum RequestEnd {
     Final(Outcome),
     Redirect(HttpTarget),
 }
@@ -154,7 +158,12 @@ fn is_handshake_only(target: &HttpTarget) -> bool {
     target.tls.as_ref().is_some_and(|tls| tls.is_handshake_only)
 }
 
-fn connect(session: &mut ClientConnection, target: &HttpTarget, limit: Limit) -> Result<Connection, Outcome> {
+/// Connects to the server and completes the TLS handshake.
+fn connect(
+    session: &mut ClientConnection,
+    target: &HttpTarget,
+    limit: TimeLimit,
+) -> Result<Connection, Outcome> {
     let within = duration::exact(limit.timeout);
     let connection = Connection::open(&Target::Http(target.clone().into()), limit.left());
     let connection = connection.map_err(|error| match error.kind() {
@@ -182,12 +191,13 @@ fn connect(session: &mut ClientConnection, target: &HttpTarget, limit: Limit) ->
     Ok(connection)
 }
 
+/// Makes one request on a new connection. The server's answer is also recorded in `bytes`, if that is given.
 fn ask(
     session: &mut ClientConnection,
     target: &HttpTarget,
-    limit: Limit,
+    limit: TimeLimit,
     bytes: Option<&mut Vec<u8>>,
-) -> Result<Answer, Outcome> {
+) -> Result<RequestEnd, Outcome> {
     let connection = connect(session, target, limit)?;
     let mut socket = &connection;
     let mut exchange = Exchange::new(target);
@@ -205,15 +215,18 @@ fn ask(
         _ => explain(&error, target),
     })?;
     Ok(match redirect::follow(target, &outcome, exchange.location()) {
-        Some(next) => Answer::Redirect(next),
-        None => Answer::Final(with_location(outcome, target, exchange.location())),
+        Some(next) => RequestEnd::Redirect(next),
+        None => RequestEnd::Final(with_location(outcome, target, exchange.location())),
     })
 }
 
-/// Adds to a failure where its redirect leads.
+/// Adds the target of a redirect to the text of a failure.
 fn with_location(outcome: Outcome, target: &HttpTarget, location: Option<&str>) -> Outcome {
     let is_probe = target.tls.as_ref().is_some_and(|tls| tls.is_probe);
-    match (outcome, location.filter(|_| !is_probe)) {
+    if is_probe {
+        return outcome;
+    }
+    match (outcome, location) {
         // A login page may have a header's value in its address.
         (Outcome::Wrong(text), Some(_)) if !target.extras.headers.is_empty() => {
             Outcome::Wrong(format!("{text}, a redirect; check the URL and \"headers\"").into())
@@ -225,7 +238,7 @@ fn with_location(outcome: Outcome, target: &HttpTarget, location: Option<&str>) 
     }
 }
 
-/// Adds how long the certificate lasts. Only a pass says so in its text.
+/// Adds the certificate's expiry and hash to the remarks. The text of a pass also mentions the expiry.
 fn with_expiry(outcome: Outcome, session: &ClientConnection) -> Outcome {
     let Some([der, ..]) = session.peer_certificates() else { return outcome };
     let Some(certificate) = Certificate::parse(der) else { return outcome };
@@ -254,6 +267,7 @@ fn fail(text: String) -> Outcome {
     Outcome::Fail(text.into())
 }
 
+/// The outcome for a local problem, which proves nothing about the server.
 fn untried(text: String) -> Outcome {
     Outcome::NoResources(text.into())
 }

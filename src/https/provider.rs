@@ -6,7 +6,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 
 pub fn provider() -> Arc<CryptoProvider> {
-    // It is deprecated for lack of post-quantum key exchange. Servers also offer the classic kinds.
+    // This provider is deprecated for lack of post-quantum key exchange. Servers also offer the classic kinds.
     #[allow(deprecated)]
     let ring = rustls::crypto::ring::default_provider();
 

@@ -24,25 +24,26 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCer
 use crate::https::certificate::Certificate;
 use crate::https::file::CertificateFile;
 
-/// A name in a message is cut to this many bytes, so that the advice still fits into a reason.
+/// The length in bytes at which a name in a message is cut, so that the advice still fits.
 const NAME_MAX: usize = 50;
 
+/// Verifies the certificate chain of one connection.
 #[derive(Debug)]
 pub struct Trust {
-    /// `None` accepts any certificate.
-    store: Option<Store>,
+    /// The roots to trust. `None` accepts any certificate.
+    store: Option<TrustStore>,
     algorithms: WebPkiSupportedAlgorithms,
     trusted: Trusted,
     newly_trusted: OnceLock<String>,
 }
 
 #[derive(Debug)]
-struct Store {
+struct TrustStore {
     file: CertificateFile,
     is_system: bool,
 }
 
-/// What the store has for one chain.
+/// The roots in the trust store that one chain can use.
 struct Roots {
     in_date: RootCertStore,
     /// The Unix times at which all of `in_date` are valid.
@@ -55,16 +56,7 @@ struct Roots {
 
 impl Trust {
     pub fn open(tls: &Tls, trusted: Trusted, algorithms: WebPkiSupportedAlgorithms) -> Result<Self, String> {
-        let open =
-            |role, path, is_system| CertificateFile::open(role, path).map(|file| Store { file, is_system });
-        let store = match tls.ca_file.as_deref() {
-            _ if tls.any_certificate => None,
-            Some(path) => Some(open("\"ca_file\"", path, false)?),
-            None => Some(
-                (BUNDLES.into_iter().find_map(|path| open("the trust store", path, true).ok()))
-                    .ok_or("this machine has no trust store; install ca-certificates, or set \"ca_file\"")?,
-            ),
-        };
+        let store = if tls.any_certificate { None } else { Some(TrustStore::open(tls.ca_file.as_deref())?) };
         Ok(Self { store, algorithms, trusted, newly_trusted: OnceLock::new() })
     }
 
@@ -73,6 +65,7 @@ impl Trust {
         self.newly_trusted.get().map(String::as_str)
     }
 
+    /// Whether an earlier child has verified the chain with this hash, and its roots are still valid.
     fn remembers(&self, hash: &str, now: u64) -> bool {
         let period = |entry: &str| {
             let (from, until) = entry.strip_prefix(hash)?.trim_start().split_once(' ')?;
@@ -83,7 +76,7 @@ impl Trust {
 
     fn verify(
         &self,
-        store: &Store,
+        store: &TrustStore,
         own: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         name: &ServerName<'_>,
@@ -98,7 +91,8 @@ impl Trust {
         let hash = store.hash(own, others, now.as_secs());
         if !hash.as_ref().is_some_and(|hash| self.remembers(hash, now.as_secs())) {
             let roots = store.roots_for(own, &chain, now.as_secs()).map_err(crate::https::untried)?;
-            // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
+            // A certificate that is itself in the store needs no chain. If it is self-signed, it usually claims to be
+            // a CA, and rustls would refuse it for that.
             if !roots.is_listed {
                 let all = self.algorithms.all;
                 verify_server_cert_signed_by_trust_anchor(&parsed, &roots.in_date, others, now, all)
@@ -113,8 +107,20 @@ impl Trust {
     }
 }
 
-impl Store {
-    /// Sums up all that the verification of a chain depends on, except the roots' dates.
+impl TrustStore {
+    /// Opens `ca_file`, or else the system's trust store.
+    fn open(ca_file: Option<&str>) -> Result<Self, String> {
+        if let Some(path) = ca_file {
+            return Ok(Self { file: CertificateFile::open("\"ca_file\"", path)?, is_system: false });
+        }
+        let file = BUNDLES
+            .into_iter()
+            .find_map(|path| CertificateFile::open("the trust store", path).ok())
+            .ok_or("this machine has no trust store; install ca-certificates, or set \"ca_file\"")?;
+        Ok(Self { file, is_system: true })
+    }
+
+    /// Hashes everything that the verification of a chain depends on, except the roots' dates.
     fn hash(&self, own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: u64) -> Option<String> {
         let (file, mut hash) = (&self.file.metadata, digest::Context::new(&digest::SHA256));
         hash.update(
@@ -131,18 +137,21 @@ impl Store {
 
     fn roots_for(&self, own: &[u8], chain: &[Certificate<'_>], now: u64) -> Result<Roots, String> {
         let contents = self.file.read()?;
-        let flaw = contents.certificate_flaw.filter(|_| !self.is_system);
+        let flaw = if self.is_system { None } else { contents.certificate_flaw };
         let mut left_out = flaw.map(|flaw| format!("its issuer is not in \"ca_file\", which {flaw}"));
-        let (mut in_date, mut from, mut until) = (RootCertStore::empty(), 0, u64::MAX);
+        let mut in_date = RootCertStore::empty();
+        let mut from = 0;
+        let mut until = u64::MAX;
         for der in &contents.certificates {
             let root =
-                Certificate::parse(der).filter(|root| chain.iter().any(|it| it.issuer == root.subject));
+                Certificate::parse(der).filter(|root| chain.iter().any(|link| link.issuer == root.subject));
             let Some(root) = root else { continue };
             if let Err(why) = check_dates(&root, now) {
                 let place = if self.is_system { "the system's trust store" } else { "\"ca_file\"" };
                 left_out = Some(format!("its CA in {place} {why}"));
             } else if in_date.add(der.clone()).is_ok() {
-                (from, until) = (from.max(root.not_before), until.min(root.not_after));
+                from = from.max(root.not_before);
+                until = until.min(root.not_after);
             }
         }
         let is_listed = contents.certificates.iter().any(|der| **der == *own);
@@ -163,17 +172,16 @@ impl Store {
     fn unknown_issuer(&self, last: &Certificate<'_>) -> String {
         let name = last.issuer_name();
         let issuer = shortened(&name, NAME_MAX);
-        match () {
-            () if !self.is_system => {
-                format!("its issuer \"{issuer}\" is not in \"ca_file\"; or must the server send the whole chain?")
-            }
-            () if name.to_ascii_lowercase().starts_with("cloudflare origin") => {
-                "only Cloudflare trusts an origin certificate; name it, or Cloudflare's origin CA, in \"ca_file\"".into()
-            }
-            () => format!(
+        if !self.is_system {
+            format!("its issuer \"{issuer}\" is not in \"ca_file\"; or must the server send the whole chain?")
+        } else if name.to_ascii_lowercase().starts_with("cloudflare origin") {
+            "only Cloudflare trusts an origin certificate; name it, or Cloudflare's origin CA, in \"ca_file\""
+                .into()
+        } else {
+            format!(
                 "its issuer \"{issuer}\" is unknown; the server must send the whole chain (fullchain.pem), and a CA of \
                  your own needs \"ca_file\""
-            ),
+            )
         }
     }
 }
@@ -216,13 +224,13 @@ fn flaw(error: &Error) -> String {
 
 fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
     let &Certificate { not_before, not_after, .. } = certificate;
-    match now {
-        _ if now > not_after => Err(format!("expired on {}; renew it", date(not_after))),
-        _ if now < not_before => {
-            Err(format!("is not valid before {}; check this machine's clock", date(not_before)))
-        }
-        _ => Ok(()),
+    if now > not_after {
+        return Err(format!("expired on {}; renew it", date(not_after)));
     }
+    if now < not_before {
+        return Err(format!("is not valid before {}; check this machine's clock", date(not_before)));
+    }
+    Ok(())
 }
 
 fn wrong_name(error: &Error, name: &ServerName<'_>) -> String {
@@ -246,20 +254,20 @@ fn date(unix: u64) -> String {
 
 /// Carries the outcome of a refused certificate through rustls.
 #[derive(Debug)]
-struct Refusal(Outcome);
+struct RefusedCertificate(Outcome);
 
-impl fmt::Display for Refusal {
+impl fmt::Display for RefusedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.text())
     }
 }
 
-impl core::error::Error for Refusal {}
+impl core::error::Error for RefusedCertificate {}
 
 /// The outcome, if this error means that the certificate was refused.
 pub fn refusal(error: &Error) -> Option<Outcome> {
     let Error::InvalidCertificate(CertificateError::Other(OtherError(inner))) = error else { return None };
-    inner.downcast_ref::<Refusal>().map(|refusal| refusal.0.clone())
+    inner.downcast_ref::<RefusedCertificate>().map(|refusal| refusal.0.clone())
 }
 
 impl ServerCertVerifier for Trust {
@@ -273,7 +281,9 @@ impl ServerCertVerifier for Trust {
     ) -> Result<ServerCertVerified, Error> {
         match self.store.as_ref().map_or(Ok(()), |store| self.verify(store, own, others, name, now)) {
             Ok(()) => Ok(ServerCertVerified::assertion()),
-            Err(outcome) => Err(CertificateError::Other(OtherError(Arc::new(Refusal(outcome)))).into()),
+            Err(outcome) => {
+                Err(CertificateError::Other(OtherError(Arc::new(RefusedCertificate(outcome)))).into())
+            }
         }
     }
 

@@ -26,9 +26,10 @@ pub enum Chunk {
     DataEnd,
 }
 
-/// Some bytes with the framing taken off.
-pub struct Part<'d> {
+/// A piece of the body, with the framing removed.
+pub struct BodyPiece<'d> {
     pub body: &'d [u8],
+    /// The input that was not consumed yet.
     pub rest: &'d [u8],
     /// The body is complete. Trailers are not waited for.
     pub ended: bool,
@@ -39,28 +40,29 @@ pub struct Part<'d> {
 pub struct BadChunk;
 
 impl Framing {
-    /// The next part of the body; takes at least one byte, unless there is none or the body ended.
-    pub fn take<'d>(&mut self, data: &'d [u8]) -> Result<Part<'d>, BadChunk> {
+    /// Takes the next piece of the body from `data`. It consumes at least one byte, unless `data` is empty or the body
+    /// has ended.
+    pub fn take<'d>(&mut self, data: &'d [u8]) -> Result<BodyPiece<'d>, BadChunk> {
         match self {
-            Self::UntilClose => Ok(Part { body: data, rest: &[], ended: false }),
+            Self::UntilClose => Ok(BodyPiece { body: data, rest: &[], ended: false }),
             Self::Length(left) => {
                 let (body, rest) = split(data, left);
-                Ok(Part { body, rest, ended: *left == 0 })
+                Ok(BodyPiece { body, rest, ended: *left == 0 })
             }
             Self::Chunked(Chunk::Data { left }) => {
                 let (body, rest) = split(data, left);
                 if *left == 0 {
                     *self = Self::Chunked(Chunk::DataEnd);
                 }
-                Ok(Part { body, rest, ended: false })
+                Ok(BodyPiece { body, rest, ended: false })
             }
             Self::Chunked(chunk) => {
                 let Some((&byte, rest)) = data.split_first() else {
-                    return Ok(Part { body: &[], rest: &[], ended: false });
+                    return Ok(BodyPiece { body: &[], rest: &[], ended: false });
                 };
                 let next = chunk.after(byte)?;
                 *self = next.map_or(Self::Length(0), Self::Chunked);
-                Ok(Part { body: &[], rest, ended: next.is_none() })
+                Ok(BodyPiece { body: &[], rest, ended: next.is_none() })
             }
         }
     }
@@ -71,7 +73,7 @@ impl Chunk {
     /// Limits a chunk to 2^60 bytes, so that sums cannot overflow.
     const DIGITS_MAX: u8 = 15;
 
-    /// The state after one more byte of a line; `None`: that was the last chunk.
+    /// Returns the state after one more byte outside a chunk's data, or `None` after the size line of the last chunk.
     fn after(self, byte: u8) -> Result<Option<Self>, BadChunk> {
         let line_ended = |left| (left > 0).then_some(Self::Data { left });
         match (self, byte) {
@@ -90,13 +92,15 @@ impl Chunk {
     }
 }
 
-/// Looks at a body of up to [`HTTP_BODY_MAX`] bytes, in any pieces, and keeps none of them.
+/// Compares a body with the expected one as it arrives, without storing it. Only the first [`HTTP_BODY_MAX`] bytes
+/// count.
 pub struct Matcher {
-    wanted: Wanted,
+    wanted: Expectation,
     seen: usize,
 }
 
-enum Wanted {
+enum Expectation {
+    /// Any body passes once it has ended.
     End,
     Contains(Search),
     Version(Digest),
@@ -110,10 +114,10 @@ enum Wanted {
 impl Matcher {
     pub fn new(wanted: &Body) -> Self {
         let wanted = match wanted {
-            Body::Any | Body::Whole => Wanted::End,
-            Body::Version => Wanted::Version(Digest::default()),
-            Body::Contains(text) => Wanted::Contains(Search::new(text)),
-            Body::Equals(text) => Wanted::Equals { text: text.clone(), matched: 0 },
+            Body::Any | Body::Whole => Expectation::End,
+            Body::Version => Expectation::Version(Digest::default()),
+            Body::Contains(text) => Expectation::Contains(Search::new(text)),
+            Body::Equals(text) => Expectation::Equals { text: text.clone(), matched: 0 },
         };
         Self { wanted, seen: 0 }
     }
@@ -125,12 +129,12 @@ impl Matcher {
         self.seen += data.len();
         let full = self.seen >= HTTP_BODY_MAX;
         match &mut self.wanted {
-            Wanted::End => full.then_some(Ok(())),
-            Wanted::Version(digest) => {
+            Expectation::End => full.then_some(Ok(())),
+            Expectation::Version(digest) => {
                 digest.write(data);
                 full.then_some(Ok(()))
             }
-            Wanted::Equals { text, matched } => {
+            Expectation::Equals { text, matched } => {
                 let end = matched.saturating_add(data.len());
                 if text.as_bytes().get(*matched..end) != Some(data) {
                     return Some(Err(differs(text)));
@@ -138,7 +142,7 @@ impl Matcher {
                 *matched = end;
                 full.then(|| self.end())
             }
-            Wanted::Contains(search) => match search.feed(data) {
+            Expectation::Contains(search) => match search.feed(data) {
                 true => Some(Ok(())),
                 false => full.then(|| self.end()),
             },
@@ -146,22 +150,22 @@ impl Matcher {
     }
 
     pub fn digest(&self) -> Option<&Digest> {
-        if let Wanted::Version(digest) = &self.wanted { Some(digest) } else { None }
+        if let Expectation::Version(digest) = &self.wanted { Some(digest) } else { None }
     }
 
     /// Returns the result at the end of the body or at the size limit.
     pub fn end(&self) -> Result<(), String> {
         match &self.wanted {
-            Wanted::End | Wanted::Version(_) => Ok(()),
-            Wanted::Contains(search) if search.found() => Ok(()),
-            Wanted::Contains(search) if self.seen >= HTTP_BODY_MAX => Err(format!(
+            Expectation::End | Expectation::Version(_) => Ok(()),
+            Expectation::Contains(search) if search.found() => Ok(()),
+            Expectation::Contains(search) if self.seen >= HTTP_BODY_MAX => Err(format!(
                 "{} is not in the first {} MiB; check a smaller page",
                 quoted(&search.needle),
                 HTTP_BODY_MAX >> 20
             )),
-            Wanted::Contains(search) => Err(format!("body does not contain {}", quoted(&search.needle))),
-            Wanted::Equals { text, matched } if *matched == text.len() => Ok(()),
-            Wanted::Equals { text, .. } => Err(differs(text)),
+            Expectation::Contains(search) => Err(format!("body does not contain {}", quoted(&search.needle))),
+            Expectation::Equals { text, matched } if *matched == text.len() => Ok(()),
+            Expectation::Equals { text, .. } => Err(differs(text)),
         }
     }
 }
@@ -229,6 +233,7 @@ impl Search {
     }
 }
 
+/// Splits off at most `left` bytes, and subtracts their number from `left`.
 fn split<'d>(data: &'d [u8], left: &mut u64) -> (&'d [u8], &'d [u8]) {
     let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(data.len());
     *left -= taken as u64;

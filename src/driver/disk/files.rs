@@ -20,18 +20,19 @@ use crate::encoding::packed::packed;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
 
-/// A build without it needs a `picored-https` from another build.
+/// Whether this build includes TLS. If not, it needs a `picored-https` from another build.
 const HAS_TLS: bool = cfg!(feature = "https");
 /// The name by which the handlers for DNS providers start this program.
 pub const DNS_PROGRAM: &str = "picored-dns";
 /// The `PATH` of every child, as in root's login shell.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Longer scripts are not searched for the files that they source.
+/// The size of the longest script that is searched for the files that it sources.
 const SCRIPT_MAX: usize = 64 * 1024;
-/// Permission bits for group and others.
+/// The permission bits that let the group and other users read a file.
 const READABLE: u32 = 0o044;
+/// The permission bits that let the group and other users write a file.
 const WRITABLE: u32 = 0o022;
-/// Permission bits for anybody.
+/// The permission bits that let anybody execute a file.
 const EXECUTABLE: u32 = 0o111;
 
 /// Why the configuration could not be loaded.
@@ -86,7 +87,10 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     let (mut config, [unsafe_ones, missing]) = load_parts_from(path, disk, &read_secret)?;
-    let problems = config.unlisted.take().map_or(unsafe_ones, |problem| vec![problem]);
+    let problems = match config.unlisted.take() {
+        Some(problem) => vec![problem],
+        None => unsafe_ones,
+    };
     if !problems.is_empty() {
         return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) });
     }
@@ -100,6 +104,7 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
 /// The configuration and the problems with its programs: the unsafe ones, and the unusable ones.
 type Parts = (Config, [Vec<Problem>; 2]);
 
+/// Loads the configuration. Unlike [`load`], it leaves the problems with the programs to the caller.
 pub(crate) fn load_parts(path: &Path) -> Result<Parts, LoadError> {
     load_parts_from(path, &mut Disk::Direct, &read_secret)
 }
@@ -112,6 +117,9 @@ pub(crate) fn load_staged(path: &Path) -> Result<Parts, LoadError> {
     })
 }
 
+/// Like [`load_parts`], but reads through `disk`, and reads files of secrets with `read_secret`.
+///
+/// A recording is replayed by position, so the calls of [`Disk::ask`] must keep their order.
 pub(crate) fn load_parts_from(
     path: &Path,
     disk: &mut Disk,
@@ -142,24 +150,33 @@ pub(crate) fn load_parts_from(
     if root && let Ok(text) = writable {
         config.notes.push(Problem::unplaced("", text));
     }
-    let mut programs = [Vec::new(), Vec::new()];
+    let programs = problems_with_programs(&config, disk, root);
+    Ok((config, programs))
+}
+
+/// Returns the problems with the programs that the configuration names: the unsafe ones, and the unusable ones.
+fn problems_with_programs(config: &Config, disk: &mut Disk, root: bool) -> [Vec<Problem>; 2] {
+    let mut unsafe_ones = Vec::new();
+    let mut unusable_ones = Vec::new();
     for problem in &config.programs {
-        // An empty text means that the program is fine.
+        // A recording holds only `Ok` or `Err` with a text, so an empty text means that the program is fine.
         let found = disk.ask(|| match inspect_configured(Path::new(&problem.text), root) {
             Ok(()) => Ok(String::new()),
-            Err(Flaw::Unusable(why)) => Ok(why),
-            Err(Flaw::Unsafe(why)) => Err(why),
+            Err(ProgramFlaw::Unusable(why)) => Ok(why),
+            Err(ProgramFlaw::Unsafe(why)) => Err(why),
         });
         match found {
             Ok(text) if text.is_empty() => {}
-            Ok(text) => programs[1].push(Problem { text, ..problem.clone() }),
-            Err(text) => programs[0].push(Problem { text, ..problem.clone() }),
+            Ok(text) => unusable_ones.push(Problem { text, ..problem.clone() }),
+            Err(text) => unsafe_ones.push(Problem { text, ..problem.clone() }),
         }
     }
     let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
-    programs[1].extend(unknown_users(&config, &passwd));
-    programs.iter_mut().for_each(fold);
-    Ok((config, programs))
+    unusable_ones.extend(unknown_users(config, &passwd));
+
+    fold(&mut unsafe_ones);
+    fold(&mut unusable_ones);
+    [unsafe_ones, unusable_ones]
 }
 
 /// The entry of `nodes` that a host called `PAR1` or `par1.example.com` stands for. The name alone could be another
@@ -207,14 +224,14 @@ pub fn read_config(path: &Path) -> Result<(String, Result<(), String>), String> 
         }
         _ => reason(&error),
     })?;
-    Ok((text, private(&metadata)))
+    Ok((text, check_private(&metadata)))
 }
 
 /// Reads a file that holds secrets. Refuses it if its group or other users can read it.
 pub fn read_secret(path: &str) -> Result<String, String> {
     let (text, metadata) = read_bounded(Path::new(path), CONFIG_FILE_MAX)
         .map_err(|error| format!("{path}: {}", reason(&error)))?;
-    private(&metadata).map_err(|why| {
+    check_private(&metadata).map_err(|why| {
         format!("{path}: {why}; a file with secrets must be readable by its owner only (chmod 600)")
     })?;
     Ok(text)
@@ -245,7 +262,8 @@ pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
     Ok((text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text), metadata))
 }
 
-fn private(metadata: &Metadata) -> Result<(), String> {
+/// Fails if the group or other users can read the file.
+fn check_private(metadata: &Metadata) -> Result<(), String> {
     let mode = metadata.mode() & 0o7777;
     if mode & READABLE != 0 {
         return Err(format!("can be read by other users (mode {mode:04o})"));
@@ -253,7 +271,7 @@ fn private(metadata: &Metadata) -> Result<(), String> {
     Ok(())
 }
 
-/// An error in words, without Rust's "(os error 2)".
+/// Describes an error for use inside a sentence: it starts in lower case, and lacks Rust's "(os error 2)".
 pub fn reason(error: &io::Error) -> String {
     let said = without_number(error);
     let mut letters = said.chars();
@@ -279,7 +297,7 @@ fn is_not_installed(program: &Path) -> bool {
 }
 
 /// Why a program is refused.
-enum Flaw {
+enum ProgramFlaw {
     /// Root must not run it.
     Unsafe(String),
     /// It cannot be run, for example because it is missing or not executable.
@@ -293,13 +311,14 @@ enum Flaw {
 /// it sources.
 pub fn check_program(path: &Path) -> Result<(), String> {
     inspect_program(path, rustix::process::geteuid().is_root()).map_err(|flaw| match flaw {
-        Flaw::Unsafe(why) | Flaw::Unusable(why) => why,
+        ProgramFlaw::Unsafe(why) | ProgramFlaw::Unusable(why) => why,
     })
 }
 
-/// Also checks those of picored's own programs that it needs. All paths are absolute, except for `picored-https`.
-fn inspect_configured(program: &Path, root: bool) -> Result<(), Flaw> {
-    let inspect_own = |name| inspect_program(&companion(name).map_err(Flaw::Unusable)?, root);
+/// Checks a program that the configuration names, and any of picored's own programs that it needs. All paths are
+/// absolute, except for `picored-https`.
+fn inspect_configured(program: &Path, root: bool) -> Result<(), ProgramFlaw> {
+    let inspect_own = |name| inspect_program(&companion(name).map_err(ProgramFlaw::Unusable)?, root);
     if program == Path::new(https::PROGRAM) {
         return if HAS_TLS { Ok(()) } else { inspect_own(https::PROGRAM) };
     }
@@ -311,7 +330,7 @@ fn inspect_configured(program: &Path, root: bool) -> Result<(), Flaw> {
 /// Checks that root may run the programs that are to be installed in this folder.
 pub fn check_program_folder(folder: &Path) -> Result<(), String> {
     match fs::metadata(folder).map(|metadata| check_owner_and_mode(folder, &metadata)) {
-        Ok(Err(Flaw::Unsafe(why))) => Err(why),
+        Ok(Err(ProgramFlaw::Unsafe(why))) => Err(why),
         _ => Ok(()),
     }
 }
@@ -321,6 +340,7 @@ pub fn needs_companion(program: &Path) -> bool {
     (program == Path::new(https::PROGRAM) && !HAS_TLS) || starts_dns_program(program)
 }
 
+/// Whether a handler's script starts `picored-dns`.
 pub fn starts_dns_program(handler: &Path) -> bool {
     read_bounded(handler, SCRIPT_MAX).is_ok_and(|(text, _)| text.contains(DNS_PROGRAM_VARIABLE))
 }
@@ -333,7 +353,8 @@ pub fn companion(program: &str) -> Result<PathBuf, String> {
     let name = own.file_name().unwrap_or_default().to_string_lossy();
     // The kernel adds these words once an upgrade has replaced the file.
     let ending = name.trim_end_matches(" (deleted)").strip_prefix("picored").unwrap_or_default();
-    let plain = [folder].into_iter().chain(PATH.split(':').map(Path::new)).map(|it| it.join(program));
+    let folders = [folder].into_iter().chain(PATH.split(':').map(Path::new));
+    let plain = folders.map(|folder| folder.join(program));
     let mut all = [folder.join([program, ending].concat())].into_iter().chain(plain);
     all.find(|path| path.is_file()).ok_or_else(|| {
         format!(
@@ -345,16 +366,11 @@ pub fn companion(program: &str) -> Result<PathBuf, String> {
     })
 }
 
-fn inspect_program(path: &Path, root: bool) -> Result<(), Flaw> {
+/// Does the work of [`check_program`]. `root` says whether picored runs as root.
+fn inspect_program(path: &Path, root: bool) -> Result<(), ProgramFlaw> {
     let metadata = fs::metadata(path).map_err(|error| {
-        let how = match () {
-            () if path.to_string_lossy().contains(' ') => {
-                "; write the program and each argument as separate list elements".into()
-            }
-            () if is_not_installed(path) => ["; run `picored install FILE`, or ", INSTALL_HANDLERS].concat(),
-            () => String::new(),
-        };
-        unusable(path, &(reason(&error) + &how))
+        let advice = advice_for_missing(path);
+        unusable(path, &(reason(&error) + &advice))
     })?;
     if !metadata.is_file() {
         return Err(unusable(path, "is not a regular file"));
@@ -369,8 +385,19 @@ fn inspect_program(path: &Path, root: bool) -> Result<(), Flaw> {
     Ok(())
 }
 
-/// Checks the file, its directory and, for a link, the directory of its target.
-fn check_root_only(path: &Path) -> Result<(), Flaw> {
+/// Returns the advice to append to the error about a program that was not found. It may be empty.
+fn advice_for_missing(program: &Path) -> String {
+    if program.to_string_lossy().contains(' ') {
+        "; write the program and each argument as separate list elements".into()
+    } else if is_not_installed(program) {
+        ["; run `picored install FILE`, or ", INSTALL_HANDLERS].concat()
+    } else {
+        String::new()
+    }
+}
+
+/// Checks that only root can change the file, its directory and, for a link, the directory of its target.
+fn check_root_only(path: &Path) -> Result<(), ProgramFlaw> {
     let real = fs::canonicalize(path).map_err(|error| unusable(path, &reason(&error)))?;
     for path in [Some(path), path.parent(), real.parent()].into_iter().flatten() {
         let metadata = fs::metadata(path).map_err(|error| unusable(path, &reason(&error)))?;
@@ -404,6 +431,7 @@ fn sourced(script: &Path) -> Vec<PathBuf> {
     found
 }
 
+/// Adds to `found` the existing `.sh` files that a script mentions.
 fn add_mentioned(script: &Path, found: &mut Vec<PathBuf>) {
     let text = read_bounded(script, SCRIPT_MAX).map(|(text, _)| text).unwrap_or_default();
     if !text.starts_with("#!") {
@@ -420,11 +448,11 @@ fn add_mentioned(script: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-fn unusable(path: &Path, why: &str) -> Flaw {
-    Flaw::Unusable(format!("{}: {why}", path.display()))
+fn unusable(path: &Path, why: &str) -> ProgramFlaw {
+    ProgramFlaw::Unusable(format!("{}: {why}", path.display()))
 }
 
-fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
+fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), ProgramFlaw> {
     let (mode, owner) = (metadata.mode() & 0o7777, metadata.uid());
     // Write access for the group root is fine.
     let writable = if metadata.gid() == 0 { WRITABLE & 0o002 } else { WRITABLE };
@@ -435,7 +463,7 @@ fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
     } else {
         return Ok(());
     };
-    Err(Flaw::Unsafe(format!("{} {why}; refused for a program run as root", path.display())))
+    Err(ProgramFlaw::Unsafe(format!("{} {why}; refused for a program run as root", path.display())))
 }
 
 /// Returns the kernel's host name, including any domain.
@@ -542,11 +570,11 @@ mod tests {
         assert!(check_program(&folder.0).unwrap_err().contains("regular file"));
         assert!(check_program(Path::new("/nonexistent")).unwrap_err().contains("no such file"));
         folder.set_mode("p", 0o757);
-        assert!(matches!(inspect_program(path, true), Err(Flaw::Unsafe(_))));
+        assert!(matches!(inspect_program(path, true), Err(ProgramFlaw::Unsafe(_))));
         assert!(inspect_program(path, false).is_ok());
         folder.set_mode("p", 0o755);
         folder.set_mode("", 0o1777);
-        assert!(matches!(inspect_program(path, true), Err(Flaw::Unsafe(_))), "a sticky folder");
+        assert!(matches!(inspect_program(path, true), Err(ProgramFlaw::Unsafe(_))), "a sticky folder");
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::wire::crypt::KeyRing;
 pub fn write(path: &Path, keys: &KeyRing, known: &KeyRing) -> Result<Option<String>, String> {
     let named = |error: io::Error| format!("{}: {error}", path.display());
     let file = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    is_known(&file, keys, known).map_err(named)?;
+    check_not_edited(&file, keys, known).map_err(named)?;
     replace(&file, &keys::file_text(keys)).map_err(named)?;
     // Make the rename durable.
     let Err(error) = File::open(folder(&file)).and_then(|folder| folder.sync_all()) else { return Ok(None) };
@@ -33,7 +33,8 @@ pub fn remove_temp_file(path: &Path) {
     }
 }
 
-fn is_known(path: &Path, keys: &KeyRing, known: &KeyRing) -> io::Result<()> {
+/// Fails unless the file is missing, or holds the new `keys` or the `known` ones.
+fn check_not_edited(path: &Path, keys: &KeyRing, known: &KeyRing) -> io::Result<()> {
     let text = match read_bounded(path, CONFIG_FILE_MAX) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?.0,
@@ -69,16 +70,20 @@ fn write_new(path: &Path, text: &str, old: Option<Metadata>) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Gives the new file the old one's user and group. `own` and `old` are (uid, gid), and `change` is `fchown`.
+///
 /// Failing to keep the group is harmless, because the group has no access to the file.
 fn keep_owner(
     own: (u32, u32),
     old: (u32, u32),
     change: &mut dyn FnMut(Option<u32>, Option<u32>) -> io::Result<()>,
 ) -> io::Result<()> {
-    if own.1 != old.1 {
-        let _ = change(None, Some(old.1));
+    let (own_user, own_group) = own;
+    let (old_user, old_group) = old;
+    if own_group != old_group {
+        let _ = change(None, Some(old_group));
     }
-    if own.0 != old.0 { change(Some(old.0), None) } else { Ok(()) }
+    if own_user != old_user { change(Some(old_user), None) } else { Ok(()) }
 }
 
 #[cfg(test)]

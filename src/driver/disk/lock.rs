@@ -23,7 +23,7 @@ pub enum Lock {
 pub struct StateLock {
     /// The locked file or directory.
     _files: Vec<File>,
-    /// Why it is weaker than it should be.
+    /// A warning to log if the lock file could not be created or written, or if there is no lock at all.
     pub warning: Option<String>,
 }
 
@@ -69,15 +69,15 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
         }
         files.push(file);
     }
+    // Without a lock file, lock the directory. With one, only test whether another daemon has had to do that.
     if let Ok(folder) = File::open(folder(&path)) {
         let how = match files.is_empty() {
             true => FlockOperation::NonBlockingLockExclusive,
             false => FlockOperation::NonBlockingLockShared,
         };
-        let other = || locker(&folder.metadata().ok()?).filter(|&pid| is_picored(pid));
         match try_lock(&folder, how) {
             Ok(true) if files.is_empty() => files.push(folder),
-            Ok(false) if other().is_some() => return Ok(Lock::Held { pid: None }),
+            Ok(false) if is_locked_by_picored(&folder) => return Ok(Lock::Held { pid: None }),
             _ => {} // free, another program's, or on a file system that cannot lock folders
         }
     }
@@ -91,15 +91,15 @@ pub fn try_file(state: &Path) {
     let _ = opened.and_then(|file| file.set_permissions(file.metadata()?.permissions()));
 }
 
-/// Does not truncate, because the file holds a process id. Does not follow links, because root may be opening a file in
-/// another user's directory.
+/// Opens the lock file. It is not truncated, because it holds a process id. Links are not followed, because root may be
+/// opening a file in another user's directory.
 fn open(path: &Path, write: bool) -> io::Result<File> {
     let flags = OFlags::NOFOLLOW.bits().cast_signed();
     let mut options = OpenOptions::new();
     options.read(true).write(write).create(write).truncate(false).mode(0o600).custom_flags(flags).open(path)
 }
 
-/// Returns false if another process holds the lock.
+/// Takes the lock without waiting. Returns false if another process holds it.
 fn try_lock(file: &File, how: FlockOperation) -> io::Result<bool> {
     match rustix::fs::flock(file, how) {
         Ok(()) => Ok(true),
@@ -108,7 +108,7 @@ fn try_lock(file: &File, how: FlockOperation) -> io::Result<bool> {
     }
 }
 
-/// `<state>.lock`
+/// Returns the path of the lock file, `<state>.lock`.
 pub fn lock_path(state: &Path) -> PathBuf {
     beside(state, "lock")
 }
@@ -125,13 +125,13 @@ fn holder(file: &mut File) -> Option<u32> {
     let mut text = String::new();
     let _ = file.take(32).read_to_string(&mut text);
     let written = text.trim().parse().ok().filter(|&pid| has_open(pid, &metadata));
-    written.or_else(|| locker(&metadata))
+    written.or_else(|| holder_in_proc_locks(&metadata))
 }
 
-/// Parses lines like `1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF`. It ignores the device, because some file systems
-/// report a different one to `stat`.
-fn locker(file: &Metadata) -> Option<u32> {
-    // The kernel skips a line if another lock ends between two reads. With room, one read takes a whole page.
+/// Finds the process that has locked a file in /proc/locks, whose lines look like `1: FLOCK ADVISORY WRITE 1234
+/// fd:01:5678 0 EOF`. The device is ignored, because some file systems report a different one to `stat`.
+fn holder_in_proc_locks(file: &Metadata) -> Option<u32> {
+    // The kernel skips a line if another lock ends between two reads. A large buffer gets a whole page in one read.
     let mut locks = String::with_capacity(8192);
     File::open("/proc/locks").ok()?.read_to_string(&mut locks).ok()?;
     let end = format!(":{}", file.ino());
@@ -143,6 +143,12 @@ fn locker(file: &Metadata) -> Option<u32> {
     })
 }
 
+/// Whether the process that has locked this directory is a picored.
+fn is_locked_by_picored(folder: &File) -> bool {
+    let Ok(metadata) = folder.metadata() else { return false };
+    holder_in_proc_locks(&metadata).is_some_and(is_picored)
+}
+
 fn is_picored(pid: u32) -> bool {
     let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let program = command.split(|&byte| byte == 0).next().unwrap_or_default();
@@ -150,9 +156,9 @@ fn is_picored(pid: u32) -> bool {
 }
 
 fn has_open(pid: u32, file: &Metadata) -> bool {
-    let is_it = |open: Metadata| (open.dev(), open.ino()) == (file.dev(), file.ino());
+    let is_same_file = |open: Metadata| (open.dev(), open.ino()) == (file.dev(), file.ino());
     let Ok(entries) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    entries.flatten().any(|entry| fs::metadata(entry.path()).is_ok_and(is_it))
+    entries.flatten().any(|entry| fs::metadata(entry.path()).is_ok_and(is_same_file))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::check::attempt::Exit;
 /// The text that was read, or an error message.
 pub type Answer = Result<String, String>;
 
+/// The way in which files are read: directly, while recording, or from a recording.
 #[derive(Clone)]
 pub enum Disk {
     Direct,
@@ -24,8 +25,8 @@ pub enum Disk {
 }
 
 /// Each recorded result starts with one of these bytes, followed by its length.
-const GOOD: u8 = b'+';
-const BAD: u8 = b'-';
+const OK_MARK: u8 = b'+';
+const ERROR_MARK: u8 = b'-';
 
 impl Disk {
     /// Replays what a child has recorded.
@@ -33,14 +34,15 @@ impl Disk {
         Self::Replay(recording.to_vec(), 0)
     }
 
+    /// Returns the result of one read. `question` does the reading, and is not called during a replay.
     pub fn ask(&mut self, question: impl FnOnce() -> Answer) -> Answer {
         match self {
             Self::Direct => question(),
             Self::Noted(notes) => {
                 let answer = question();
                 let (kind, text) = match &answer {
-                    Ok(text) => (GOOD, text),
-                    Err(why) => (BAD, why),
+                    Ok(text) => (OK_MARK, text),
+                    Err(why) => (ERROR_MARK, why),
                 };
                 notes.push(kind);
                 notes.extend(text.len().to_ne_bytes());
@@ -48,7 +50,7 @@ impl Disk {
                 answer
             }
             Self::Replay(notes, at) => {
-                next(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
+                next_answer(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
             }
         }
     }
@@ -62,13 +64,14 @@ pub(super) fn whole_output<'a>(result: Result<(&Exit, &'a [u8]), String>) -> Res
     }
 }
 
-fn next(notes: &[u8], at: &mut usize) -> Option<Answer> {
+/// Decodes the recorded result at the offset `at`, and advances the offset. Returns `None` if it is cut short.
+fn next_answer(notes: &[u8], at: &mut usize) -> Option<Answer> {
     let (kind, rest) = notes.get(*at..)?.split_first()?;
     let (length, rest) = rest.split_first_chunk()?;
     let length = usize::from_ne_bytes(*length);
     let text = String::from_utf8_lossy(rest.get(..length)?).into_owned();
     *at += 1 + size_of::<usize>() + length;
-    Some(if *kind == GOOD { Ok(text) } else { Err(text) })
+    Some(if *kind == OK_MARK { Ok(text) } else { Err(text) })
 }
 
 #[cfg(test)]

@@ -7,14 +7,15 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 pub const CONFIG_DEFAULT: &str = "/etc/picored.json";
-/// The history of uptime is [`beside`] the state file, with this suffix.
+/// The suffix of the file with the history of uptime, which is [`beside`] the state file.
 pub const HISTORY: &str = "history";
 
+/// Returns the directory of a file, or `.` for a bare name.
 pub fn folder(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// `NAME.suffix`
+/// Returns `path` with a dot and `suffix` appended.
 pub fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
@@ -35,7 +36,7 @@ pub fn make_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// A missing file is no error.
+/// Removes a file. It is not an error if the file is missing.
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

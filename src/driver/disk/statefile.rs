@@ -14,7 +14,7 @@ use crate::limits::STATE_FILE_MAX;
 /// The kernel's limit on nested links.
 const LINKS_MAX: usize = 40;
 
-/// How often a read is tried after an I/O error.
+/// How many times a read is tried if it fails with an I/O error.
 const READS_MAX: u32 = 5;
 const READ_PAUSE: Duration = Duration::from_millis(200);
 
@@ -25,13 +25,13 @@ pub struct StateFile {
     /// The file could not be read but may be intact, so it must not be overwritten.
     unread: bool,
     /// The last write had a warning, which is not logged again.
-    doubtful: bool,
-    disk: Disk,
+    had_warning: bool,
+    disk: FileOperations,
 }
 
 /// File operations that tests replace to inject failures.
 #[derive(Clone, Copy, Debug)]
-struct Disk {
+struct FileOperations {
     read: fn(&Path) -> io::Result<String>,
     pause: Duration,
     link: fn(&Path, &Path) -> io::Result<()>,
@@ -39,7 +39,7 @@ struct Disk {
     sync_folder: fn(&Path) -> io::Result<()>,
 }
 
-const DISK: Disk = Disk {
+const REAL_OPERATIONS: FileOperations = FileOperations {
     read: |path| Ok(read_bounded(path, STATE_FILE_MAX)?.0),
     pause: READ_PAUSE,
     link: |old, new| fs::hard_link(old, new),
@@ -49,7 +49,7 @@ const DISK: Disk = Disk {
 
 /// The result of reading the state file at start-up.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct LoadedState {
     /// `None` if there is no usable state.
     pub saved: Option<Saved>,
     pub warnings: Vec<String>,
@@ -67,7 +67,7 @@ enum ReadError {
 
 impl StateFile {
     pub fn new(path: PathBuf) -> Self {
-        Self { path, unread: false, doubtful: false, disk: DISK }
+        Self { path, unread: false, had_warning: false, disk: REAL_OPERATIONS }
     }
 
     /// Creates a state file whose disk hangs. It is not read, and the first write sets it aside.
@@ -80,9 +80,9 @@ impl StateFile {
     pub fn found(path: PathBuf, unread: bool) -> Self {
         let sync_folder = |folder: &Path| {
             let _ = io::stdout().write_all(b"\n");
-            (DISK.sync_folder)(folder)
+            (REAL_OPERATIONS.sync_folder)(folder)
         };
-        Self { unread, disk: Disk { sync_folder, ..DISK }, ..Self::new(path) }
+        Self { unread, disk: FileOperations { sync_folder, ..REAL_OPERATIONS }, ..Self::new(path) }
     }
 
     pub fn path(&self) -> &Path {
@@ -105,8 +105,8 @@ impl StateFile {
     /// Reads the state, falling back to `NAME.previous`. A damaged file is renamed to `NAME.damaged`. An unreadable
     /// file stays until the first write keeps it as `NAME.unread`. If the path is a link, these files are beside its
     /// target.
-    pub fn read(&mut self, parse: Parse<'_>) -> Found {
-        let mut found = Found::default();
+    pub fn read(&mut self, parse: Parse<'_>) -> LoadedState {
+        let mut found = LoadedState::default();
         if self.unread {
             return found;
         }
@@ -137,7 +137,7 @@ impl StateFile {
         found
     }
 
-    fn read_current(&mut self, path: &Path, parse: Parse<'_>, found: &mut Found) {
+    fn read_current(&mut self, path: &Path, parse: Parse<'_>, found: &mut LoadedState) {
         match self.read_one(path, parse) {
             Ok(saved) => found.saved = saved,
             Err(ReadError::Damaged(why)) => {
@@ -160,7 +160,7 @@ impl StateFile {
         }
     }
 
-    fn read_previous(&self, previous: &Path, parse: Parse<'_>, found: &mut Found) {
+    fn read_previous(&self, previous: &Path, parse: Parse<'_>, found: &mut LoadedState) {
         match self.read_one(previous, parse) {
             Ok(Some(saved)) => {
                 found.saved = Some(saved);
@@ -174,6 +174,7 @@ impl StateFile {
         }
     }
 
+    /// Reads and parses one file, retrying after I/O errors. Returns `None` if it does not exist.
     fn read_one(&self, path: &Path, parse: Parse<'_>) -> Result<Option<Saved>, ReadError> {
         let mut reads = 0;
         loop {
@@ -186,7 +187,7 @@ impl StateFile {
                     return Err(ReadError::Damaged(reason(&error)));
                 }
                 Err(error) if reads >= READS_MAX => return Err(ReadError::Unread(reason(&error))),
-                // A lack of memory or descriptors may pass.
+                // A lack of memory or descriptors may be temporary.
                 Err(_) => std::thread::sleep(self.disk.pause),
             }
         }
@@ -216,11 +217,12 @@ impl StateFile {
     /// Records a successful write, possibly by a child. Returns the warning unless the last write had one too.
     pub fn written(&mut self, warning: Option<String>) -> Option<String> {
         self.unread = false;
-        let was_doubtful = core::mem::replace(&mut self.doubtful, warning.is_some());
-        if was_doubtful { None } else { warning }
+        let had_warning = core::mem::replace(&mut self.had_warning, warning.is_some());
+        if had_warning { None } else { warning }
     }
 
-    /// Returns warnings about the optional steps that failed.
+    /// Writes `text` to the temporary file `new`, and renames that to `path`. Returns warnings about the optional steps
+    /// that failed.
     fn replace(&mut self, path: &Path, new: &Path, text: &str) -> io::Result<Vec<String>> {
         if text.len() > STATE_FILE_MAX {
             return Err(io::Error::other(format!("would be longer than {STATE_FILE_MAX} bytes")));
@@ -258,19 +260,20 @@ impl StateFile {
 
     /// Atomically replaces `kept_as` with a hard link to `path`, or with a copy if the file system has no links.
     fn keep(&self, path: &Path, kept_as: &Path) -> io::Result<()> {
-        let second = temp_path(kept_as);
-        remove(&second)?;
-        let kept = (self.disk.link)(path, &second).or_else(|_| (self.disk.copy)(path, &second));
+        let temporary = temp_path(kept_as);
+        remove(&temporary)?;
+        let kept = (self.disk.link)(path, &temporary).or_else(|_| (self.disk.copy)(path, &temporary));
         let kept = match kept {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()), // nothing to keep yet
-            other => other.and_then(|()| fs::rename(&second, kept_as)),
+            other => other.and_then(|()| fs::rename(&temporary, kept_as)),
         };
         // The temporary file remains after a failed copy, or if both names already were the same file.
-        let removed = remove(&second);
+        let removed = remove(&temporary);
         kept.and(removed)
     }
 
-    /// Leaves `NAME.previous` alone, because that is the last state known to be good.
+    /// Keeps a state file that could not be read as `NAME.unread`. `NAME.previous` stays, because that is the last
+    /// state known to be good.
     fn keep_unread(&self, path: &Path) -> io::Result<()> {
         let unread = beside(path, "unread");
         // An unreadable file cannot be copied, so without hard links it must be renamed.
@@ -324,7 +327,7 @@ mod tests {
             .replace("NODE", node)
     }
 
-    fn read(path: &Path) -> Found {
+    fn read(path: &Path) -> LoadedState {
         StateFile::new(path.to_owned()).read(&Saved::parse)
     }
 
@@ -332,7 +335,7 @@ mod tests {
         StateFile::new(path.to_owned()).write(text)
     }
 
-    fn node(found: &Found) -> Option<&str> {
+    fn node(found: &LoadedState) -> Option<&str> {
         found.saved.as_ref().map(|saved| &*saved.node)
     }
 
@@ -461,7 +464,7 @@ mod tests {
             _ => fs::read_to_string(path),
         };
         let mut file = StateFile::new(path.clone());
-        file.disk = Disk { read, pause: Duration::ZERO, ..DISK };
+        file.disk = FileOperations { read, pause: Duration::ZERO, ..REAL_OPERATIONS };
         let found = file.read(&Saved::parse);
         assert_eq!((node(&found), found.warnings.len()), (Some("b"), 0), "{:?}", found.warnings);
         fs::remove_dir_all(&folder).unwrap();
@@ -478,7 +481,7 @@ mod tests {
             false => fs::read_to_string(path),
         };
         let mut file = StateFile::new(path.clone());
-        file.disk = Disk { read, pause: Duration::ZERO, ..DISK };
+        file.disk = FileOperations { read, pause: Duration::ZERO, ..REAL_OPERATIONS };
         let found = file.read(&Saved::parse);
         assert_eq!((node(&found), found.warnings.len()), (Some("a"), 2), "{:?}", found.warnings);
         assert!(found.warnings[0].contains("cannot be read"), "{:?}", found.warnings);
@@ -508,9 +511,10 @@ mod tests {
         let folder = test_folder("sync");
         let path = folder.join("state.json");
         let mut file = StateFile::new(path.clone());
-        let fails = Disk { sync_folder: |_| Err(rustix::io::Errno::INVAL.into()), ..DISK };
+        let fails =
+            FileOperations { sync_folder: |_| Err(rustix::io::Errno::INVAL.into()), ..REAL_OPERATIONS };
         for (disk, name, is_doubtful) in
-            [(fails, "a", true), (fails, "b", false), (DISK, "c", false), (fails, "d", true)]
+            [(fails, "a", true), (fails, "b", false), (REAL_OPERATIONS, "c", false), (fails, "d", true)]
         {
             file.disk = disk;
             let warning = file.write(&state(name)).unwrap();

@@ -21,7 +21,7 @@ pub struct LogFile {
     /// The last line was only partly written, because the disk was full.
     torn: bool,
     /// The open file was moved, and opening `path` again failed with this error.
-    pub displaced: Option<io::Error>,
+    pub reopen_error: Option<io::Error>,
 }
 
 impl LogFile {
@@ -30,7 +30,7 @@ impl LogFile {
         let size = file.metadata()?.len();
         let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let path = path.to_owned();
-        Ok(Self { path, real, file: Some(file), size, max_size, torn: false, displaced: None })
+        Ok(Self { path, real, file: Some(file), size, max_size, torn: false, reopen_error: None })
     }
 
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
@@ -59,14 +59,14 @@ impl LogFile {
     fn reopen_if_moved(&mut self) {
         let Some(Ok(open)) = self.file.as_ref().map(File::metadata) else { return };
         let is_same = |found: Metadata| (found.dev(), found.ino()) == (open.dev(), open.ino());
-        self.displaced = None;
+        self.reopen_error = None;
         if !std::fs::metadata(&self.path).is_ok_and(is_same) {
             match Self::open(&self.path, self.max_size) {
                 Ok(new) => {
                     *self = new;
                     return;
                 }
-                Err(error) => self.displaced = Some(error),
+                Err(error) => self.reopen_error = Some(error),
             }
         }
         // A pipe or a device (/dev/stdout in a container) does not grow, and must never be moved away.
@@ -95,7 +95,7 @@ pub fn is_pipe(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo())
 }
 
-/// Also returns the number of bytes written. A write that would block is an error.
+/// Writes a line, and fails if that would block. Returns the result and the number of bytes written.
 pub fn write_all_or_fail(to: &mut File, line: &[u8]) -> (io::Result<()>, usize) {
     let mut written = 0;
     let done = match write_some(to, line, &mut written) {
@@ -106,8 +106,8 @@ pub fn write_all_or_fail(to: &mut File, line: &[u8]) -> (io::Result<()>, usize) 
     (done, written)
 }
 
-/// With these options, opening a pipe without a reader fails, and so does writing to a full one. A terminal does not
-/// become the controlling terminal.
+/// Returns options with which a file never blocks: opening a pipe without a reader fails, and so does writing to a full
+/// one. A terminal does not become the controlling terminal.
 pub fn nonblocking_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.custom_flags((OFlags::NONBLOCK | OFlags::NOCTTY).bits().cast_signed());

@@ -20,34 +20,36 @@ use crate::driver::os::clock::wait_until;
 pub const LOG: &str = "log";
 
 /// How long an exiting daemon waits for its last lines to be written.
-const LAST_MAX: Duration = Duration::from_secs(2);
+const FINISH_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long to wait when the queue first fills up, because the writer may just be starting.
-const FULL_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
-/// A longer line is cut.
+const FULL_WAIT_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+/// The length in bytes at which a line is cut.
 pub const LINE_MAX: usize = 64 * 1024;
-/// The writer sends this instead of an error message when writing works.
+/// The message that the writer sends in place of an error when writing works.
 pub const NO_ERROR: &str = "+";
 /// The longest error message from the writer.
 pub const ERROR_MAX: usize = 512;
-/// Each message starts with the number of lines that were lost before it.
-pub const HEAD: usize = size_of::<u32>();
+/// The size of the number at the start of each message, which says how many lines were lost before it.
+pub const LOST_COUNT_SIZE: usize = size_of::<u32>();
 
-pub struct Queue {
-    lines: OwnedFd,
+pub struct LogQueue {
+    /// The daemon's end of the socket pair. It sends lines, and receives the writer's errors.
+    daemon_end: OwnedFd,
     /// The writers' end. Keeping it open preserves unwritten lines between writers.
-    waiting: OwnedFd,
+    writer_end: OwnedFd,
     /// The path and size limit, or `None` for stderr.
     file: Option<(PathBuf, u64)>,
     process: Option<Child>,
+    /// Whether the last line was dropped. The next ones do not wait for room then.
     is_full: bool,
     problem: Option<String>,
 }
 
-impl Queue {
+impl LogQueue {
     pub fn new(file: Option<(PathBuf, u64)>) -> io::Result<Self> {
-        let (lines, waiting) =
+        let (daemon_end, writer_end) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
-        Ok(Self { lines, waiting, file, process: None, is_full: false, problem: None })
+        Ok(Self { daemon_end, writer_end, file, process: None, is_full: false, problem: None })
     }
 
     /// Queues a line. `lost` is the number of lines that were dropped before it.
@@ -58,11 +60,11 @@ impl Queue {
             Some(start) => message.extend([&start[..LINE_MAX - 1], b"\n"].concat()),
         }
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let mut sent = send(&self.lines, &message, flags);
+        let mut sent = send(&self.daemon_end, &message, flags);
         self.start();
         if sent == Err(Errno::AGAIN) && !self.is_full {
-            let _ = poll(&mut [PollFd::new(&self.lines, PollFlags::OUT)], Some(&FULL_MAX));
-            sent = send(&self.lines, &message, flags);
+            let _ = poll(&mut [PollFd::new(&self.daemon_end, PollFlags::OUT)], Some(&FULL_WAIT_MAX));
+            sent = send(&self.daemon_end, &message, flags);
         }
         self.is_full = sent.is_err();
         sent?;
@@ -72,7 +74,7 @@ impl Queue {
     /// Returns the writer's current error.
     pub fn problem(&mut self) -> Option<String> {
         let mut reported = [0; ERROR_MAX];
-        while let Ok((length, _)) = recv(&self.lines, &mut reported[..], RecvFlags::DONTWAIT) {
+        while let Ok((length, _)) = recv(&self.daemon_end, &mut reported[..], RecvFlags::DONTWAIT) {
             let why = String::from_utf8_lossy(reported.get(..length).unwrap_or_default());
             self.problem = (why != NO_ERROR).then(|| why.into_owned());
         }
@@ -85,9 +87,9 @@ impl Queue {
             return;
         }
         self.problem(); // drains the previous writer's reports
-        let Ok(waiting) = self.waiting.try_clone() else { return };
+        let Ok(writer_end) = self.writer_end.try_clone() else { return };
         let mut command = store_command(&trampoline(), LOG);
-        command.stdin(Stdio::from(waiting));
+        command.stdin(Stdio::from(writer_end));
         if let Some((path, max_size)) = &self.file {
             command.arg(path).arg(max_size.to_string());
         }
@@ -100,16 +102,18 @@ impl Queue {
     }
 
     fn has_lines(&self) -> bool {
-        ioctl_fionread(&self.waiting).is_ok_and(|bytes| bytes > 0)
+        ioctl_fionread(&self.writer_end).is_ok_and(|bytes| bytes > 0)
     }
 
     /// Waits for the queue to empty. If the disk hangs, the writer stays behind and finishes later.
     pub fn finish(&mut self) {
-        wait_until(LAST_MAX, &mut || {
+        wait_until(FINISH_WAIT_MAX, &mut || {
             self.start();
             // Kill an idle writer, because nothing would reap it after a restart.
-            if !self.has_lines() {
-                let _ = self.process.as_mut().map(Child::kill);
+            if !self.has_lines()
+                && let Some(writer) = &mut self.process
+            {
+                let _ = writer.kill();
             }
             !self.has_lines() && !self.is_running()
         });

@@ -14,10 +14,10 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::Lines;
 pub use super::logqueue::LOG;
-use super::logqueue::{ERROR_MAX, HEAD, LINE_MAX, NO_ERROR};
+use super::logqueue::{ERROR_MAX, LINE_MAX, LOST_COUNT_SIZE, NO_ERROR};
 use crate::text::cut;
 
-/// An idle writer waits this long before it exits, because events come in bursts.
+/// How long an idle writer waits before it exits. Events come in bursts, so another line is likely.
 const QUIET: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
 /// How often an idle writer tries to log that it has lost lines.
 const LOST_RETRY: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
@@ -28,7 +28,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) {
     let path = args.next();
     let max_size = args.next().and_then(|size| size.to_str()?.parse().ok()).unwrap_or(u64::MAX);
     let mut log = Lines::to(path.as_deref().map(|path| (Path::new(path), max_size)));
-    let mut message = vec![0; HEAD + LINE_MAX];
+    let mut message = vec![0; LOST_COUNT_SIZE + LINE_MAX];
     let mut reported = String::new();
     loop {
         // Only this process knows how many lines it lost, so it stays until it has logged that.
@@ -42,7 +42,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) {
                 let Ok((length, _)) = read else { return };
                 let received = message.get(..length).unwrap_or_default();
                 // Without a message, the daemon has ended.
-                let Some((lost, line)) = received.split_first_chunk::<HEAD>() else { return };
+                let Some((lost, line)) = received.split_first_chunk::<LOST_COUNT_SIZE>() else { return };
                 log.put_queued(u32::from_ne_bytes(*lost), line);
                 let _ = recv(stdin.as_fd(), &mut [0][..], RecvFlags::DONTWAIT);
             }

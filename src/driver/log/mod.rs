@@ -32,11 +32,11 @@ use crate::agent::{LogEvent, log_head};
 use crate::config;
 use crate::text::rfc3339;
 use logfile::{LogFile, is_pipe, nonblocking_options, write_all_or_fail};
-use logqueue::Queue;
+use logqueue::LogQueue;
 
-static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
+static LINES: Mutex<Lines> = Mutex::new(Lines::new(Destination::Stderr(None)));
 
-/// Logs an event of the driver or of the start. The agent's own come as [`crate::agent::Action::Log`].
+/// Logs an event of the driver or of the start-up. The agent's events arrive as [`crate::agent::Action::Log`] instead.
 pub fn event(level: Level, name: LogEvent, fields: &[(&str, &str)], text: &dyn Display) {
     log::log!(level, "{}", line(name, fields, text));
 }
@@ -60,8 +60,8 @@ fn line(name: LogEvent, fields: &[(&str, &str)], text: &dyn Display) -> String {
 /// Opens the configured log and starts using it. Fails if the file cannot be opened.
 pub fn init(config: &config::Log) -> io::Result<()> {
     let output = match &config.file {
-        Some(path) => Output::File(LogFile::open(Path::new(&**path), config.max_size)?),
-        None => Output::stderr(),
+        Some(path) => Destination::File(LogFile::open(Path::new(&**path), config.max_size)?),
+        None => Destination::stderr(),
     };
     install(config, Lines { opened: config.file.clone(), ..Lines::new(output) });
     Ok(())
@@ -72,17 +72,21 @@ pub fn init_unopened(config: &config::Log) {
     install(config, Lines::to(config.file.as_deref().map(|path| (Path::new(path), config.max_size))));
 }
 
-/// The log's file, unless it could not be opened.
+/// Returns the path of the log file in use. `None` means that there is none, or that it could not be opened.
 pub fn opened() -> Option<Box<str>> {
     lock()?.opened.clone()
 }
 
 /// Checks that a reload can switch to `file`. The file in use is not checked, because its disk may hang.
 pub fn try_file(file: Option<&str>, opened: &str, disk: &mut Disk) -> Answer {
-    let new = file.filter(|path| *path != opened);
-    disk.ask(|| match new.map(|path| (path, LogFile::open(Path::new(path), u64::MAX))) {
-        Some((path, Err(error))) => Err(format!("{path} cannot be opened: {error}")),
-        _ => Ok(String::new()),
+    disk.ask(|| {
+        if let Some(path) = file
+            && path != opened
+        {
+            LogFile::open(Path::new(path), u64::MAX)
+                .map_err(|error| format!("{path} cannot be opened: {error}"))?;
+        }
+        Ok(String::new())
     })
 }
 
@@ -99,7 +103,7 @@ fn install(config: &config::Log, new: Lines) {
     if let Some(mut lines) = lock() {
         lines.switch_to(new);
     }
-    // A logger can be installed only once, so it admits all levels, and `log` holds the one that may change.
+    // A logger can be installed only once, so it admits all levels. The `log` crate filters by the configured one.
     let _ = env_logger::Builder::new()
         .filter_module(env!("CARGO_CRATE_NAME"), LevelFilter::Trace)
         .format(|out, record| format(out, clock::unix_now(), record.level(), &record.args().to_string()))
@@ -116,7 +120,7 @@ fn format(out: &mut dyn Write, now: Duration, level: Level, text: &str) -> io::R
 /// Waits briefly for queued lines to be written. Call this before the process exits or restarts.
 pub fn finish() {
     if let Some(mut lines) = lock()
-        && let Output::Queue(queue) = &mut lines.output
+        && let Destination::Queue(queue) = &mut lines.output
     {
         queue.finish();
     }
@@ -132,8 +136,8 @@ pub fn use_writer() {
 /// Reaps log writers after a SIGCHLD, and starts a new one if lines are waiting.
 pub fn handle_child() {
     if let Some(mut lines) = lock() {
-        lines.left.retain_mut(is_running);
-        if let Output::Queue(queue) = &mut lines.output {
+        lines.old_writers.retain_mut(is_running);
+        if let Destination::Queue(queue) = &mut lines.output {
             queue.start();
         }
     }
@@ -146,7 +150,7 @@ fn lock() -> Option<std::sync::MutexGuard<'static, Lines>> {
 /// Returns the log writer's current error.
 pub fn problem() -> Option<String> {
     match &mut lock()?.output {
-        Output::Queue(queue) => queue.problem(),
+        Destination::Queue(queue) => queue.problem(),
         _ => None,
     }
 }
@@ -154,7 +158,10 @@ pub fn problem() -> Option<String> {
 /// Reports on stderr if lines were lost during start-up.
 pub fn report_lost_lines() {
     let Some(lines) = lock() else { return };
-    if let (1.., Some(why), Output::File(log)) = (lines.lost, &lines.lost_why, &lines.output) {
+    if lines.has_lost()
+        && let Some(why) = &lines.last_error
+        && let Destination::File(log) = &lines.output
+    {
         let path = log.path.display();
         let why = reason(why);
         let text =
@@ -181,68 +188,70 @@ impl Write for Sink {
 
 /// Writes lines to the current output, and counts those that are lost.
 pub struct Lines {
-    output: Output,
+    output: Destination,
+    /// How many lines were lost since the last successful write.
     lost: u32,
     /// The most recent error.
-    lost_why: Option<io::Error>,
+    last_error: Option<io::Error>,
     /// The configured file and its size limit, while it is not open.
     missing: Option<(PathBuf, u64)>,
-    /// See [`opened`].
+    /// The path of the log file in use, for [`opened`].
     opened: Option<Box<str>>,
     /// Writers that are still finishing a previous log.
-    left: Vec<Child>,
+    old_writers: Vec<Child>,
 }
 
 impl Lines {
-    const fn new(output: Output) -> Self {
-        Self { output, lost: 0, lost_why: None, missing: None, opened: None, left: Vec::new() }
+    const fn new(output: Destination) -> Self {
+        Self { output, lost: 0, last_error: None, missing: None, opened: None, old_writers: Vec::new() }
     }
 
     /// Writes to `file`, or to stderr while that cannot be opened.
     pub fn to(file: Option<(&Path, u64)>) -> Self {
         let missing = file.map(|(path, max_size)| (path.to_owned(), max_size));
-        Self { missing, ..Self::new(Output::stderr()) }
+        Self { missing, ..Self::new(Destination::stderr()) }
     }
 
     /// Switches to `new`, which inherits the count of lost lines.
     fn switch_to(&mut self, new: Self) {
         let old = core::mem::replace(self, new);
         self.lost = old.lost;
-        self.left = old.left;
-        if let Output::Queue(queue) = old.output {
-            self.left.extend(queue.into_process());
+        self.old_writers = old.old_writers;
+        if let Destination::Queue(queue) = old.output {
+            self.old_writers.extend(queue.into_process());
         }
     }
 
     fn use_writer(&mut self) {
         let file = match &self.output {
             // Writes to a named pipe never block, so they need no log writer.
-            Output::File(log) if !is_pipe(&log.path) => Some((log.path.clone(), log.max_size)),
-            Output::Stderr(_) if self.missing.is_some() => self.missing.take(),
-            Output::Stderr(None) if is_file(io::stderr()) => None,
+            Destination::File(log) if !is_pipe(&log.path) => Some((log.path.clone(), log.max_size)),
+            Destination::Stderr(_) if self.missing.is_some() => self.missing.take(),
+            Destination::Stderr(None) if is_file(io::stderr()) => None,
             _ => return,
         };
         // If the queue cannot be created, keep writing directly.
-        if let Ok(queue) = Queue::new(file) {
-            self.output = Output::Queue(queue);
+        if let Ok(queue) = LogQueue::new(file) {
+            self.output = Destination::Queue(queue);
         }
     }
 
     fn put(&mut self, line: &[u8]) {
-        match self.missing.as_ref().map(|(path, max_size)| LogFile::open(path, *max_size)) {
-            Some(Ok(file)) => {
-                self.output = Output::File(file);
-                self.missing = None;
+        if let Some((path, max_size)) = &self.missing {
+            match LogFile::open(path, *max_size) {
+                Ok(file) => {
+                    self.output = Destination::File(file);
+                    self.missing = None;
+                }
+                Err(error) => self.last_error = Some(error),
             }
-            Some(Err(error)) => self.lost_why = Some(error),
-            None => {}
         }
         match self.output.write(self.lost, line) {
             Ok(()) => self.lost = 0,
             Err(error) => {
                 // An empty line is only another attempt to report earlier losses.
                 self.lost = self.lost.saturating_add(u32::from(!line.is_empty()));
-                self.lost_why = Some(error);
+                self.last_error = Some(error);
             }
         }
     }
@@ -260,24 +269,25 @@ impl Lines {
     /// Returns the file's name and the reason why it cannot be written.
     pub fn problem(&self) -> Option<String> {
         let (path, why) = match (&self.missing, &self.output) {
-            (Some((path, _)), _) => (path, &self.lost_why),
-            (None, Output::File(log)) if log.displaced.is_some() => (&log.path, &log.displaced),
-            (None, Output::File(log)) if self.has_lost() => (&log.path, &self.lost_why),
+            (Some((path, _)), _) => (path, &self.last_error),
+            (None, Destination::File(log)) if log.reopen_error.is_some() => (&log.path, &log.reopen_error),
+            (None, Destination::File(log)) if self.has_lost() => (&log.path, &self.last_error),
             _ => return None,
         };
         Some(format!("{}: {}", path.display(), reason(why.as_ref()?)))
     }
 }
 
-enum Output {
-    /// A terminal is opened a second time, so that non-blocking mode does not affect other programs.
+enum Destination {
+    /// Standard error. If that is a terminal, this holds a second handle to it, so that non-blocking mode does not
+    /// affect other programs.
     Stderr(Option<File>),
     File(LogFile),
     /// A file that the log writer writes.
-    Queue(Queue),
+    Queue(LogQueue),
 }
 
-impl Output {
+impl Destination {
     fn stderr() -> Self {
         let reopen = || nonblocking_options().write(true).open("/proc/self/fd/2").ok();
         Self::Stderr(if io::stderr().is_terminal() { reopen() } else { None })
@@ -329,7 +339,7 @@ mod tests {
     fn lines(name: &str, max_size: u64) -> (Lines, PathBuf) {
         let path = std::env::temp_dir().join(format!("picored-log-{}-{name}", std::process::id()));
         let _ = std::fs::remove_file(&path);
-        (Lines::new(Output::File(LogFile::open(&path, max_size).unwrap())), path)
+        (Lines::new(Destination::File(LogFile::open(&path, max_size).unwrap())), path)
     }
 
     #[test]
@@ -372,7 +382,7 @@ mod tests {
     fn lost_lines_are_counted_and_reported() {
         let full = LogFile::open(Path::new("/dev/full"), u64::MAX).unwrap();
         let (good, path) = lines("full", 1 << 20);
-        let mut lines = Lines::new(Output::File(full));
+        let mut lines = Lines::new(Destination::File(full));
         lines.put(b"one\n");
         lines.put(b"two\n");
         lines.switch_to(good);

@@ -2,7 +2,7 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use super::routes::{self, Address};
+use super::routes::{self, OwnAddress};
 use crate::check::attempt;
 use crate::config::address::is_private;
 use crate::membership::Target;
@@ -15,12 +15,15 @@ pub fn default_advertise(local: SocketAddr) -> Option<SocketAddr> {
     }
     let v4 = source_address(internet_address(false));
     // A socket on [::] receives both families. Prefer IPv4, because more peers can reach it.
-    let v6 = || {
-        let found = local.is_ipv6().then(|| source_address(internet_address(true))).flatten()?;
-        Some(prefer_stable(found, &routes::addresses()))
-    };
-    let ip = v4.filter(|ip| !is_self_assigned(*ip)).or_else(v6).or(v4)?;
-    Some(SocketAddr::new(ip, local.port()))
+    let has_usable_v4 = v4.is_some_and(|ip| !is_self_assigned(ip));
+    let ip = if has_usable_v4 || local.is_ipv4() { v4 } else { default_ipv6().or(v4) };
+    Some(SocketAddr::new(ip?, local.port()))
+}
+
+/// Returns the source address of the IPv6 default route, or a stable address of the same network.
+fn default_ipv6() -> Option<IpAddr> {
+    let found = source_address(internet_address(true))?;
+    Some(prefer_stable(found, &routes::addresses()))
 }
 
 /// Returns the address to advertise, which is usually [`default_advertise`].
@@ -34,9 +37,16 @@ pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> 
     if !is_public || !local.ip().is_unspecified() || !is_private(found.ip()) {
         return Some(found);
     }
-    let is_heard = |addr: &SocketAddr| addr.port() == local.port() && (addr.is_ipv4() || local.is_ipv6());
-    let own: Vec<_> = joined.into_iter().filter(|addr| is_heard(addr) && is_own(addr.ip())).collect();
+    let own: Vec<_> = joined
+        .into_iter()
+        .filter(|addr| addr.port() == local.port() && receives_family(local, addr.ip()) && is_own(addr.ip()))
+        .collect();
     Some(if let [only] = own[..] { only } else { found })
+}
+
+/// Whether a wildcard socket at `local` receives the address family of `ip`. One on `[::]` receives both.
+fn receives_family(local: SocketAddr, ip: IpAddr) -> bool {
+    ip.is_ipv4() || local.is_ipv6()
 }
 
 /// Whether `join` lists `ip`, with any port.
@@ -55,7 +65,7 @@ pub fn interface_addresses() -> Vec<IpAddr> {
     routes::addresses().iter().map(|own| own.ip).collect()
 }
 
-/// The public address of the same family that this machine uses, if it does not have `old`.
+/// Returns the machine's current public address of the same family, if it no longer has the public address `old`.
 pub fn public_successor(old: IpAddr) -> Option<IpAddr> {
     let known = routes::addresses();
     let new = prefer_stable(source_address(internet_address(old.is_ipv6()))?, &known);
@@ -63,13 +73,15 @@ pub fn public_successor(old: IpAddr) -> Option<IpAddr> {
     (is_public && known.iter().all(|own| own.ip != old)).then_some(new)
 }
 
-/// Behind NAT, the published address may not lead back to this machine, and no web server can be bound to it. A check of
-/// `{addr}` then uses `localhost`. Unlike [`is_own`], binding also finds a second address in the same subnet.
+/// Points a check of `{addr}` at `localhost` if this machine does not have that address.
+///
+/// Behind NAT, the published address may not lead back to this machine, and no web server can be bound to it. The test
+/// binds the address, which unlike [`is_own`] also finds a second address in the same subnet.
 pub fn without_nat(mut target: attempt::Target) -> attempt::Target {
     if let attempt::Target::Http(http) = &mut target
         && http.is_published
         && std::net::UdpSocket::bind((http.addr.ip(), 0))
-            .is_err_and(|it| it.kind() == std::io::ErrorKind::AddrNotAvailable)
+            .is_err_and(|error| error.kind() == std::io::ErrorKind::AddrNotAvailable)
     {
         let http = std::rc::Rc::make_mut(http);
         http.addr.set_ip(Ipv4Addr::LOCALHOST.into());
@@ -92,13 +104,13 @@ fn is_self_assigned(ip: IpAddr) -> bool {
 }
 
 /// Replaces a temporary address (IPv6 privacy extensions) with a stable one of the same network, if there is one.
-fn prefer_stable(found: IpAddr, known: &[Address]) -> IpAddr {
+fn prefer_stable(found: IpAddr, known: &[OwnAddress]) -> IpAddr {
     let network = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().to_bits(),
         IpAddr::V6(ip) => ip.to_bits() >> 64,
     };
     let Some(transient) = known.iter().find(|own| own.ip == found && own.is_transient) else { return found };
-    let is_better = |own: &&Address| {
+    let is_better = |own: &&OwnAddress| {
         !own.is_transient && own.interface == transient.interface && network(own.ip) == network(found)
     };
     known.iter().find(is_better).map_or(found, |own| own.ip)
@@ -106,13 +118,12 @@ fn prefer_stable(found: IpAddr, known: &[Address]) -> IpAddr {
 
 /// Returns a warning if the detected address is private although the machine or `join` has public ones.
 pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Option<String> {
-    let is_public = |own: &Address| !own.is_transient && !is_private(own.ip) && !is_self_assigned(own.ip);
-    let is_heard = |own: &Address| own.ip.is_ipv4() || local.is_ipv6();
+    let is_public = |own: &OwnAddress| !own.is_transient && !is_private(own.ip) && !is_self_assigned(own.ip);
     if !is_private(found) {
         return None;
     }
     let known = routes::addresses();
-    let public = known.iter().filter(|own| is_public(own) && is_heard(own)).take(4);
+    let public = known.iter().filter(|own| is_public(own) && receives_family(local, own.ip)).take(4);
     let public: Vec<String> = public.map(|own| format!("\"advertise\": \"{}\"", own.ip)).collect();
     let what = match public.is_empty() {
         false => format!("set {}", public.join(" or ")),
@@ -132,16 +143,20 @@ pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]
 /// private and a public address from `join` has appeared.
 pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<IpAddr> {
     let new = find_advertise(local, join)?.ip();
-    let is_named = || is_private(old) && !is_private(new) && is_joined(join, new);
-    (may_replace(old, new) && (is_named() || !is_own(old))).then_some(new)
+    if !may_replace(old, new) {
+        return None;
+    }
+    let has_become_public = is_private(old) && !is_private(new) && is_joined(join, new);
+    if has_become_public || !is_own(old) { Some(new) } else { None }
 }
 
-/// While the public interface is briefly down, the node must not switch to a private address or the other family.
+/// Whether the node may switch from `old` to `new`. While the public interface is briefly down, it must not switch to a
+/// private address or the other family.
 fn may_replace(old: IpAddr, new: IpAddr) -> bool {
     new != old && new.is_ipv4() == old.is_ipv4() && (is_private(old) || !is_private(new))
 }
 
-/// The source address on the way to `to`. Connecting a datagram socket sends nothing.
+/// Returns the source address that the kernel chooses for packets to `to`. Connecting a datagram socket sends nothing.
 fn source_address(to: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let socket = std::net::UdpSocket::bind((any, 0)).ok()?;
@@ -178,7 +193,7 @@ mod tests {
             ("2001:db8:1::c", 3, false),
             ("2001:db8:2::d", 4, true),
         ];
-        let known = known.map(|(ip, interface, is_transient)| Address {
+        let known = known.map(|(ip, interface, is_transient)| OwnAddress {
             ip: ip.parse().unwrap(),
             interface,
             is_transient,

@@ -15,11 +15,12 @@ const REQUEST_SIZE: usize = 16 + 56;
 const NLM_F_REQUEST: u16 = 1;
 const IPPROTO_TCP: u8 = 6;
 
+/// The netlink socket through which the kernel is asked.
 pub struct Listeners(OwnedFd);
 
 impl Listeners {
-    /// `known` is the address of a listener that exists. Returns `None` if the kernel does not find it, because then
-    /// netlink is forbidden or the module `tcp_diag` is missing.
+    /// Opens the netlink socket, and tests it with `known`, the address of a listener that exists. Returns `None` if
+    /// the kernel does not find that one, because then netlink is forbidden or the module `tcp_diag` is missing.
     pub fn open(known: SocketAddr) -> Option<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
         let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG));
@@ -35,7 +36,8 @@ impl Listeners {
     }
 }
 
-/// Without `NLM_F_DUMP`, the kernel looks up this one socket as it does for a packet, instead of listing all.
+/// Builds the request for the listener at `addr`. Without `NLM_F_DUMP`, the kernel looks up this one socket as it does
+/// for a packet, instead of listing all.
 fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
     let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let mut bytes = [0; REQUEST_SIZE];

@@ -19,17 +19,17 @@ use crate::config::address::is_private;
 use crate::membership::{SendError, Target};
 use advertise::{internet_address, is_own};
 
-/// Both sockets, on one port.
+/// The gossip port's UDP sockets and TCP listener.
 pub struct Sockets {
     pub udp: Datagrams,
     pub listener: TcpListener,
-    /// Where they are bound.
+    /// The address that the sockets are bound to.
     pub local: SocketAddr,
     /// The peers that decide which address to advertise if none is configured.
     pub join: Vec<Target>,
     /// The preferred source address of packets and connections.
     from: IpAddr,
-    /// See [`Sockets::check_routes`].
+    /// Whether routers would drop packets from the preferred address. See [`Sockets::check_routes`].
     pub looks_spoofed: bool,
     /// Sending from the preferred address has failed, so the machine may have a new one.
     pub source_failed: bool,
@@ -119,12 +119,11 @@ impl Sockets {
     /// through another interface, such as a tunnel, or if the machine lacks that IPv6 address. Call this periodically,
     /// because routes change.
     pub fn check_routes(&mut self) {
-        let looks_spoofed =
-            |from: IpAddr| from.is_ipv6() && !is_own(from) || !is_private(from) && leaves_elsewhere(from);
         self.looks_spoofed = self.udp.own.is_some() && looks_spoofed(self.from);
     }
 
-    /// The kernel goes on sending datagrams from an IPv6 address that the machine has lost.
+    /// Whether the preferred source address is IPv6. Sending datagrams from such an address does not fail when the
+    /// machine has lost it.
     pub fn prefers_ipv6(&self) -> bool {
         self.from.is_ipv6()
     }
@@ -164,7 +163,7 @@ impl Sockets {
 }
 
 impl Datagrams {
-    /// Both sockets share one token.
+    /// Registers both sockets with the same token.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         let mut both = self.own.iter_mut().chain([&mut self.all]);
         both.try_for_each(|socket| registry.register(socket, token, Interest::READABLE))
@@ -179,7 +178,8 @@ impl Datagrams {
         }
     }
 
-    /// Sets `SO_REUSEADDR` only during the bind, so that no other program can share the port later.
+    /// Binds a second socket to `addr`, on the wildcard socket's port. `SO_REUSEADDR` is set only during the bind, so
+    /// that no other program can share the port later.
     fn bind_own(&self, addr: SocketAddr) -> io::Result<UdpSocket> {
         let own = unbound(addr.ip(), SocketType::DGRAM)?;
         // The address may appear later, as a floating address does.
@@ -202,6 +202,14 @@ impl Datagrams {
 fn is_same_scope(from: IpAddr, to: IpAddr) -> bool {
     let reach = |ip: IpAddr| (ip.is_ipv4(), ip.is_loopback(), is_private(ip));
     reach(from.to_canonical()) == reach(to.to_canonical())
+}
+
+/// Returns whether routers would drop packets from this source address. See [`Sockets::check_routes`].
+fn looks_spoofed(from: IpAddr) -> bool {
+    if from.is_ipv6() && !is_own(from) {
+        return true;
+    }
+    !is_private(from) && leaves_elsewhere(from)
 }
 
 /// Returns whether packets from this address leave through an interface that does not have it. Addresses on loopback

@@ -55,33 +55,34 @@ impl Connection {
             if let Some(outcome) = outcome {
                 return Ok(outcome);
             }
-            if exchange.verdict().is_some() && !core::mem::replace(&mut is_judged, true) {
-                self.deadline.set(Instant::now() + rest_limit(self.left().unwrap_or_default()));
+            if exchange.verdict().is_some() && !is_judged {
+                is_judged = true;
+                self.deadline.set(Instant::now() + rest_limit(self.time_left().unwrap_or_default()));
             }
         }
     }
 
-    fn left(&self) -> io::Result<Duration> {
+    fn time_left(&self) -> io::Result<Duration> {
         let left = self.deadline.get().saturating_duration_since(Instant::now());
         if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
     }
 }
 
-/// A new connection has room for the line, so this does not block.
+/// Sends the header of the PROXY protocol. A new connection has room for it, so this does not block.
 pub fn send_proxy_line(mut stream: &TcpStream) -> io::Result<()> {
     stream.write_all(proxy_line(stream.local_addr()?, stream.peer_addr()?).as_bytes())
 }
 
 impl Read for &Connection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.stream.set_read_timeout(Some(self.left()?))?;
+        self.stream.set_read_timeout(Some(self.time_left()?))?;
         (&self.stream).read(buffer).map_err(timed_out)
     }
 }
 
 impl Write for &Connection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.set_write_timeout(Some(self.left()?))?;
+        self.stream.set_write_timeout(Some(self.time_left()?))?;
         (&self.stream).write(bytes).map_err(timed_out)
     }
 
@@ -90,7 +91,7 @@ impl Write for &Connection {
     }
 }
 
-/// A socket's own timeout appears as EAGAIN.
+/// Converts EAGAIN, with which a socket reports its own timeout, to [`ErrorKind::TimedOut`].
 fn timed_out(error: io::Error) -> io::Error {
     if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
 }

@@ -24,11 +24,11 @@ const IFA_LOCAL: u16 = 2;
 const IFF_LOOPBACK: u32 = 0x08;
 const IFF_POINTOPOINT: u32 = 0x10;
 const IFF_NOARP: u32 = 0x80;
-/// The kernel makes no part of an answer larger than this.
+/// The size of the largest datagram in the kernel's reply.
 const PART_MAX: usize = 8 * 1024;
 
 /// An address of this machine.
-pub struct Address {
+pub struct OwnAddress {
     pub ip: IpAddr,
     /// The index of its interface.
     pub interface: u32,
@@ -37,21 +37,21 @@ pub struct Address {
 }
 
 /// Returns all addresses, in the kernel's order.
-pub fn addresses() -> Vec<Address> {
-    // IFA_F_TEMPORARY (of IPv4 that bit marks a second address), IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_TENTATIVE
+pub fn addresses() -> Vec<OwnAddress> {
+    // IFA_F_TEMPORARY (for IPv4, that bit marks a secondary address), IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_TENTATIVE
     const TRANSIENT: u8 = 0x01 | 0x08 | 0x20 | 0x40;
     let mut found = Vec::new();
     ask::<()>(RTM_GETADDR, DUMP, &[0; 8], &mut |body| {
         let (&[_, _, flags, _, interface @ ..], attributes) = body.split_first_chunk::<8>()?;
         let ip = ip(attribute(attributes, IFA_LOCAL).or_else(|| attribute(attributes, IFA_ADDRESS))?)?;
         let is_transient = ip.is_ipv6() && flags & TRANSIENT != 0;
-        found.push(Address { ip, interface: u32::from_ne_bytes(interface), is_transient });
+        found.push(OwnAddress { ip, interface: u32::from_ne_bytes(interface), is_transient });
         None
     });
     found
 }
 
-/// The interface by which a packet from `from` leaves for `to`, both of one family.
+/// Returns the index of the interface by which a packet from `from` to `to` leaves. Both must be of the same family.
 pub fn interface_to(to: IpAddr, from: IpAddr) -> Option<u32> {
     let (family, bytes) = if to.is_ipv6() { (AddressFamily::INET6, 16) } else { (AddressFamily::INET, 4) };
     let mut body = vec![u8::try_from(family.as_raw()).ok()?, 8 * bytes, 8 * bytes, 0, 0, 0, 0, 0, 0, 0, 0, 0];
@@ -98,6 +98,7 @@ fn ask<T>(kind: u16, flags: u16, body: &[u8], read: &mut dyn FnMut(&[u8]) -> Opt
     }
 }
 
+/// Returns the value of the first netlink attribute of the type `wanted`.
 fn attribute(mut rest: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (&[a, b, c, d], _) = rest.split_first_chunk::<4>()?;

@@ -10,6 +10,7 @@ pub fn print(text: &str) -> u8 {
     written.map_or_else(|error| write_failed(&error), |()| exit::DONE)
 }
 
+/// Prints `text` and returns `code`, or else the exit code for the failed write.
 pub fn print_then(text: &str, code: u8) -> u8 {
     match print(text) {
         exit::DONE => code,
@@ -17,7 +18,7 @@ pub fn print_then(text: &str, code: u8) -> u8 {
     }
 }
 
-/// Colour is used on a terminal unless NO_COLOR is set (no-color.org).
+/// Whether to use colour: standard output is a terminal, and NO_COLOR is not set (no-color.org).
 pub fn has_colour() -> bool {
     io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }

@@ -2,7 +2,7 @@
 
 pub const DONE: u8 = 0;
 pub const REFUSED: u8 = 1;
-/// Only `status` uses this. It is UNKNOWN for Nagios.
+/// The code of `status` when no daemon answers. Nagios reads it as UNKNOWN.
 pub const STATUS_NO_DAEMON: u8 = 3;
 pub const USAGE: u8 = 64;
 pub const NO_DAEMON: u8 = 69;

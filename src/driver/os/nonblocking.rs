@@ -10,12 +10,12 @@ pub struct Unsent {
 }
 
 impl Unsent {
-    /// Bytes that still wait.
+    /// The number of bytes that are not written yet.
     pub fn waiting(&self) -> usize {
         self.bytes.len() - self.sent
     }
 
-    /// Adds `parts`. `StorageFull`: more than `max` bytes would wait.
+    /// Appends `parts`. Fails with `StorageFull` if more than `max` bytes would be waiting.
     pub fn push(&mut self, parts: &[&[u8]], max: usize) -> io::Result<()> {
         let added: usize = parts.iter().map(|part| part.len()).sum();
         if self.waiting() + added > max {

@@ -23,7 +23,7 @@ const WATCHDOG_PID: &str = "WATCHDOG_PID";
 pub const VARIABLES: [&str; 3] = [SOCKET, WATCHDOG, WATCHDOG_PID];
 /// The shortest interval between watchdog pings.
 const PING_MIN: Duration = Duration::from_millis(10);
-/// One line of `systemctl status`.
+/// The most characters of a status, which is one line of `systemctl status`.
 const STATUS_MAX: usize = 400;
 
 /// The manager's socket and the watchdog timer.
@@ -36,12 +36,12 @@ pub struct Notify {
 }
 
 impl Notify {
-    /// Ignores unusable values. The manager itself reports a service that stays silent.
+    /// Reads the manager's variables, and ignores unusable values. The manager itself reports a service that stays
+    /// silent.
     pub fn from_env(now: Instant) -> Self {
         let socket = env::var_os(SOCKET).and_then(|name| open(&name).ok());
-        let own = |pid: &str| pid.parse() == Ok(std::process::id());
         // Without `WATCHDOG_PID`, the watchdog applies to this process.
-        let is_own = env::var(WATCHDOG_PID).map_or(true, |pid| own(&pid));
+        let is_own = env::var(WATCHDOG_PID).map_or(true, |pid| pid.parse() == Ok(std::process::id()));
         let usecs: Option<u64> = env::var(WATCHDOG).ok().and_then(|usecs| usecs.parse().ok());
         let interval = usecs
             .filter(|&usecs| is_own && socket.is_some() && usecs > 0)
@@ -85,7 +85,8 @@ impl Notify {
 
     /// Reports the shutdown, once.
     pub fn stopping(&mut self) {
-        if !core::mem::replace(&mut self.is_stopping, true) {
+        if !self.is_stopping {
+            self.is_stopping = true;
             self.send(&with_status("STOPPING=1", "stopping"));
         }
     }
@@ -97,7 +98,7 @@ impl Notify {
     }
 }
 
-/// `name` is a path, or `@` followed by an abstract socket name.
+/// Connects to the manager's socket. `name` is a path, or `@` followed by an abstract socket name.
 fn open(name: &OsStr) -> io::Result<UnixDatagram> {
     let addr = match name.as_bytes() {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,

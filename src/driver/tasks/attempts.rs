@@ -28,25 +28,26 @@ const READ_PER_TURN: usize = 128 * 1024;
 /// The connection of a running check.
 pub struct Attempt {
     pub id: AttemptId,
-    /// For HTTP.
+    /// The request of an HTTP check.
     request: Option<Rc<HttpTarget>>,
     /// A TCP or Unix socket.
     socket: File,
     connected: bool,
+    /// Whether the header of the PROXY protocol still has to be sent.
     owes_proxy_line: bool,
-    /// See [`Target::fallback`].
+    /// The second address to try if the first one refuses. See [`Target::fallback`].
     fallback: Fallback,
-    /// `None` if connecting is the whole check.
+    /// The HTTP request and its response. `None` if connecting is the whole check.
     exchange: Option<Box<Exchange>>,
     /// How much of the request was written.
     sent: usize,
     /// When the agent aborts the attempt.
     timeout_at: Instant,
-    /// The verdict is known, and the rest of the answer is read until then.
+    /// When to stop reading the rest of the response. It is set once the verdict is known.
     pub rest_until: Option<Instant>,
 }
 
-/// `Ok(None)` means that there is no result yet.
+/// The result of one step of an attempt. `Ok(None)` means that there is no outcome yet.
 type Progress = io::Result<Option<Outcome>>;
 
 enum Fallback {
@@ -111,7 +112,8 @@ impl Attempt {
             return Ok(None);
         }
         self.connected = true;
-        if core::mem::take(&mut self.owes_proxy_line) {
+        if self.owes_proxy_line {
+            self.owes_proxy_line = false;
             net::request::send_proxy_line(&OwnedFd::from(self.socket.try_clone()?).into())?;
         }
         let Some(exchange) = &mut self.exchange else { return Ok(Some(Outcome::Pass("connected".into()))) };
@@ -132,7 +134,7 @@ impl Attempt {
 }
 
 /// Classifies an immediate error of `connect`.
-fn unopened(error: &io::Error) -> Outcome {
+fn connect_failure(error: &io::Error) -> Outcome {
     match net::is_without_route(error) {
         true => Outcome::NotTried(net::error_text(error).into()),
         false => failure(error),
@@ -142,20 +144,21 @@ fn unopened(error: &io::Error) -> Outcome {
 /// Classifies an error. A local problem says nothing about the target.
 fn failure(error: &io::Error) -> Outcome {
     // Errors with their own message come from picored, not from the system.
-    let (ours, text) = match error.get_ref() {
-        Some(ours) => (true, ours.to_string()),
+    let (is_own_error, text) = match error.get_ref() {
+        Some(message) => (true, message.to_string()),
         None => (false, net::error_text(error)),
     };
     match error.kind() {
         // EAGAIN from a Unix socket means that the app's backlog is full.
         io::ErrorKind::WouldBlock => Outcome::Fail(text.into()),
-        _ if ours || net::lacks_resources(error) => Outcome::NoResources(text.into()),
+        _ if is_own_error || net::lacks_resources(error) => Outcome::NoResources(text.into()),
         _ if net::is_local_error(error) => Outcome::NotTried(text.into()),
         io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Outcome::Closed(text.into()),
         _ => Outcome::Fail(text.into()),
     }
 }
 
+/// Reads what has arrived of the response, up to one turn's budget.
 fn read(
     socket: &mut File,
     exchange: &mut Exchange,
@@ -190,7 +193,7 @@ impl Driver {
                 self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));
             }
         } else if let Err(error) = self.try_start_attempt(id, &target, now + timeout) {
-            self.agent.handle_attempt(now, id, unopened(&error));
+            self.agent.handle_attempt(now, id, connect_failure(&error));
         }
     }
 
@@ -211,11 +214,12 @@ impl Driver {
         let outcome = attempt.advance(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
         if let Some(outcome) = outcome {
             self.end_attempt(now, index, outcome);
-        } else if attempt.verdict().is_some() {
-            attempt.rest_until.get_or_insert(now + rest_limit(attempt.timeout_at.since(now)));
+        } else if attempt.verdict().is_some() && attempt.rest_until.is_none() {
+            attempt.rest_until = Some(now + rest_limit(attempt.timeout_at.since(now)));
         }
     }
 
+    /// Ends an attempt with its known verdict, because the rest of the response takes too long.
     pub fn attempt_timeout(&mut self, now: Instant, index: usize) {
         if let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index)
             && let Some(outcome) = attempt.verdict().cloned()
@@ -258,7 +262,7 @@ mod tests {
         let mut poll = Poll::new().unwrap();
         let mut attempt = match open(target) {
             Ok(attempt) => attempt,
-            Err(error) => return unopened(&error),
+            Err(error) => return connect_failure(&error),
         };
         attempt.register(poll.registry(), Token(9)).unwrap();
         let start = Instant::now();
@@ -347,11 +351,11 @@ mod tests {
         for others in [Errno::AGAIN, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH] {
             assert!(matches!(of(others), Outcome::Fail(_)), "{others}");
         }
-        let unopened = |errno: Errno| unopened(&io::Error::from(errno));
+        let connect_failure = |errno: Errno| connect_failure(&io::Error::from(errno));
         for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT] {
-            assert!(matches!(unopened(own), Outcome::NotTried(_)), "{own}");
+            assert!(matches!(connect_failure(own), Outcome::NotTried(_)), "{own}");
         }
-        assert!(matches!(unopened(Errno::CONNREFUSED), Outcome::Closed(_)));
+        assert!(matches!(connect_failure(Errno::CONNREFUSED), Outcome::Closed(_)));
         assert_eq!(failure(&io::Error::other("too many")), Outcome::NoResources("too many".into()));
         assert_eq!(of(Errno::MFILE).text(), "too many open files");
     }

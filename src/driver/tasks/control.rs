@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
-use std::os::unix::net::UnixStream as Blocking;
+use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::{Path, PathBuf};
 
 use mio::net::{UnixListener, UnixStream};
@@ -23,10 +23,11 @@ use crate::time::Instant;
 
 /// `__store socket FILE DEVICE INODE` removes the socket's file.
 pub const SOCKET: &str = "socket";
-/// How long the daemon waits for that removal.
+/// How long the daemon waits for the child that removes the socket's file.
 const REMOVE_MAX: Duration = Duration::from_secs(1);
 /// NFS, SMB (two), FUSE, Ceph and 9P, as statfs(2) numbers them.
-const REMOTE: [u32; 6] = [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0102_1997];
+const REMOTE_FILE_SYSTEMS: [u32; 6] =
+    [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0102_1997];
 /// Requests of one client that are handled in one turn.
 const REQUESTS_PER_TURN: usize = 16;
 
@@ -34,8 +35,8 @@ const REQUESTS_PER_TURN: usize = 16;
 pub struct Control {
     pub listener: UnixListener,
     path: PathBuf,
-    /// The device and inode that identify the file.
-    file: Option<(u64, u64)>,
+    /// The socket's file, until it is removed.
+    file: Option<FileId>,
     /// The file is on a network file system, where even `stat` may hang.
     is_remote: bool,
 }
@@ -50,18 +51,18 @@ impl Control {
         let before = rustix::process::umask(Mode::from_raw_mode(0o177));
         let listener = UnixListener::bind(path);
         rustix::process::umask(before);
-        let is_remote = statfs(path).is_ok_and(|found| REMOTE.contains(&(found.f_type as u32)));
-        Ok(Self { listener: listener?, path: path.to_owned(), file: file(path), is_remote })
+        let is_remote = statfs(path).is_ok_and(|found| REMOTE_FILE_SYSTEMS.contains(&(found.f_type as u32)));
+        Ok(Self { listener: listener?, path: path.to_owned(), file: file_id(path), is_remote })
     }
 
     /// Whether the file is still the one that [`Control::bind`] made.
     fn is_there(&self) -> bool {
-        self.file.is_some() && file(&self.path) == self.file
+        self.file.is_some() && file_id(&self.path) == self.file
     }
 
     /// Removes the file before the daemon exits. A child does that, because the disk may hang.
     pub fn remove(&mut self, trampoline: &Path) {
-        let Some((device, inode)) = self.file else { return };
+        let Some(FileId { device, inode }) = self.file else { return };
         let numbers = [device, inode].map(|number| number.to_string());
         if let Ok(mut child) = store_command(trampoline, SOCKET).arg(&self.path).args(numbers).spawn() {
             self.file = None;
@@ -74,8 +75,9 @@ impl Control {
 pub fn remove_file(mut args: impl Iterator<Item = OsString>) {
     let path = PathBuf::from(args.next().unwrap_or_default());
     let number = |text: OsString| text.to_str()?.parse().ok();
-    let known = args.next().and_then(number).zip(args.next().and_then(number));
-    if known.is_some() && file(&path) == known {
+    let Some(device) = args.next().and_then(number) else { return };
+    let Some(inode) = args.next().and_then(number) else { return };
+    if file_id(&path) == Some(FileId { device, inode }) {
         let _ = std::fs::remove_file(path);
     }
 }
@@ -89,16 +91,23 @@ impl Drop for Control {
     }
 }
 
-fn file(path: &Path) -> Option<(u64, u64)> {
+/// Tells a file from another one that was later created at the same path.
+#[derive(Clone, Copy, PartialEq)]
+struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+fn file_id(path: &Path) -> Option<FileId> {
     let metadata = std::fs::symlink_metadata(path).ok()?;
-    Some((metadata.dev(), metadata.ino()))
+    Some(FileId { device: metadata.dev(), inode: metadata.ino() })
 }
 
 /// Connects to a daemon without waiting; reading and writing then block.
 ///
-/// Errors: `WouldBlock` if so many connections wait there already that it must hang.
-pub fn connect(path: &Path) -> io::Result<Blocking> {
-    let socket = Blocking::from(UnixStream::connect(path)?);
+/// Errors: `WouldBlock` if the socket's backlog is full, which means that the daemon hangs.
+pub fn connect(path: &Path) -> io::Result<BlockingStream> {
+    let socket = BlockingStream::from(UnixStream::connect(path)?);
     socket.set_nonblocking(false)?;
     Ok(socket)
 }
@@ -127,7 +136,7 @@ fn is_listened_at(path: &Path) -> bool {
     String::from_utf8_lossy(&sockets).lines().any(|line| line.ends_with(&end))
 }
 
-/// One connection.
+/// A connection to the control socket.
 pub struct Client {
     pub id: ClientId,
     /// The peer's user id, from the kernel.
@@ -190,10 +199,8 @@ impl Client {
 
     /// Writes without blocking. An error means that the connection should be closed.
     fn flush(&mut self) -> io::Result<()> {
-        match self.unsent.write_to(&mut self.socket)? && self.last {
-            true => Err(io::ErrorKind::ConnectionAborted.into()),
-            false => Ok(()),
-        }
+        let is_all_sent = self.unsent.write_to(&mut self.socket)?;
+        if is_all_sent && self.last { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
@@ -257,12 +264,13 @@ impl Driver {
         if self.slots.count(|slot| matches!(slot, Slot::Client(_))) >= CLIENTS_MAX
             && let Some((_age, index)) = clients.max()
         {
-            self.lose_client(index);
+            self.drop_client(index);
             self.drain(now);
         }
     }
 
-    /// `hung_up` means that the client has closed both directions. Requests that it sent before are still handled.
+    /// Handles an event on a client's connection. `hung_up` means that the client has closed both directions. Requests
+    /// that it sent before are still handled.
     pub fn client_event(&mut self, now: Instant, index: usize, hung_up: bool) {
         if let Some(Slot::Client(client)) = self.slots.get_mut(index) {
             client.hung_up |= hung_up;
@@ -271,7 +279,7 @@ impl Driver {
             let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
             let is_gone = client.hung_up && (client.last || client.half_closed);
             if is_gone || client.flush().is_err() {
-                return self.lose_client(index);
+                return self.drop_client(index);
             }
             if client.last || client.half_closed {
                 return; // only replies remain to be sent
@@ -305,7 +313,7 @@ impl Driver {
         client.last = true;
         match client.flush() {
             Ok(()) => self.agent.handle_client_gone(client.id),
-            Err(_) => self.lose_client(index),
+            Err(_) => self.drop_client(index),
         }
     }
 
@@ -314,11 +322,11 @@ impl Driver {
         let Some(index) = self.slots.find(wanted) else { return };
         let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
         if client.reply(line, last).is_err() {
-            self.lose_client(index);
+            self.drop_client(index);
         }
     }
 
-    fn lose_client(&mut self, index: usize) {
+    fn drop_client(&mut self, index: usize) {
         if let Some(Slot::Client(client)) = self.slots.close(index) {
             self.agent.handle_client_gone(client.id);
         }

@@ -19,7 +19,7 @@ pub type DiskResult<'a> = Result<(&'a Exit, &'a [u8]), String>;
 pub const WRITER_MAX: Duration = Duration::from_secs(120);
 
 impl DiskJob {
-    /// After this time the child is late.
+    /// How long the child may take before it is late.
     pub fn time_max(&self) -> Duration {
         Duration::from_secs(match self {
             // These two delay a run.
@@ -47,6 +47,7 @@ impl DiskJob {
         }
     }
 
+    /// The words that complete "no process can be started to …".
     fn task(&self) -> &'static str {
         match self {
             Self::WriteState | Self::History(_) => "write it",
@@ -68,7 +69,8 @@ impl Driver {
         self.disk_child(kind).is_some_and(|child| !child.is_late)
     }
 
-    /// The deadline counts from `since`. After `Ok`, [`Self::disk_job_ended`] follows exactly once.
+    /// Starts the child for a job, unless its last one is still there. The deadline counts from `since`. After `Ok`,
+    /// [`Self::disk_job_ended`] follows exactly once.
     pub fn start_disk_job(&mut self, since: Instant, kind: DiskJob, job: Job<'_>) -> Result<(), String> {
         if self.disk_child(&kind).is_some() {
             return Err(kind.late_text());
@@ -79,16 +81,19 @@ impl Driver {
             .map_err(|error| format!("no process can be started to {task}: {error}"))
     }
 
-    /// A child has reached its deadline. For a look-up, only the kill matters.
+    /// Kills a child that has reached its deadline, and reports its disk job as failed. Only the state's writer gets
+    /// more time first. A look-up is reported when its child has exited.
     pub fn child_timeout(&mut self, now: Instant, index: usize) {
         let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
         let was_late = core::mem::replace(&mut child.is_late, true);
         let may_continue = !was_late && matches!(child.purpose, Purpose::Disk(DiskJob::WriteState));
-        child.deadline = may_continue.then(|| now + WRITER_MAX);
-        if !may_continue {
+        if may_continue {
+            child.deadline = Some(now + WRITER_MAX);
+        } else {
+            child.deadline = None;
             child.signal(Signal::Kill);
         }
-        if let (Purpose::Disk(kind), false) = (&child.purpose, was_late) {
+        if !was_late && let Purpose::Disk(kind) = &child.purpose {
             let kind = kind.clone();
             self.disk_job_ended(now, &kind, Err(kind.late_text()));
             self.drain(now);

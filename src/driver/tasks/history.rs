@@ -47,7 +47,8 @@ impl Driver {
         );
         wait_until(LAST_WRITE_MAX, &mut || {
             for index in 0..self.slots.end() {
-                if matches!(self.slots.get_mut(index), Some(Slot::Child(it)) if matches!(it.purpose, Purpose::Disk(WRITER)))
+                if let Some(Slot::Child(child)) = self.slots.get_mut(index)
+                    && matches!(child.purpose, Purpose::Disk(WRITER))
                 {
                     self.child_event(index);
                     self.take_exited(index);

@@ -14,7 +14,7 @@ use crate::limits::CHILDREN_MAX;
 use crate::membership::ResolveId;
 use crate::time::Instant;
 
-/// A look-up that takes longer is killed. This is twice the usual timeout for one name server.
+/// How long a look-up may take before it is killed. This is twice the usual timeout for one name server.
 const RESOLVE_MAX: Duration = Duration::from_secs(10);
 /// How long a restart waits for killed children.
 const KILL_MAX: Duration = Duration::from_secs(2);
@@ -71,7 +71,8 @@ impl Driver {
         }
     }
 
-    /// Checks every child, because one SIGCHLD may stand for several exits.
+    /// Reaps the children that have exited, and reports their results. It checks every child, because one SIGCHLD may
+    /// stand for several exits.
     pub fn reap(&mut self, now: Instant) {
         for index in 0..self.slots.end() {
             if let Some((child, exit)) = self.take_exited(index) {
@@ -107,7 +108,8 @@ impl Driver {
                 Err(error) => self.agent.handle_resolved(now, *id, &[], &error),
             },
             Purpose::Disk(kind) if !child.is_late => self.disk_job_ended(now, kind, Ok((&exit, &output))),
-            // Its failure was reported, but it may have written the file, and a newer state may be waiting.
+            // The writer was late, so its failure is already reported. But it may have written
+            // the file, and a newer state may be waiting.
             Purpose::Disk(DiskJob::WriteState) => self.state_written(now, Ok((&exit, &output))),
             Purpose::Disk(_) => {}
         }

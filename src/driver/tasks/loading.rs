@@ -21,6 +21,7 @@ pub enum ReadRequest {
     Restart,
 }
 
+/// The pending reads of the configuration and writes of the key file.
 #[derive(Default)]
 pub struct Loading {
     /// Requests that the running child will answer.
@@ -41,7 +42,8 @@ struct KeysToWrite {
 }
 
 impl Driver {
-    /// The request is answered when the file has been read or the disk has timed out.
+    /// Has a child read the configuration. The request is answered when the file has been read or the disk has timed
+    /// out.
     pub fn read_config(&mut self, now: Instant, request: ReadRequest) {
         self.loading.next.push(request);
         self.start_reader(now);
@@ -86,7 +88,8 @@ impl Driver {
         }
     }
 
-    /// Checks everything first, so that a failed reload changes nothing.
+    /// Applies the configuration in a child's output, and returns the changes for the agent. It checks everything
+    /// first, so that a failed reload changes nothing.
     fn changes_in(&mut self, output: &[u8]) -> Result<Box<Reload>, String> {
         let path = &self.reader.path;
         let loaded = self.reader.parsers.new_config(path, output);
@@ -119,7 +122,9 @@ impl Driver {
         let Some(KeysToWrite { id, keys, .. }) = self.loading.keys.pop_front() else { return };
         let result = result.and_then(|(exit, output)| stored(exit, output));
         if result.is_ok() {
-            self.loading.keys.iter_mut().for_each(|next| next.known.clone_from(&keys));
+            for next in &mut self.loading.keys {
+                next.known.clone_from(&keys);
+            }
         }
         self.agent.handle_keys_written(now, id, keys, result);
         self.write_next_keys(now);

@@ -3,7 +3,7 @@
 
 use super::disk_jobs::DiskResult;
 use crate::agent::LogEvent;
-use crate::delivery::inputs::env_file;
+use crate::delivery::inputs::env_file::{self, Variables};
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::driver::Driver;
@@ -12,11 +12,12 @@ use crate::driver::disk::{Disk, whole_output};
 use crate::driver::log::{self, Level};
 use crate::time::Instant;
 
+/// The runs that wait for their secrets, and what is known about each handler's `env_file`.
 #[derive(Default)]
 pub struct Preparing {
     /// Runs that wait for their secrets.
     pub runs: Vec<(RunId, Box<Run>)>,
-    /// Why the file of a handler could not be read the last time.
+    /// The handlers whose file could not be read the last time, each with the reason.
     problems: Vec<(Box<str>, String)>,
     /// Handlers whose last run failed: they may have given up, and a new secret is worth another try.
     failed: Vec<Box<str>>,
@@ -29,12 +30,28 @@ impl Preparing {
 
     fn set_problem(&mut self, handler: &str, problem: Option<String>) {
         self.problems.retain(|(name, _)| **name != *handler);
-        self.problems.extend(problem.map(|problem| (handler.into(), problem)));
+        if let Some(problem) = problem {
+            self.problems.push((handler.into(), problem));
+        }
     }
 
     pub fn set_failed(&mut self, handler: &str, has_failed: bool) {
         self.failed.retain(|name| **name != *handler);
-        self.failed.extend(has_failed.then(|| handler.into()));
+        if has_failed {
+            self.failed.push(handler.into());
+        }
+    }
+}
+
+/// Parses the `env_file` that a child has read. A single invalid line is an error.
+fn parse_env_file(path: &str, result: DiskResult<'_>) -> Result<Variables, String> {
+    let recording = whole_output(result).map_err(|why| format!("{path}: {why}"))?;
+    // A replay never calls the closure.
+    let text = Disk::replay(recording).ask(|| Err(String::new()))?;
+    let contents = env_file::read(&text);
+    match contents.wrong.first() {
+        None => Ok(contents.variables),
+        Some(why) => Err(format!("{path}: {why}")),
     }
 }
 
@@ -64,15 +81,10 @@ impl Driver {
         }
     }
 
+    /// Handles the result of reading a handler's `env_file`, and starts the runs that have waited for it.
     pub fn secrets_read(&mut self, now: Instant, handler: &str, result: DiskResult<'_>) {
         let path = self.secrets_path(handler).unwrap_or_default();
-        let disk = whole_output(result).map(Disk::replay).map_err(|why| format!("{path}: {why}"));
-        let text = disk.and_then(|mut disk| disk.ask(|| Err(String::new())));
-        let variables = text.map(|text| env_file::read(&text)).and_then(|found| match found.wrong.first() {
-            None => Ok(found.variables),
-            Some(why) => Err(format!("{path}: {why}")),
-        });
-        match variables {
+        match parse_env_file(&path, result) {
             Ok(variables) => {
                 let before =
                     self.agent.handler(handler).map(|config| config.secrets.clone()).unwrap_or_default();
@@ -80,7 +92,9 @@ impl Driver {
                 self.agent.handle_secrets(now, handler, &variables);
                 let runs = self.preparing.runs.iter_mut().filter(|(_, run)| *run.handler == *handler);
                 if let Some(config) = self.agent.handler(handler) {
-                    runs.for_each(|(_, run)| run.update_secrets(&before, config));
+                    for (_, run) in runs {
+                        run.update_secrets(&before, config);
+                    }
                 }
             }
             Err(why) => {

@@ -17,7 +17,9 @@ const WRITER: DiskJob = DiskJob::WriteState;
 /// The pending writes. States are numbered in the order in which the agent submits them.
 #[derive(Default)]
 pub struct Storing {
-    given: u64,
+    /// The number of the newest state.
+    submitted: u64,
+    /// The number of the newest state whose result the agent has got.
     answered: u64,
     /// The number of the state that is being written.
     writing: u64,
@@ -25,30 +27,39 @@ pub struct Storing {
     next: Option<String>,
     /// When the oldest state that `next` covers was submitted.
     since: Instant,
-    /// Waiting runs, each with the number of the state that must be stored first.
-    runs: VecDeque<(u64, RunId, Box<Run>)>,
+    runs: VecDeque<WaitingRun>,
+}
+
+/// A handler's run that waits for a state to be stored.
+struct WaitingRun {
+    /// The number of that state.
+    after_state: u64,
+    id: RunId,
+    run: Box<Run>,
 }
 
 impl Driver {
-    /// The agent gets exactly one result for each state, in order.
+    /// Writes a state, or queues it if a write is in progress. The agent gets exactly one result for each state, in
+    /// order.
     pub fn store(&mut self, now: Instant, text: String) {
-        self.storing.given += 1;
+        self.storing.submitted += 1;
         let Some(is_late) = self.disk_child(&WRITER).map(|writer| writer.is_late) else {
             return self.write(now, now, text);
         };
-        if self.storing.next.replace(text).is_none() {
+        if self.storing.next.is_none() {
             self.storing.since = now;
         }
+        self.storing.next = Some(text);
         if is_late {
-            self.answer(now, self.storing.given, &Err(WRITER.late_text()));
+            self.answer(now, self.storing.submitted, &Err(WRITER.late_text()));
         }
     }
 
-    /// The writer's deadline counts from `since`.
+    /// Starts the writer for the newest state. Its deadline counts from `since`.
     fn write(&mut self, now: Instant, since: Instant, text: String) {
-        self.storing.writing = self.storing.given;
+        self.storing.writing = self.storing.submitted;
         if let Err(why) = self.start_disk_job(since, WRITER, Job::store(&self.state, text)) {
-            self.answer(now, self.storing.given, &Err(why));
+            self.answer(now, self.storing.submitted, &Err(why));
         }
     }
 
@@ -60,13 +71,13 @@ impl Driver {
         }
     }
 
-    /// The writer has become late, or has ended.
+    /// Handles a writer that has ended, or has become late.
     pub fn state_written(&mut self, now: Instant, result: DiskResult<'_>) {
         match result {
             Ok((exit, output)) => self.writer_ended(now, exit, output),
-            Err(why) => self.answer(now, self.storing.given, &Err(why)),
+            Err(why) => self.answer(now, self.storing.submitted, &Err(why)),
         }
-        self.release(now);
+        self.start_waiting_runs(now);
     }
 
     fn writer_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
@@ -78,20 +89,20 @@ impl Driver {
         // This does nothing for a late writer, whose timeout was already reported.
         self.answer(now, self.storing.writing, &result);
         if let Some(text) = self.storing.next.take() {
-            let is_waited_for = self.storing.answered < self.storing.given;
+            let is_waited_for = self.storing.answered < self.storing.submitted;
             self.write(now, if is_waited_for { self.storing.since } else { now }, text);
         }
     }
 
     /// Starts the run once all earlier states are stored.
     pub fn run_when_stored(&mut self, now: Instant, id: RunId, run: Box<Run>) {
-        self.storing.runs.push_back((self.storing.given, id, run));
-        self.release(now);
+        self.storing.runs.push_back(WaitingRun { after_state: self.storing.submitted, id, run });
+        self.start_waiting_runs(now);
     }
 
-    fn release(&mut self, now: Instant) {
-        while self.storing.runs.front().is_some_and(|(after, ..)| *after <= self.storing.answered)
-            && let Some((_, id, mut run)) = self.storing.runs.pop_front()
+    fn start_waiting_runs(&mut self, now: Instant) {
+        while self.storing.runs.front().is_some_and(|first| first.after_state <= self.storing.answered)
+            && let Some(WaitingRun { id, mut run, .. }) = self.storing.runs.pop_front()
         {
             self.start_run(now, id, &mut run);
         }
@@ -101,7 +112,7 @@ impl Driver {
     pub fn drop_held_run(&mut self, now: Instant, id: RunId) -> bool {
         if let Some(place) = self.preparing.runs.iter().position(|(its, _)| *its == id) {
             self.preparing.runs.remove(place);
-        } else if let Some(place) = self.storing.runs.iter().position(|(_, its, _)| *its == id) {
+        } else if let Some(place) = self.storing.runs.iter().position(|waiting| waiting.id == id) {
             self.storing.runs.remove(place);
         } else {
             return false;

@@ -18,26 +18,26 @@ use crate::time::Instant;
 const UNSENT_MAX: usize = 2 * STREAM_MAX;
 /// How long the peer has to accept the remaining bytes after the agent has closed a stream.
 const FLUSH_MAX: Duration = Duration::from_secs(10);
-/// How long the socket then stays open. A closed socket answers further bytes with a reset, which destroys data that
-/// the peer has not read yet.
+/// How long the socket stays open after its last byte was sent. A closed socket answers further bytes with a reset,
+/// which destroys data that the peer has not read yet.
 const LINGER: Duration = Duration::from_secs(1);
 /// Bytes read in one turn from one stream.
 const READ_PER_TURN: usize = 256 * 1024;
 /// Connections taken in one turn.
 const ACCEPTS_PER_TURN: usize = 2 * STREAMS_MAX;
 
-/// One connection of either direction.
+/// An incoming or outgoing gossip connection.
 pub struct Stream {
     id: StreamId,
     socket: TcpStream,
-    state: State,
+    state: StreamState,
     unsent: Unsent,
     /// The other side has closed its direction.
     ended: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum StreamState {
     /// An outgoing connection that is not established yet.
     Connecting,
     /// The agent gets the bytes that arrive.
@@ -49,31 +49,31 @@ enum State {
 }
 
 impl Stream {
-    fn new(id: StreamId, socket: TcpStream, state: State) -> Self {
+    fn new(id: StreamId, socket: TcpStream, state: StreamState) -> Self {
         Self { id, socket, state, unsent: Unsent::default(), ended: false }
     }
 
     /// Returns when a closing stream is dropped at the latest.
     pub fn deadline(&self) -> Option<Instant> {
         match self.state {
-            State::Flushing { until } | State::Lingering { until } => Some(until),
+            StreamState::Flushing { until } | StreamState::Lingering { until } => Some(until),
             _ => None,
         }
     }
 
     /// Returns false once the agent has closed the stream.
     fn is_active(&self) -> bool {
-        matches!(self.state, State::Connecting | State::Open)
+        matches!(self.state, StreamState::Connecting | StreamState::Open)
     }
 
     /// Writes without blocking, and shuts down a closing stream after its last byte. Returns true if it can be dropped.
     fn advance(&mut self, now: Instant) -> io::Result<bool> {
-        if self.state == State::Connecting || !self.unsent.write_to(&mut self.socket)? {
+        if self.state == StreamState::Connecting || !self.unsent.write_to(&mut self.socket)? {
             return Ok(false);
         }
-        if let State::Flushing { .. } = self.state {
+        if let StreamState::Flushing { .. } = self.state {
             self.socket.shutdown(Shutdown::Write)?;
-            self.state = State::Lingering { until: now + LINGER };
+            self.state = StreamState::Lingering { until: now + LINGER };
         }
         Ok(self.ended && !self.is_active())
     }
@@ -85,7 +85,7 @@ impl Stream {
 }
 
 impl Driver {
-    /// Takes waiting connections. Without a descriptor left they keep waiting until a later turn.
+    /// Accepts waiting connections. If no descriptor is left, they wait until a later turn.
     pub fn accept_streams(&mut self, now: Instant) {
         for _ in 0..ACCEPTS_PER_TURN {
             match self.sockets.listener.accept() {
@@ -105,12 +105,12 @@ impl Driver {
         if self.stream_count() >= STREAMS_MAX - OWN_STREAMS {
             self.agent.refuse_stream(now, from);
         } else if let Some(id) = self.agent.accept_stream(now, from) {
-            self.put_stream(now, Stream::new(id, socket, State::Open));
+            self.put_stream(now, Stream::new(id, socket, StreamState::Open));
         }
         self.drain(now);
     }
 
-    /// Lingering ones count: they hold descriptors, too.
+    /// The number of streams. Lingering ones count, because they hold descriptors too.
     fn stream_count(&self) -> usize {
         self.slots.count(|slot| matches!(slot, Slot::Stream(_)))
     }
@@ -131,7 +131,7 @@ impl Driver {
             return self.agent.handle_stream(now, id, StreamEvent::Closed("too many connections"));
         }
         match self.sockets.connect(to) {
-            Ok(socket) => self.put_stream(now, Stream::new(id, socket, State::Connecting)),
+            Ok(socket) => self.put_stream(now, Stream::new(id, socket, StreamState::Connecting)),
             Err(error) => self.agent.handle_stream(now, id, StreamEvent::Closed(&net::error_text(&error))),
         }
     }
@@ -147,8 +147,8 @@ impl Driver {
     pub fn close_stream(&mut self, now: Instant, id: StreamId) {
         let Some(index) = self.stream_index(id) else { return };
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
-        let connecting = stream.state == State::Connecting;
-        stream.state = State::Flushing { until: now + FLUSH_MAX };
+        let connecting = stream.state == StreamState::Connecting;
+        stream.state = StreamState::Flushing { until: now + FLUSH_MAX };
         if connecting || stream.advance(now).unwrap_or(true) {
             self.slots.close(index);
         }
@@ -160,22 +160,22 @@ impl Driver {
 
     pub fn stream_event(&mut self, now: Instant, index: usize) {
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
-        if stream.state == State::Connecting {
+        if stream.state == StreamState::Connecting {
             match net::finish_connect(&stream.socket) {
                 Ok(false) => return,
                 Ok(true) => {
-                    stream.state = State::Open;
+                    stream.state = StreamState::Open;
                     self.agent.handle_stream(now, stream.id, StreamEvent::Connected);
                     self.drain(now);
                 }
-                Err(error) => return self.lose_stream(now, index, &error),
+                Err(error) => return self.break_stream_and_drain(now, index, &error),
             }
         }
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
         match stream.advance(now) {
             Ok(false) => self.read_stream(now, index),
             Ok(true) => drop(self.slots.close(index)),
-            Err(error) => self.lose_stream(now, index, &error),
+            Err(error) => self.break_stream_and_drain(now, index, &error),
         }
     }
 
@@ -197,7 +197,7 @@ impl Driver {
                         self.drain(now);
                     }
                 }
-                Err(error) => return self.lose_stream(now, index, &error),
+                Err(error) => return self.break_stream_and_drain(now, index, &error),
             }
         }
         // The budget is used up. Continue in the next turn.
@@ -205,13 +205,13 @@ impl Driver {
         let _ = self.poll.registry().reregister(&mut stream.socket, token(index), READ_WRITE);
     }
 
-    /// The other side has sent all. It may still want to read.
+    /// Handles the end of the peer's input. The peer may still want to read.
     fn end_stream(&mut self, now: Instant, index: usize) {
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
         stream.ended = true;
         match stream.state {
-            State::Lingering { .. } => drop(self.slots.close(index)),
-            State::Flushing { .. } => {}
+            StreamState::Lingering { .. } => drop(self.slots.close(index)),
+            StreamState::Flushing { .. } => {}
             _ => {
                 self.agent.handle_stream(now, stream.id, StreamEvent::Closed(""));
                 self.drain(now);
@@ -219,7 +219,7 @@ impl Driver {
         }
     }
 
-    fn lose_stream(&mut self, now: Instant, index: usize, error: &io::Error) {
+    fn break_stream_and_drain(&mut self, now: Instant, index: usize, error: &io::Error) {
         self.break_stream(now, index, error);
         self.drain(now);
     }
@@ -251,7 +251,7 @@ pub mod tests {
     use crate::driver::os::notify::Notify;
     use crate::driver::parsers::Parsers;
     use crate::driver::tasks::control::Control;
-    use crate::driver::{Reader, Sources};
+    use crate::driver::{ConfigReader, Sources};
     use crate::rng::Seed;
 
     fn connected() -> (Stream, std::net::TcpStream) {
@@ -259,13 +259,13 @@ pub mod tests {
         let theirs = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (ours, _) = listener.accept().unwrap();
         ours.set_nonblocking(true).unwrap();
-        (Stream::new(1, TcpStream::from_std(ours), State::Open), theirs)
+        (Stream::new(1, TcpStream::from_std(ours), StreamState::Open), theirs)
     }
 
     #[test]
     fn a_connection_with_itself_is_no_peer() {
         let socket = net::tests::connected_to_itself();
-        let stream = Stream::new(1, TcpStream::from_std(socket), State::Connecting);
+        let stream = Stream::new(1, TcpStream::from_std(socket), StreamState::Connecting);
         assert_eq!(net::finish_connect(&stream.socket).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 
@@ -274,13 +274,13 @@ pub mod tests {
         let (mut stream, mut theirs) = connected();
         let now = Instant::ZERO;
         stream.send(now, &vec![b'x'; STREAM_MAX]).unwrap();
-        stream.state = State::Flushing { until: now + FLUSH_MAX };
+        stream.state = StreamState::Flushing { until: now + FLUSH_MAX };
         let reader = std::thread::spawn(move || {
             let mut all = Vec::new();
             theirs.read_to_end(&mut all).unwrap();
             all.len()
         });
-        while !matches!(stream.state, State::Lingering { .. }) {
+        while !matches!(stream.state, StreamState::Lingering { .. }) {
             assert!(!stream.advance(now).unwrap());
         }
         assert_eq!(reader.join().unwrap(), STREAM_MAX);
@@ -308,11 +308,12 @@ pub mod tests {
         let control = Control::bind(&path).unwrap();
         let signals = Signals::new([0; 0]).unwrap();
         let notify = Notify::from_env(Instant::ZERO);
-        let sources = Sources { poll: Poll::new().unwrap(), signals, sockets, control, notify, found: None };
+        let sources =
+            Sources { poll: Poll::new().unwrap(), signals, sockets, control, notify, detected_address: None };
         let seed = Seed { rng: 1, nonce: [1; 12] };
         let agent = Agent::new(config.agent, seed, Instant::ZERO);
         let parsers = Parsers { config: files::load_from, state: Saved::parse };
-        let reader = Reader { reload: Box::new(|_, _| unreachable!()), path: PathBuf::new(), parsers };
+        let reader = ConfigReader { reload: Box::new(|_, _| unreachable!()), path: PathBuf::new(), parsers };
         Driver {
             trampoline: PathBuf::new(),
             ..Driver::new(sources, agent, StateFile::new(PathBuf::new()), reader)
