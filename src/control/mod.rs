@@ -8,6 +8,7 @@
 
 pub mod by;
 pub mod children;
+pub mod copy;
 mod request;
 mod word;
 
@@ -29,7 +30,7 @@ use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::site::SiteState;
 
 pub use request::{
-    CopyStep, FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level,
+    CopyStepName, FOR_MAX_SECS, ForceTo, LEASE_SECS, Lapse, MAINT_SECS, Request, Switch, event, level,
     target_text, targets,
 };
 pub use word::Word;

@@ -128,8 +128,8 @@ requests! {
     Release = "release" { number: u64 },
     /// The operator has brought this server's copy up to date.
     CaughtUp = "caught-up",
-    /// One step of a copy or a promotion. [`CopyStep`] says what the other fields mean.
-    Copy = "copy" { app: String, step: CopyStep, text: Option<String>, term: Option<u64>, number: Option<u64> },
+    /// One step of a copy or a promotion. [`super::copy::CopyStep`] writes and reads the fields.
+    Copy = "copy" { app: String, step: CopyStepName, text: Option<String>, term: Option<u64>, number: Option<u64> },
     Leave = "leave",
     Stop = "stop",
     /// Stops the daemon and replaces it with the program that is on disk.
@@ -202,33 +202,20 @@ names! {
 }
 
 names! {
-    /// The reply comes once the state file has the change. Its message is empty unless that has failed.
-    pub enum CopyStep {
-        /// It changes nothing, and the reply is [`super::Role`].
+    /// The field `step` of [`Request::Copy`]. [`super::copy::CopyStep`] explains each step.
+    pub enum CopyStepName {
         Ask = "ask",
-        /// On the primary: the standby `text` has the serial `number` of `term`, and gets a copy. The message has the term
-        /// and the serial of that.
         Export = "export",
-        /// On the primary: the standby has made its last copy during the freeze with this `number`.
         Resign = "resign",
-        /// The standby's data is about to reach the serial `number` of `term`.
         Begin = "begin",
-        /// Its copy is complete, and `number` seconds old. With a `text`, that is too old, and counts as a failure.
         Done = "done",
-        /// Its copy is `number` seconds old, but it would lack what `text` says as the primary.
         Lacks = "lacks",
-        /// This server has saved writes that the primary lacks, and `text` says where. Without a `text`, it has none.
         LostWrites = "lost-writes",
-        /// On the primary: its data was created anew, and most of it is gone.
         Emptied = "emptied",
-        /// On the primary: it still has its data.
         Intact = "intact",
-        /// Its copy has failed, and `text` says why.
         Fail = "fail",
-        /// The primary is to refuse writes. The standby must repeat this.
         Freeze = "freeze",
         Thaw = "thaw",
-        /// This server becomes the primary.
         Promote = "promote",
     }
 }

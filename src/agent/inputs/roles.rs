@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::own_hand_over::Finding;
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, OwnApp};
+use crate::control::children::look_up::Published;
 use crate::encoding::names::names;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::backup::Copying;
@@ -21,7 +22,7 @@ names! {
     pub enum StandbyJob {
         /// Copies the data of each app, and reports through the control socket.
         Copy = "run",
-        /// Prints a line for each app: its name, and the servers that DNS has, with tabs between them.
+        /// Asks DNS which servers it has, and prints a [`Published`] for each app.
         LookUp = "look-up",
         /// On the primary: reports through the control socket whether its data is there, and lets old saves expire.
         Inspect = "inspect",
@@ -157,10 +158,8 @@ impl Agent {
                 (StandbyJob::Copy, Ok(_)) | (StandbyJob::Inspect, _) => {}
                 (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),
                 (StandbyJob::LookUp, _) => {
-                    let mut lines = result.unwrap_or_default().lines();
-                    let line = lines.find_map(|line| line.strip_prefix(own.name())?.strip_prefix('\t'));
-                    let answer = Vec::from_iter(line.into_iter().flat_map(|line| line.split('\t')));
-                    own.role.handle_look_up(now, &self.identity.node, &answer, &self.membership);
+                    let servers = Published::read(result.unwrap_or_default(), &own.app.config().name).servers;
+                    own.role.handle_look_up(now, &self.identity.node, &servers, &self.membership);
                 }
             }
         }

@@ -2,20 +2,13 @@
 
 use crate::agent::operator::Result;
 use crate::agent::{Agent, ClientId};
-use crate::control::{self, CopyStep, reply_line};
+use crate::control::copy::{CopyStep, Exported};
+use crate::control::{self, reply_line};
 use crate::delivery::test_run;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::position::{Position, Stage};
 use crate::safety::role::{DataCheck, PROMOTION_LEASE};
 use crate::time::Instant;
-
-/// The fields of [`control::Request::Copy`].
-pub struct CopyRequest<'a> {
-    pub step: CopyStep,
-    pub text: &'a str,
-    pub term: u64,
-    pub number: u64,
-}
 
 impl Agent {
     pub(super) fn take_copy_step(
@@ -23,7 +16,7 @@ impl Agent {
         now: Instant,
         client: ClientId,
         app: &str,
-        CopyRequest { step, text, term, number }: CopyRequest<'_>,
+        step: CopyStep<'_>,
     ) -> Result<()> {
         let Some(index) = self.apps.iter().position(|own| own.name() == app) else {
             return Err(test_run::unknown("app", app, self.apps.iter().map(|own| own.name())));
@@ -40,36 +33,38 @@ impl Agent {
                 self.reply(client, reply_line(&self.role_reply(now, index)));
                 return Ok(());
             }
-            CopyStep::Export => {
-                let standby = self.membership.member(text).ok_or("the standby is no member here")?;
-                let position = Position { term, serial: number, ..Position::default() };
+            CopyStep::Export { standby, term, serial } => {
+                let standby = self.membership.member(standby).ok_or("the standby is no member here")?;
+                let position = Position { term, serial, ..Position::default() };
                 let serial = role.export(&standby.name, position, unix_secs).ok_or(NO_SOURCE)?;
-                message = format!("{} {serial}", role.saved.term);
+                message = Exported { term: role.saved.term, serial }.to_message();
             }
-            CopyStep::Resign if role.stage == Stage::Frozen && role.freezes == number => {
+            CopyStep::Resign { freeze } if role.stage == Stage::Frozen && role.freezes == freeze => {
                 role.resign(unix_secs)
             }
-            CopyStep::Resign => return Err("the primary has taken writes again".into()),
+            CopyStep::Resign { .. } => return Err("the primary has taken writes again".into()),
             CopyStep::Promote => role.promote(&self.membership, app, unix_secs),
             CopyStep::Emptied => role.handle_inspection(DataCheck::Emptied),
             CopyStep::Intact => role.handle_inspection(DataCheck::Intact),
-            CopyStep::LostWrites => own.data_copy.handle_lost_writes(text),
+            CopyStep::LostWrites { place } => own.data_copy.handle_lost_writes(place.unwrap_or_default()),
 
             _ if role.term.is_some() => return Err("this server is the primary".into()),
-            CopyStep::Begin => (role.saved.term, role.saved.serial) = (term, number),
-            CopyStep::Done => {
-                role.saved.copied_at = unix_secs.saturating_sub(number);
-                if text.is_empty() {
-                    own.data_copy.handle_success()
-                } else {
-                    own.data_copy.handle_failure(text)
+            CopyStep::Begin { term, serial } => {
+                role.saved.term = term;
+                role.saved.serial = serial;
+            }
+            CopyStep::Done { age_secs, fault } => {
+                role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                match fault {
+                    None => own.data_copy.handle_success(),
+                    Some(fault) => own.data_copy.handle_failure(fault),
                 }
             }
-            CopyStep::Lacks => {
-                role.saved.copied_at = unix_secs.saturating_sub(number);
-                own.data_copy.handle_lack(text);
+            CopyStep::Lacks { age_secs, lack } => {
+                role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                own.data_copy.handle_lack(lack);
             }
-            CopyStep::Fail => own.data_copy.handle_failure(text),
+            CopyStep::Fail { why } => own.data_copy.handle_failure(why),
             CopyStep::Freeze => role.promoting_until = Some(now + PROMOTION_LEASE),
             CopyStep::Thaw => role.promoting_until = None,
         }

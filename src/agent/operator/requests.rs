@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
-use crate::agent::operator::copy_steps::CopyRequest;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::overrides::{Lease, Scope};
 use crate::agent::operator::rolling::TurnRequest;
 use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
+use crate::control::copy::CopyStep;
 use crate::control::{self, Done, Events, Request, Switch, by, error_line, reply_line, reply_within_limit};
 use crate::delivery::test_run::TestRequest;
 use crate::limits::CLIENTS_MAX;
@@ -114,13 +114,8 @@ impl Agent {
                 self.reply_when_stored(now, client, message);
             }
             Request::Copy { app, step, text, term, number } => {
-                let (term, number) = (term.unwrap_or(0), number.unwrap_or(0));
-                self.take_copy_step(
-                    now,
-                    client,
-                    &app,
-                    CopyRequest { step, text: &text.unwrap_or_default(), term, number },
-                )?;
+                let step = CopyStep::from_fields(step, text.as_deref(), term, number);
+                self.take_copy_step(now, client, &app, step)?;
             }
             Request::Ping => self.reply(client, reply_line(&Done { message: "here".into() })),
         }

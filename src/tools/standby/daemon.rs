@@ -2,12 +2,9 @@
 
 use std::path::Path;
 
-use crate::control::{CopyStep, Done, Member, Members, Request, Role};
-use crate::text::shortened;
+use crate::control::copy::{CopyStep, Exported};
+use crate::control::{Done, Member, Members, Request, Role};
 use crate::tools::commands::client::{Reply, reply_to};
-
-/// A request has room for this much, even if each byte must be escaped.
-const TEXT_MAX: usize = 512;
 
 #[derive(Clone, Copy)]
 pub struct Daemon<'a> {
@@ -17,7 +14,7 @@ pub struct Daemon<'a> {
 
 impl Daemon<'_> {
     pub fn role(self) -> Result<Role, String> {
-        self.send(CopyStep::Ask, "", 0, 0)?.parse().map_err(|failure| failure.text)
+        self.send(CopyStep::Ask)?.parse().map_err(|failure| failure.text)
     }
 
     pub fn members(self) -> Result<Vec<Member>, String> {
@@ -25,50 +22,41 @@ impl Daemon<'_> {
         reply.map(|reply| reply.members).map_err(|failure| failure.text)
     }
 
-    /// Returns the term and the serial of the copy.
-    pub fn export(self, standby: &str, term: u64, serial: u64) -> Result<(u64, u64), String> {
-        let message = self.message(CopyStep::Export, standby, term, serial)?;
-        let numbers =
-            message.split_once(' ').and_then(|(term, serial)| term.parse().ok().zip(serial.parse().ok()));
-        numbers.ok_or(NOT_SAVED.into())
+    /// Has the daemon number a new copy for a standby whose data has this term and serial.
+    pub fn export(self, standby: &str, term: u64, serial: u64) -> Result<Exported, String> {
+        let message = self.message(CopyStep::Export { standby, term, serial })?;
+        Exported::from_message(&message).ok_or(NOT_SAVED.into())
     }
 
-    /// Fails unless the state file has the step.
-    pub fn step(self, step: CopyStep, term: u64, number: u64) -> Result<(), String> {
-        if self.message(step, "", term, number)?.is_empty() { Ok(()) } else { Err(NOT_SAVED.into()) }
+    /// Reports a step, and fails unless the daemon has saved it in the state file.
+    pub fn report_durably(self, step: CopyStep<'_>) -> Result<(), String> {
+        if self.message(step)?.is_empty() { Ok(()) } else { Err(NOT_SAVED.into()) }
     }
 
-    /// For the steps that a full disk must not stop.
-    pub fn report(self, step: CopyStep, text: &str) -> Result<(), String> {
-        self.message(step, text, 0, 0).map(drop)
+    /// Reports a step that a full disk must not stop. It succeeds even if the daemon cannot write the state file.
+    pub fn report(self, step: CopyStep<'_>) -> Result<(), String> {
+        self.message(step).map(drop)
     }
 
-    /// Reports a complete copy whose data is so old, and what this server would still lack as the primary.
+    /// Reports a complete copy with the age of its data, and the first thing that this server would still lack as the primary.
     pub fn report_copy(self, age_secs: u64, lacks: &[String]) -> Result<(), String> {
         match lacks {
-            [] => self.step(CopyStep::Done, 0, age_secs),
+            [] => self.report_durably(CopyStep::Done { age_secs, fault: None }),
             // The daemon of version 0.9 knows only failures.
-            [first, ..] => self
-                .message(CopyStep::Lacks, first, 0, age_secs)
-                .map(drop)
-                .or_else(|_| self.report_age(age_secs, first)),
+            [lack, ..] => self
+                .report(CopyStep::Lacks { age_secs, lack })
+                .or_else(|_| self.report(CopyStep::Done { age_secs, fault: Some(lack) })),
         }
     }
 
-    pub fn report_age(self, secs: u64, fault: &str) -> Result<(), String> {
-        self.message(CopyStep::Done, fault, 0, secs).map(drop)
-    }
-
-    fn message(self, step: CopyStep, text: &str, term: u64, number: u64) -> Result<String, String> {
-        let done: Done = self.send(step, text, term, number)?.parse().map_err(|failure| failure.text)?;
+    /// Sends a step, and returns the message of the reply.
+    fn message(self, step: CopyStep<'_>) -> Result<String, String> {
+        let done: Done = self.send(step)?.parse().map_err(|failure| failure.text)?;
         Ok(done.message)
     }
 
-    fn send(self, step: CopyStep, text: &str, term: u64, number: u64) -> Result<Reply, String> {
-        let text = Some(shortened(text, TEXT_MAX).into());
-        let request =
-            Request::Copy { app: self.app.into(), step, text, term: Some(term), number: Some(number) };
-        reply_to(self.socket, &request).map_err(|failure| failure.text)
+    fn send(self, step: CopyStep<'_>) -> Result<Reply, String> {
+        reply_to(self.socket, &step.to_request(self.app)).map_err(|failure| failure.text)
     }
 }
 

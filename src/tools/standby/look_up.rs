@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::site::Site;
 use crate::config::Config;
+use crate::control::children::look_up::Published;
 use crate::tools::lookup::{self, Client};
 
 const TIME_MAX: Duration = Duration::from_secs(20);
@@ -22,9 +23,8 @@ pub fn lines(config: &Config) -> String {
             .iter()
             .filter(|server| server.addresses(site.app).iter().any(|&addr| answer.has(addr)));
 
-        lines += site.app;
-        lines.extend(published.map(|server| format!("\t{}", server.name)));
-        lines.push('\n');
+        let servers = published.map(|server| &*server.name).collect();
+        lines += &Published { app: site.app, servers }.to_line();
     }
     lines
 }

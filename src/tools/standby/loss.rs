@@ -14,7 +14,7 @@ use super::site::Site;
 use super::state::{self, State};
 use super::{database, disk};
 use crate::config::data::Data;
-use crate::control::CopyStep;
+use crate::control::copy::CopyStep;
 use crate::encoding::json;
 
 const FILE: &str = "served.json";
@@ -89,7 +89,7 @@ pub fn note_own_data(site: &Site<'_>) -> Result<(), String> {
 /// Tells the daemon whether the data is there. It tells nothing while a database does not answer.
 pub fn inspect(site: &Site<'_>) -> Result<(), String> {
     let step = if is_lost(site, site.daemon().role()?.term)? { CopyStep::Emptied } else { CopyStep::Intact };
-    site.daemon().report(step, "")
+    site.daemon().report(step)
 }
 
 /// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged by its folders.

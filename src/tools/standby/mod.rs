@@ -33,7 +33,7 @@ use rustix::fs::Mode;
 
 use crate::agent::StandbyJob;
 use crate::config::Config;
-use crate::control::CopyStep;
+use crate::control::copy::CopyStep;
 use crate::driver::disk::files;
 use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
@@ -120,7 +120,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
             Ok(None) => {}
             Ok(Some(_lock)) if turns::is_paused(&site) => {}
             Ok(Some(_lock)) => drop(set_up::follow_primary(&site, Caller::Daemon, &|_| {})),
-            Err(why) => drop(site.daemon().report(CopyStep::Fail, &why)),
+            Err(why) => drop(site.daemon().report(CopyStep::Fail { why: &why })),
         }
     }
     String::new()

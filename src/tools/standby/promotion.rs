@@ -12,7 +12,8 @@ use super::link::{Link, Step};
 use super::loss;
 use super::record::Record;
 use super::site::{Say, Site};
-use crate::control::{CopyStep, Member, Role};
+use crate::control::copy::CopyStep;
+use crate::control::{Member, Role};
 use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::{Position, Stage};
 use crate::safety::role::PROMOTION_LEASE;
@@ -57,7 +58,7 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
                 return Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)));
             }
             Err(TakeOverError::Copy(why)) => {
-                let _ = daemon.report(CopyStep::Fail, &why);
+                let _ = daemon.report(CopyStep::Fail { why: &why });
                 Err(why)
             }
         },
@@ -68,7 +69,7 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
         go_on_without_primary(site, &role, &members, is_forced, say).map_err(|obstacle| why + &obstacle)?;
     }
 
-    daemon.report(CopyStep::Promote, "")?;
+    daemon.report(CopyStep::Promote)?;
     say(&format!("{me} is the primary now, and takes writes"));
     if site.copying() == Copying::Made {
         let _ = Record { refusal: None, ..Record::read(site) }.write(site);
@@ -148,19 +149,19 @@ fn while_frozen(
     daemon: Daemon<'_>,
     work: impl FnOnce() -> Result<(), TakeOverError>,
 ) -> Result<(), TakeOverError> {
-    daemon.report(CopyStep::Freeze, "")?;
+    daemon.report(CopyStep::Freeze)?;
     let (keep_going, stop) = mpsc::channel::<()>();
 
     let result = thread::scope(|scope| {
         scope.spawn(move || {
             while stop.recv_timeout(PROMOTION_LEASE / 4) == Err(RecvTimeoutError::Timeout) {
-                let _ = daemon.report(CopyStep::Freeze, "");
+                let _ = daemon.report(CopyStep::Freeze);
             }
         });
         let _keep_going = keep_going;
         work()
     });
-    let _ = daemon.report(CopyStep::Thaw, "");
+    let _ = daemon.report(CopyStep::Thaw);
     result
 }
 

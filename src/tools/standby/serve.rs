@@ -19,7 +19,7 @@ use super::store::Store;
 use super::{database, drain, loss, record};
 use crate::config::Config;
 use crate::config::data::Data;
-use crate::control::CopyStep;
+use crate::control::copy::{CopyStep, Exported};
 use crate::encoding::json;
 use crate::safety::ranking::backup::Copying;
 use crate::tools::host::program;
@@ -69,7 +69,7 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
         Step::Drain => json!(drain::run(site, false)?.freeze),
         Step::ForcedDrain => json!(drain::run(site, true)?),
-        Step::Resign { freeze } => json!(daemon.step(CopyStep::Resign, 0, freeze)?),
+        Step::Resign { freeze } => json!(daemon.report_durably(CopyStep::Resign { freeze })?),
     })
 }
 
@@ -150,12 +150,12 @@ fn number_copy(
 ) -> Result<DataAge, String> {
     let (daemon, is_lost) = (site.daemon(), loss::is_lost(site, own_term) == Ok(true));
     if is_lost {
-        daemon.report(CopyStep::Emptied, "")?;
+        daemon.report(CopyStep::Emptied)?;
     }
-    let (term, serial) = daemon.export(node, standby.term, standby.serial)?;
+    let Exported { term, serial } = daemon.export(node, standby.term, standby.serial)?;
     loss::note(site, DataAge { term, serial }, parts)?;
     if is_lost {
-        daemon.report(CopyStep::Intact, "")?;
+        daemon.report(CopyStep::Intact)?;
     }
     Ok(DataAge { term, serial })
 }

@@ -15,7 +15,8 @@ use super::store::Store;
 use super::{promotion, record};
 use crate::config::Config;
 use crate::config::data::Data;
-use crate::control::{CopyStep, Role};
+use crate::control::Role;
+use crate::control::copy::CopyStep;
 use crate::driver::disk::files;
 use crate::safety::ranking::backup::Copying;
 use crate::text::duration;
@@ -129,7 +130,7 @@ pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> R
         }
     };
     if let Err(why) = &result {
-        let _ = site.daemon().report(CopyStep::Fail, why);
+        let _ = site.daemon().report(CopyStep::Fail { why });
         Store::of(site).review(site);
         if !role.has_writes {
             let _ = repair::run(site, Threshold::HalfLost);
@@ -139,10 +140,11 @@ pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> R
 }
 
 fn report_age(site: &Site<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
-    let age = read_age(program).inspect_err(|why| drop(site.daemon().report(CopyStep::Fail, why)))?;
+    let age = read_age(program).inspect_err(|why| drop(site.daemon().report(CopyStep::Fail { why })))?;
     let text = format!("the data here is {} old", duration(age));
 
-    site.daemon().report_age(age.as_secs(), if age > AGE_MAX { &text } else { "" })?;
+    let fault = if age > AGE_MAX { Some(text.as_str()) } else { None };
+    site.daemon().report(CopyStep::Done { age_secs: age.as_secs(), fault })?;
     if age > AGE_MAX {
         return Err(text);
     }

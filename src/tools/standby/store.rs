@@ -17,7 +17,7 @@ use super::database::dump::{Dump, WHOLE};
 use super::database::{Database, WholeReader};
 use super::disk::{self, Space};
 use super::site::{Site, file_name, saves_folder};
-use crate::control::CopyStep;
+use crate::control::copy::CopyStep;
 use crate::driver::os::clock::unix_now;
 use crate::text::rfc3339;
 use crate::tools::host::program::{self, Input};
@@ -133,7 +133,7 @@ impl Store {
             self.saves().into_iter().rev().map(|save| save.path.join(NOTICE)).find(|notice| notice.exists());
         let place = newest.map(|notice| format!("to get them back, read {}", notice.display()));
         // The next copy tells it again.
-        let _ = site.daemon().report(CopyStep::LostWrites, &place.unwrap_or_default());
+        let _ = site.daemon().report(CopyStep::LostWrites { place: place.as_deref() });
     }
 
     /// Deletes what has expired. Then it deletes more, until the store takes no more of its disk than it leaves free.

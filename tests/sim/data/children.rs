@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use picored::agent::StandbyJob;
-use serde_json::{Value, json};
+use picored::control::Role;
+use picored::control::children::look_up::Published;
+use picored::control::copy::{CopyStep, Exported};
+use picored::safety::ranking::position::Stage;
+use serde_json::Value;
 
 use crate::engine::node::Input;
 use crate::engine::world::World;
@@ -85,12 +89,10 @@ impl World {
             StandbyJob::Inspect => self.nodes[index].is_inspection_due = true,
             StandbyJob::LookUp => {
                 let servers = if self.hides_dns { Vec::new() } else { self.records("web") };
-                self.later(
-                    index,
-                    20,
-                    200,
-                    Input::Standby(job, format!("web\t{}", servers.join("\t")).trim().into()),
-                );
+                let published =
+                    Published { app: "web", servers: servers.iter().map(|name| &**name).collect() };
+                let line = published.to_line();
+                self.later(index, 20, 200, Input::Standby(job, line));
             }
         }
     }
@@ -108,41 +110,41 @@ impl World {
         }
     }
 
-    pub fn role(&mut self, index: usize) -> Step<Value> {
-        self.step_on(index, "ask", "", 0, 0)
+    pub fn role(&mut self, index: usize) -> Step<Role> {
+        let reply = self.step_on(index, CopyStep::Ask)?;
+        Ok(serde_json::from_value(reply).expect("a role"))
     }
 
     /// Returns whether the data is lost.
     fn inspect(&mut self, index: usize) -> Step<bool> {
-        let term = self.role(index)?["term"].as_u64().expect("a number");
+        let term = self.role(index)?.term;
         let is_lost = self.nodes[index].data.is_lost(term);
-        self.step_on(index, if is_lost { "emptied" } else { "intact" }, "", 0, 0).map(|_| is_lost)
+        self.step_on(index, if is_lost { CopyStep::Emptied } else { CopyStep::Intact }).map(|_| is_lost)
     }
 
     fn follow_primary(&mut self, index: usize) -> Step<()> {
         let role = self.role(index)?;
-        match role["primary"].as_str().map(|name| self.index(name)) {
+        match role.primary.as_deref().map(|name| self.index(name)) {
             Some(primary) if primary == index => Ok(()),
-            _ if role["is_called"] == true => self.promote(index, false),
-            Some(primary) => {
-                self.fetch(index, primary).inspect_err(|why| drop(self.step_on(index, "fail", why, 0, 0)))
-            }
+            _ if role.is_called => self.promote(index, false),
+            Some(primary) => self
+                .fetch(index, primary)
+                .inspect_err(|why| drop(self.step_on(index, CopyStep::Fail { why }))),
             None => Ok(()),
         }
     }
 
     fn fetch(&mut self, index: usize, primary: usize) -> Step<()> {
         let role = self.role(index)?;
-        let (name, own) =
-            (self.nodes[index].name.clone(), |field: &str| role[field].as_u64().expect("a number"));
+        let name = self.nodes[index].name.clone();
         self.reach_by_ssh(index, primary)?;
 
         let Data { writes: mut dump, birth, lacks_uploads, .. } = self.nodes[primary].data.clone();
         let was_lost = self.inspect(primary)?;
-        let reply = self.step_on(primary, "export", &name, own("term"), own("serial"))?;
-        let (term, serial) =
-            reply["message"].as_str().and_then(|text| text.split_once(' ')).expect("two numbers");
-        let (term, serial) = (term.parse().expect("a term"), serial.parse().map_err(|_| "not saved")?);
+        let reply =
+            self.step_on(primary, CopyStep::Export { standby: &name, term: role.term, serial: role.serial })?;
+        let message = reply["message"].as_str().expect("a message");
+        let Exported { term, serial } = Exported::from_message(message).ok_or("not saved")?;
 
         self.nodes[primary].data.note_served(term);
         if was_lost {
@@ -157,8 +159,8 @@ impl World {
             dump.extend(data.writes.iter().filter(|write| write.is_multiple_of(5)));
         }
 
-        if dump != self.nodes[index].data.writes || term != own("term") {
-            self.step_on(index, "begin", "", term, serial)?;
+        if dump != self.nodes[index].data.writes || term != role.term {
+            self.step_on(index, CopyStep::Begin { term, serial })?;
             let replaced = &self.nodes[index].data.writes - &dump;
             assert!(
                 is_change_of_direction || (is_recreated && !was_lost) || replaced.is_empty(),
@@ -173,12 +175,12 @@ impl World {
             (data.writes, data.term, data.source_birth) = (dump, term, birth);
         }
 
-        let notice = if self.nodes[index].data.has_lost_writes { "read LOST-WRITES.txt" } else { "" };
-        self.step_on(index, "lost-writes", notice, 0, 0)?;
+        let place = if self.nodes[index].data.has_lost_writes { Some("read LOST-WRITES.txt") } else { None };
+        self.step_on(index, CopyStep::LostWrites { place })?;
         if is_held {
-            self.step_on(index, "lacks", "the volume is missing", 0, 0)?;
+            self.step_on(index, CopyStep::Lacks { age_secs: 0, lack: "the volume is missing" })?;
         } else {
-            self.step_on(index, "done", "", 0, 0)?;
+            self.step_on(index, CopyStep::Done { age_secs: 0, fault: None })?;
         }
         Ok(())
     }
@@ -186,22 +188,21 @@ impl World {
     /// `picored promote`.
     pub fn promote(&mut self, index: usize, is_forced: bool) -> Step<()> {
         let role = self.role(index)?;
-        let primary = role["primary"].as_str().map(|name| self.index(name));
-        if role["has_settled"] != true || (primary == Some(index) && role["stage"] == "ok") {
+        let primary = role.primary.as_deref().map(|name| self.index(name));
+        if !role.has_settled || (primary == Some(index) && role.stage == Stage::Ready) {
             return Err("there is nothing to do".into());
         }
 
         let is_planned =
             primary.is_some_and(|primary| primary != index && self.take_over(index, primary).is_ok());
-        let has_data = primary != Some(index) && role["stage"] != "no-data";
-        if !is_planned && !is_forced && (!has_data || role["has_writes"] == true || role["is_stale"] == true)
-        {
+        let has_data = primary != Some(index) && role.stage != Stage::NoData;
+        if !is_planned && !is_forced && (!has_data || role.has_writes || role.is_stale) {
             return Err("it needs --force".into());
         }
 
         self.has_promoted_blindly |= !is_planned;
-        self.step_on(index, "promote", "", 0, 0)?;
-        let term = self.role(index)?["term"].as_u64().expect("a number");
+        self.step_on(index, CopyStep::Promote)?;
+        let term = self.role(index)?.term;
         self.nodes[index].data.note_served(term);
         Ok(())
     }
@@ -211,16 +212,16 @@ impl World {
         if self.nodes[primary].data.lacks_uploads {
             return Err("it would lack something".into());
         }
-        self.step_on(index, "freeze", "", 0, 0)?;
+        self.step_on(index, CopyStep::Freeze)?;
         let result = self.copy_last(index, primary);
-        self.step_on(index, "thaw", "", 0, 0).and(result)
+        self.step_on(index, CopyStep::Thaw).and(result)
     }
 
     fn copy_last(&mut self, index: usize, primary: usize) -> Step<()> {
         for _ in 0..10 {
             self.visit_for(secs(1));
             let role = self.role(primary)?;
-            if role["stage"] != "frozen" || !self.nodes[primary].marks.is_read_only {
+            if role.stage != Stage::Frozen || !self.nodes[primary].marks.is_read_only {
                 continue;
             }
 
@@ -228,7 +229,7 @@ impl World {
             // A slow load outlasts the lease if the link fails meanwhile.
             let load = secs([1, 1, 1, 30][self.rng.below(4)]);
             self.visit_for(load);
-            self.step_on(primary, "resign", "", 0, role["freezes"].as_u64().expect("a number"))?;
+            self.step_on(primary, CopyStep::Resign { freeze: role.freezes })?;
 
             self.visit_for(secs(1));
             let lost = &self.nodes[primary].data.writes - &self.nodes[index].data.writes;
@@ -247,14 +248,12 @@ impl World {
         if is_cut || self.nodes[from].copy_fails { Err("no SSH login".into()) } else { Ok(()) }
     }
 
-    fn step_on(&mut self, index: usize, step: &str, text: &str, term: u64, number: u64) -> Step<Value> {
+    fn step_on(&mut self, index: usize, step: CopyStep<'_>) -> Step<Value> {
         if !self.nodes[index].is_awake() {
             return Err("no daemon answers".into());
         }
         self.nodes[index].minute.reasons += 1;
-        let request =
-            json!({"cmd": "copy", "app": "web", "step": step, "text": text, "term": term, "number": number});
-        let client = self.say(index, &request.to_string());
+        let client = self.say(index, &step.to_request("web").to_line());
         self.run_for(millis(5));
 
         let reply = self.answer(index, client).ok_or("no reply")?;

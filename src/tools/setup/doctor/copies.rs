@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::report::{Report, Test};
 use crate::config::Config;
-use crate::control::{CopyStep, Request, Why};
+use crate::control::{CopyStepName, Request, Why};
 use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
 use crate::tools::standby::readiness::{self, Finding};
@@ -29,8 +29,14 @@ fn test_without_role(report: &mut Report, config: &Config) {
 
     for app in config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby()) {
         let name = app.check.name.to_string();
-        if ask(Request::Copy { app: name.clone(), step: CopyStep::Ask, text: None, term: None, number: None })
-            .is_ok()
+        if ask(Request::Copy {
+            app: name.clone(),
+            step: CopyStepName::Ask,
+            text: None,
+            term: None,
+            number: None,
+        })
+        .is_ok()
         {
             continue;
         }

@@ -20,7 +20,7 @@ use super::site::Say;
 use super::state::State;
 use super::store::{NOTICE, SaveKind, Store};
 use crate::config::data::Data;
-use crate::control::CopyStep;
+use crate::control::copy::CopyStep;
 pub use context::Occasion;
 use context::{Context, Part, PartReport};
 
@@ -94,7 +94,7 @@ fn begin<'a>(
     let is_new = own_term != manifest.term
         || !parts.iter().zip(&manifest.parts).all(|((entry, _), state)| has(entry, state));
     if let Some(serial) = manifest.serial.filter(|_| is_new) {
-        site.daemon().step(CopyStep::Begin, manifest.term, serial)?;
+        site.daemon().report_durably(CopyStep::Begin { term: manifest.term, serial })?;
     }
 
     let new_entries =
