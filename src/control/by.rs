@@ -9,7 +9,7 @@ pub fn encode(name: Option<&str>, uid: Option<u32>) -> String {
     }
 }
 
-/// The operator's name.
+/// Reads the operator's name from the field `by`. Without a name, uid 0 becomes `root`. An empty field gives `None`.
 pub fn name(by: &str) -> Option<&str> {
     let name = by.rsplit_once(" (uid ").map_or(by, |(name, _)| name);
     Some(if name == "uid 0" { "root" } else { name }).filter(|name| !name.is_empty())

@@ -82,9 +82,9 @@ replies! {
 
     /// The reply to `keep-turn`.
     pub struct TurnKept {
-        /// The server is still out, for this `maint run`.
+        /// Set if the server is still out for this `maint run`.
         pub is_held: bool,
-        /// Why its sites cannot do without it now.
+        /// Why the server's sites cannot do without it now, if that is so.
         pub needed: Option<String>,
     }
 
@@ -97,22 +97,24 @@ replies! {
     pub struct Role {
         pub has_settled: bool,
         pub stage: Word<Stage>,
-        /// The first in `prefer`.
+        /// The server that `prefer` names first.
         pub named: String,
         pub primary: Option<String>,
-        /// The primary takes writes, as far as this node knows.
+        /// Set if the primary takes writes, as far as this node knows.
         pub has_writes: bool,
-        /// A change of `prefer` has asked for this server's promotion.
+        /// Set if a change of `prefer` has asked for this server's promotion, which is still to come.
         pub is_called: bool,
         /// On the primary: how often it has stopped its writes for a promotion.
         pub freezes: u64,
-        /// The rest is about a standby's data.
+        /// The term of the primary that this server's data is from.
         pub term: u64,
+        /// On a standby: the serial of its last copy within that term.
         pub serial: u64,
+        /// On a standby: the age of its data. It is `null` before the first copy.
         pub age_secs: Option<u64>,
-        /// For how long the primary has taken writes after the last copy.
+        /// On a standby: for how long the primary has taken writes since the last copy.
         pub missing_secs: u64,
-        /// A promotion without a new copy needs the operator's word.
+        /// Set if the standby's data is so old that a promotion without a new copy needs `--force`.
         pub is_stale: bool,
         /// Why the last copy has failed, or empty.
         pub failure: String,
@@ -142,8 +144,8 @@ replies! {
         /// The difference from the published set.
         pub add: Vec<String>,
         pub remove: Vec<String>,
-        /// The published set is unknown, so the run removes all other addresses. Those of these absent servers may be
-        /// among them.
+        /// Set if the published set is unknown, so that the run removes all other addresses. It lists the absent servers
+        /// whose addresses may be among them.
         pub removes_unknown: Option<Vec<String>>,
         /// What the handler last said it changed, on whichever node, or why it fails.
         pub said: Option<String>,
@@ -179,7 +181,7 @@ replies! {
         pub node: String,
         /// Why settle, self-check, witness or quorum keeps this node from making changes.
         pub waiting: Option<String>,
-        /// The same for programs.
+        /// The reason in `waiting`, as a fixed word for programs.
         pub blocked_by: Option<Word<Block>>,
         /// Describes anything that was omitted to limit the reply's size.
         pub short: Option<String>,
@@ -191,14 +193,14 @@ replies! {
         /// The safety rule that changed the desired set.
         pub guard: Option<String>,
         pub addresses: Vec<WhyAddress>,
-        /// This node does not serve the app.
+        /// Set if this node does not serve the app.
         pub not_served: bool,
         /// The answer of `picored holds`. Older versions have none.
         pub holds: Option<bool>,
-        /// With `publish_max` 1, once this node has settled.
+        /// The app's primary. It is set only with `publish_max` 1, and once this node has settled.
         pub primary: Option<String>,
         pub jobs: Vec<WhyJob>,
-        /// The app on all servers together. Older versions send none.
+        /// The state of the app on all servers together. Older versions send none.
         pub site: Word<SiteState>,
     }
 
@@ -214,7 +216,7 @@ replies! {
         pub verdict: Option<Word<Verdict>>,
         /// Set while its server fails some of its checks.
         pub strain: Option<Word<Strain>>,
-        /// What `why` says, for programs.
+        /// The facts in `why`, as fixed words for programs.
         pub flags: Vec<Word<Flag>>,
         pub why: String,
     }
@@ -246,7 +248,7 @@ replies! {
     pub struct Pinged {
         pub node: String,
         pub address: String,
-        /// [`FORGOTTEN`] if it is no longer a member.
+        /// The member's state, or [`FORGOTTEN`] if it is no longer a member.
         pub state: Word<State>,
         pub udp_ms: Option<f64>,
         pub udp_why: Option<String>,
@@ -257,16 +259,16 @@ replies! {
         pub relays: Vec<String>,
         /// The relay that answered first.
         pub via: Option<String>,
-        /// Includes the time to connect.
+        /// The time of a ping over TCP, including the time to connect.
         pub tcp_ms: Option<f64>,
         pub tcp_why: Option<String>,
-        /// What that means and what to do; `null` if both UDP and TCP get through.
+        /// What the failures mean, and what to do. It is `null` if both UDP and TCP get through.
         pub problem: Option<String>,
     }
 
     /// The result for one target of `join`.
     pub struct Joined {
-        /// With its port.
+        /// The address or host name, with its port.
         pub target: String,
         pub joined: bool,
         pub why: Option<String>,
@@ -297,11 +299,11 @@ replies! {
         pub apps: Vec<MemberApp>,
         /// The member's picored version, or `null` if it runs other software.
         pub version: Option<String>,
-        /// UDP to or from it is blocked: only TCP or other members reach it.
+        /// Set if UDP to or from the member is blocked, so that only TCP or other members reach it.
         pub udp_blocked: bool,
         /// Maintenance that other nodes have set for this member. It applies while they run.
         pub maint: Vec<MaintElsewhere>,
-        /// The node that answers.
+        /// Set for the node that sends this reply.
         pub is_self as "self": bool,
         /// The raw gossip tags.
         pub tags: SortedMap<String, String>,
@@ -353,31 +355,31 @@ replies! {
         pub servers: Vec<Server>,
         pub apps: Vec<App>,
         pub handlers: Vec<Handler>,
-        /// 0 while unknown.
+        /// The daemon's resident memory, or 0 while that is unknown.
         pub rss_kib: u64,
         pub descriptors: u32,
         pub loop_late: Late,
         /// Lifeguard's local health, 0 (well) to 7.
         pub health_score: u32,
         pub incarnation: u32,
-        /// With `verbose` only.
+        /// The network's counters. They are sent only with `verbose`.
         pub counters: Option<Counters>,
     }
 
     pub struct Server {
         pub node: String,
         pub state: Word<State>,
-        /// For people, such as `web down: connection refused`.
+        /// The state of each app as text for people, such as `web down: connection refused`.
         pub apps: Vec<String>,
         /// The apps for which a handler has published it.
         pub published: Vec<String>,
-        /// Whether it could run the shared handlers that publish addresses. It is `null` if there are none.
+        /// Whether the server could run the shared handlers that publish addresses. It is `null` if there are none.
         pub takes_over: Option<bool>,
-        /// All of them have `retest`, so a wrong key would show.
+        /// Set if all shared handlers that publish addresses have `retest`, so that a wrong key would be noticed.
         pub is_retested as "retested": bool,
-        /// Why it could not.
+        /// Why the server could not run the shared handlers that publish addresses.
         pub obstacle: Option<String>,
-        /// It reports heavy packet loss.
+        /// Set if the server reports heavy packet loss.
         pub packet_loss: bool,
     }
 
@@ -399,14 +401,14 @@ replies! {
         /// Seconds since 1970.
         pub since: u64,
         pub since_secs: u64,
-        /// See [`by`].
+        /// The operator who has set the override, in the format of [`by`].
         pub by: String,
         pub reason: String,
-        /// It belongs to a turn of `maint on --wait` or `maint run`.
+        /// Set if the override belongs to a turn of `maint on --wait` or `maint run`.
         pub turn: bool,
-        /// The app was down when that turn began.
+        /// Set if the app was down when the override's turn began.
         pub was_down: bool,
-        /// The command of that turn has failed.
+        /// Set if the command of the override's turn has failed.
         pub failed: bool,
     }
 
@@ -420,11 +422,11 @@ replies! {
 
     /// Delays of the event loop.
     pub struct Late {
-        /// The longest in the last one to two minutes.
+        /// The longest delay in the last one to two minutes.
         pub recent_max_ms: u64,
-        /// The longest since the start.
+        /// The longest delay since the daemon's start.
         pub max_ms: u64,
-        /// How often it was more than 2 s.
+        /// The number of delays of more than 2 s.
         pub count: u64,
     }
 
@@ -449,12 +451,12 @@ replies! {
         pub copy: Option<Word<CopyState>>,
         /// For how long at least this server has been unpublished.
         pub unpublished_secs: Option<u64>,
-        /// Older versions send none.
+        /// What the last test of the hand-over has found on this server. Older versions send none.
         pub hand_over: Word<Protection>,
         pub instances: Vec<Instance>,
-        /// With `verbose` only.
+        /// The app's checks. They are sent only with `verbose`.
         pub checks: Vec<Check>,
-        /// The app on all servers together. Older versions send none.
+        /// The state of the app on all servers together. Older versions send none.
         pub site: Word<SiteState>,
     }
 
@@ -463,11 +465,11 @@ replies! {
         pub member: Word<State>,
         pub state: Word<AppState>,
         pub forced: bool,
-        /// Older versions send none.
+        /// How the instance is, such as `well` or `slow`. Older versions send none.
         pub verdict: Word<Verdict>,
-        /// It could take the answering node's visitors for a turn: now, or after its own maintenance.
+        /// Set if the instance could take the answering node's visitors for a turn, either now or after its own maintenance.
         pub relieves: bool,
-        /// The answering node's web server may hand its visitors over to it now.
+        /// Set if the answering node's web server may hand its visitors over to this instance now.
         pub takes_over: bool,
         /// Set while it fails some of its checks.
         pub strain: Option<Word<Strain>>,
@@ -475,7 +477,7 @@ replies! {
         pub withdrawn_by: Option<String>,
         pub addrs: Vec<String>,
         pub published: bool,
-        /// Its server has returned, and waits for `hold_up`.
+        /// Set if the instance's server has returned, and waits for `hold_up`.
         pub held_out: bool,
         /// The age of a standby's copy of the data, if `copy` is set.
         pub copy_age_secs: Option<u64>,
@@ -507,14 +509,15 @@ replies! {
         /// differences are not reported.
         pub differs_for_secs: Option<u64>,
         pub failures_in_a_row: u32,
-        /// It has failed three times in a row, and no other node has done its work since. It is still retried.
+        /// Set if the handler has failed three times in a row, and no other node has done its work since. It is still
+        /// retried.
         pub failing: bool,
-        /// It does not run here again until a reload.
+        /// Set if the handler does not run here again until a reload.
         pub gave_up: bool,
         pub last_run: Option<LastRun>,
         /// What the handler last said it changed, on whichever node, or why it fails.
         pub said: Option<String>,
-        /// Only a `fence` handler has one.
+        /// What the handler has confirmed. Only a `fence` handler has this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub door: Option<Word<Door>>,
     }
@@ -528,7 +531,7 @@ replies! {
         /// `exit 0`, `signal 9`, `not started: …`; `null` while it runs.
         pub exit: Option<String>,
         pub ok: bool,
-        /// The end of what it printed, if it failed, with `verbose` only.
+        /// The end of what a failed run has printed. It is sent only with `verbose`.
         pub output: Option<String>,
     }
 

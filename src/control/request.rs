@@ -65,19 +65,19 @@ requests! {
         for_secs: Option<u64>,
         reason: Option<String>,
         by: Option<String>,
-        /// Tells one `maint run` from another. The turn then has a lease.
+        /// A number that tells one `maint run` from another. If it is set, the turn has a lease.
         #[serde(skip_serializing_if = "Option::is_none")]
         run: Option<u64>,
-        /// Servers that may be out.
+        /// The servers that may be out without making this turn wait.
         #[serde(skip_serializing_if = "Option::is_none")]
         skip: Option<Vec<String>>,
-        /// Even if too few other servers remain.
+        /// Takes the turn even if too few other servers remain.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         force: bool,
-        /// The command changes the site.
+        /// Set if the turn's command changes the site.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         release: bool,
-        /// `--quick`.
+        /// Set if the operator has given `--quick`.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         quick: bool,
     },
@@ -87,7 +87,7 @@ requests! {
         app: Option<String>,
         secs: u64,
         lapse: Lapse,
-        /// The command is not about to begin, so a primary may go on serving.
+        /// Set while the command is not about to begin, so that a primary may go on serving.
         serves: bool,
     },
     /// Ends the maintenance that `take-turn` began, unless an earlier command has failed.
@@ -110,7 +110,7 @@ requests! {
         handler: String,
         /// If set, the request is refused unless the handler runs this program.
         program: Option<String>,
-        /// See [`event`].
+        /// The name of the event to test with, as [`event`] parses it.
         event: Option<String>,
         app: Option<String>,
         node: Option<String>,
@@ -124,7 +124,7 @@ requests! {
     Join = "join" { targets: Vec<String> },
     /// Removes a member that has failed or left.
     Forget = "forget" { node: String },
-    /// This server has the release with this number, or none if it is 0.
+    /// Tells the daemon the number of the release that this server has. 0 means none.
     Release = "release" { number: u64 },
     /// The operator has brought this server's copy up to date.
     CaughtUp = "caught-up",
@@ -282,8 +282,9 @@ fn parse_target(text: &str) -> Option<Target> {
     let (host, port) = text.rsplit_once(':')?;
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     let port = port.parse().ok().filter(|&port: &u16| port > 0)?;
-    let sound = (1..=HOST_MAX).contains(&host.len()) && host.bytes().all(is_name) && !host.starts_with('-');
-    sound.then(|| Target::Name { host: host.into(), port })
+    let is_valid =
+        (1..=HOST_MAX).contains(&host.len()) && host.bytes().all(is_name) && !host.starts_with('-');
+    is_valid.then(|| Target::Name { host: host.into(), port })
 }
 
 /// Parses a log level.
@@ -300,6 +301,7 @@ pub fn event(word: &str) -> Result<EventKind, String> {
         .ok_or_else(|| format!("{}: an event is one of {}", text::typed(word), EventKind::NAMES.join(", ")))
 }
 
+/// Cuts the text to at most `max` bytes.
 fn shorten(text: &mut Option<String>, max: usize) {
     if let Some(text) = text {
         *text = text::shortened(text, max).into();

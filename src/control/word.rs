@@ -8,19 +8,20 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::encoding::names::Named;
 
-/// The name of a `T`. A daemon of another version may send one that is unknown here, which is shown as it came and
-/// equals no `T`.
+/// The name of a variant of the enum `T` in a reply. A daemon of another version may send a name that is unknown here. Such a
+/// name is shown as it came, and equals no `T`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word<T>(Cow<'static, str>, PhantomData<T>);
 
 impl<T> Word<T> {
-    /// A word that stands in where there is no `T`.
+    /// Makes a word from any text, for a field that has no `T` to report.
     pub const fn other(word: &'static str) -> Self {
         Self(Cow::Borrowed(word), PhantomData)
     }
 }
 
 impl<T: Named> Word<T> {
+    /// The variant with this name, or `None` if this version has none.
     pub fn known(&self) -> Option<T> {
         T::named(self)
     }

@@ -12,13 +12,14 @@ use crate::safety::ranking::backup::Copying;
 use crate::safety::role::{DataCheck, Facts, Role};
 use crate::time::{Instant, earliest};
 
-/// From the start of one copy to that of the next. A long copy is followed by a pause of its own length.
+/// The time from the start of one copy to the start of the next. A long copy is followed by a pause of its own length.
 const COPY_EVERY: Duration = Duration::from_secs(60);
-/// Between two look-ups, and between two inspections while the primary's data is in doubt.
+/// The pause between two look-ups, and between two inspections while the primary's data is in doubt.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
 const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
 
 names! {
+    /// A child process that the daemon starts for the apps with read-only standbys.
     pub enum StandbyJob {
         /// Copies the data of each app, and reports through the control socket.
         Copy = "run",
@@ -29,14 +30,16 @@ names! {
     }
 }
 
-/// When the children run, by [`StandbyJob`].
+/// The timers of the children, indexed by [`StandbyJob`].
 #[derive(Default)]
 pub struct StandbyJobs([Timer; 3]);
 
 #[derive(Default)]
 struct Timer {
+    /// Set while some app needs this job.
     is_wanted: bool,
     due_at: Instant,
+    /// When the running child has started. `None` while none runs.
     started: Option<Instant>,
 }
 
@@ -47,17 +50,22 @@ impl StandbyJobs {
 }
 
 impl Timer {
+    /// When to start the next child. `None` while one runs, or while no app needs the job.
     fn deadline(&self) -> Option<Instant> {
-        (self.is_wanted && self.started.is_none()).then_some(self.due_at)
+        if self.is_wanted && self.started.is_none() { Some(self.due_at) } else { None }
     }
 }
 
 impl Agent {
+    /// Updates this server's role in each app. A newly requested promotion makes the next copy due at once.
     pub(crate) fn review_roles(&mut self, now: Instant) {
         for own in &mut self.apps {
-            let Some(named) = own.policy.named_primary().filter(|_| own.has_role()) else {
-                own.role = Role::default();
-                continue;
+            let named = match own.policy.named_primary() {
+                Some(named) if own.has_role() => named,
+                _ => {
+                    own.role = Role::default();
+                    continue;
+                }
             };
             let app = &*own.app.config().name;
             let mut runs = self.delivery.jobs_of(app).map(|(_, job)| job.last_success()).peekable();
@@ -84,9 +92,14 @@ impl Agent {
         }
     }
 
+    /// Raises and clears the alarms about a failing copy, lost writes and a missing primary, once this node has settled.
     pub(crate) fn report_roles(&mut self, now: Instant) {
+        if !self.rules.has_settled {
+            return;
+        }
+
         let mut findings = Vec::new();
-        for (own, app) in self.apps.iter_mut().zip(&self.decisions).filter(|_| self.rules.has_settled) {
+        for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
             if !own.copies_data() {
                 own.data_copy.handle_success();
             }
@@ -117,6 +130,7 @@ impl Agent {
         }
     }
 
+    /// Decides which children the apps need, and starts those that are due.
     pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
         let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
         let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
@@ -181,6 +195,7 @@ impl OwnApp {
         self.policy.has_read_only_standby() && self.app.has_instance()
     }
 
+    /// Whether this server is a standby of the app, and `copy` says how it gets the data.
     fn copies_data(&self) -> bool {
         self.has_role() && self.role.term.is_none() && self.policy.copying() != Copying::Unknown
     }

@@ -11,6 +11,7 @@ use crate::safety::role::{DataCheck, PROMOTION_LEASE};
 use crate::time::Instant;
 
 impl Agent {
+    /// Carries out one step for an app. Except for `Ask`, the reply waits until the state file is written.
     pub(super) fn take_copy_step(
         &mut self,
         now: Instant,
@@ -27,7 +28,8 @@ impl Agent {
             return Err(format!("{app} has no read-only standby, or does not run on this server"));
         }
 
-        let (role, mut message) = (&mut own.role, String::new());
+        let role = &mut own.role;
+        let mut message = String::new();
         match step {
             CopyStep::Ask => {
                 self.reply(client, reply_line(&self.role_reply(now, index)));
@@ -48,6 +50,7 @@ impl Agent {
             CopyStep::Intact => role.handle_inspection(DataCheck::Intact),
             CopyStep::LostWrites { place } => own.data_copy.handle_lost_writes(place.unwrap_or_default()),
 
+            // Only a standby may take the remaining steps.
             _ if role.term.is_some() => return Err("this server is the primary".into()),
             CopyStep::Begin { term, serial } => {
                 role.saved.term = term;
@@ -74,11 +77,12 @@ impl Agent {
         Ok(())
     }
 
+    /// Builds the reply to [`CopyStep::Ask`] for the app at this index.
     fn role_reply(&self, now: Instant, index: usize) -> control::Role {
         let (own, app) = (&self.apps[index], &self.decisions[index]);
         let primary = app.instances.iter().find(|server| server.is_only_writer);
         let saved = &own.role.saved;
-        let copied_at = Some(saved.copied_at).filter(|at| *at > 0);
+        let copied_at = if saved.copied_at > 0 { Some(saved.copied_at) } else { None };
 
         control::Role {
             has_settled: self.rules.has_settled,

@@ -30,12 +30,12 @@ mod with_ring {
         Ok(())
     }
 
-    /// HMAC-SHA-256.
+    /// The HMAC-SHA-256 of the message.
     pub fn sign(key: &[u8], message: &str) -> Vec<u8> {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message.as_bytes()).as_ref().into()
     }
 
-    /// Ed25519.
+    /// The Ed25519 public key for this seed.
     pub fn public_key(seed: &[u8]) -> Vec<u8> {
         Ed25519KeyPair::from_seed_unchecked(seed)
             .expect("a signature has 32 bytes")
@@ -44,7 +44,7 @@ mod with_ring {
             .into()
     }
 
-    /// SHA-256.
+    /// A SHA-256 digest that is computed step by step.
     pub struct Digest(digest::Context);
 
     impl Digest {
@@ -62,7 +62,7 @@ mod with_ring {
     }
 }
 
-/// No key can be made, so nothing gets as far as the other functions.
+/// Stubs for a build without ring. `require` fails, so no key is made, and nothing calls the other functions.
 #[cfg(not(feature = "https"))]
 mod without_ring {
     pub fn require() -> Result<(), String> {

@@ -6,13 +6,14 @@ use crate::control::copy::{CopyStep, Exported};
 use crate::control::{Done, Member, Members, Request, Role};
 use crate::tools::commands::client::{Reply, reply_to};
 
+/// A client of this server's control socket, for the requests about one app.
 #[derive(Clone, Copy)]
-pub struct Daemon<'a> {
+pub struct DaemonClient<'a> {
     pub socket: &'a Path,
     pub app: &'a str,
 }
 
-impl Daemon<'_> {
+impl DaemonClient<'_> {
     pub fn role(self) -> Result<Role, String> {
         self.send(CopyStep::Ask)?.parse().map_err(|failure| failure.text)
     }

@@ -10,9 +10,9 @@ use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use crate::driver::disk::files;
 use crate::tools::host::users;
 
-/// A copy leaves this much free, so that the site and picored can still write.
+/// The bytes that a copy leaves free, so that the site and picored can still write.
 const RESERVE: u64 = 32 << 20;
-/// A folder that has one of these would bring another server's identity along.
+/// The paths that no copied folder may contain, because the copy would bring another server's identity along.
 const SYSTEM_PATHS: [&str; 5] =
     ["/etc/picored", "/etc/ssh", "/usr/bin", "/var/lib/picored", "/var/lib/picored-copy"];
 
@@ -20,6 +20,7 @@ pub fn roots_ssh_folder() -> PathBuf {
     Path::new(&users::find("root").map_or("/".into(), |root| root.home)).join(".ssh")
 }
 
+/// Returns a function that words an I/O error at this path, for `map_err`.
 pub fn error(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {}", path.display(), files::reason(&error))
 }
@@ -37,7 +38,8 @@ pub fn replace(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> Result<(),
     write().inspect_err(|_| drop(fs::remove_file(&part))).map_err(error(path))
 }
 
-/// A folder that is empty at first, and is removed at the end. The next one clears what a killed process has left.
+/// A temporary folder that is empty at first, and is removed when it is dropped. Creating it clears what a killed process has
+/// left there.
 pub struct Scratch(pub PathBuf);
 
 impl Scratch {
@@ -107,16 +109,16 @@ impl Space {
         })
     }
 
-    /// How many bytes would have to be freed before so many can be written.
+    /// How many bytes would have to be freed before `bytes` can be written.
     pub fn shortfall(&self, bytes: u64) -> u64 {
         bytes.saturating_add(RESERVE).saturating_sub(self.free_bytes)
     }
 }
 
-/// Makes sure that so many bytes can be written at a path, or says why not.
+/// A function that makes sure that a number of bytes can be written at a path, or says why not.
 pub type MakeRoom<'a> = &'a dyn Fn(&Path, u64) -> Result<(), String>;
 
-/// Fails unless so many bytes can be written at this path.
+/// Fails unless `bytes` can be written at this path.
 pub fn require_room(path: &Path, bytes: u64) -> Result<(), String> {
     let space = Space::at(path)?;
     if space.free_inodes == Some(0) {
@@ -129,7 +131,8 @@ pub fn require_room(path: &Path, bytes: u64) -> Result<(), String> {
     Err(format!("too little disk space at {}: {needed} needed, {free} free", path.display()))
 }
 
-/// Tells a file or a folder from a later one of the same name. It survives a reboot.
+/// The birth mark of a file or a folder: its time of creation and its inode. The mark tells it from a later one of the same
+/// name, and survives a reboot.
 pub fn birth(path: &Path) -> Option<String> {
     let inode = path.symlink_metadata().ok()?.ino();
     let facts = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).ok();
@@ -183,6 +186,7 @@ pub fn walk(
     Ok(())
 }
 
+/// Words a size for a message, such as `12 MB`.
 pub fn size(bytes: u64) -> String {
     match bytes {
         ..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),

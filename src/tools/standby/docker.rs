@@ -88,7 +88,8 @@ pub fn is_shared(path: &Path) -> bool {
         || Container::running().iter().flat_map(|container| &container.mounts).any(shares)
 }
 
-/// A shell script in a container. Add its arguments. It may call `value`, so that no password leaves the container.
+/// Builds a command that runs a shell script in a container. The caller adds the script's arguments. The script may call
+/// `value` (see [`VALUE_FUNCTION`]), so that no password leaves the container.
 pub fn script(container: &str, text: &str) -> Command {
     let mut command = engine();
     command.args([

@@ -13,19 +13,19 @@ use crate::wire::base64;
 
 /// The step of `__copy` that sshd runs.
 pub const SERVE: &str = "serve";
-/// It marks our lines in `authorized_keys`.
+/// The comment that marks picored's lines in `authorized_keys`.
 const COMMENT: &str = "picored-copy";
 const KIND: &str = "ssh-ed25519";
-/// Unlike `restrict`, older versions of dropbear know these too.
+/// The options of the key in `authorized_keys`. Older versions of dropbear know these, but not `restrict`.
 const RESTRICTIONS: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty";
 const PEM_WIDTH: usize = 70;
 
-pub struct Key {
+pub struct SshKey {
     seed: Vec<u8>,
 }
 
-impl Key {
-    /// One for each gossip key. The first is in use, and the others are accepted while the key is changed.
+impl SshKey {
+    /// Derives one SSH key from each gossip key. The first is in use, and the others are accepted while the key is changed.
     pub fn all(config: &Config) -> Result<Vec<Self>, String> {
         crypto::require()?;
         let keys = &config.agent.membership.keys.keys;
@@ -35,12 +35,12 @@ impl Key {
         Ok(keys.iter().map(|key| Self { seed: crypto::sign(key.bytes(), COMMENT) }).collect())
     }
 
-    /// Shows that the server has this key too.
+    /// The answer to a challenge, by which a server shows that it has this key too.
     pub fn proof(&self, challenge: &str) -> String {
         base64::encode(&crypto::sign(&self.seed, &format!("host {challenge}")))
     }
 
-    /// Returns the path of the file, for `ssh -i`.
+    /// Writes the private key to a file, and returns its path for `ssh -i`.
     pub fn write(&self) -> Result<PathBuf, String> {
         let path = Path::new(FOLDER).join("key");
         if fs::read_to_string(&path).ok() != Some(self.private_text()) {
@@ -50,18 +50,19 @@ impl Key {
     }
 
     fn public_blob(&self) -> Vec<u8> {
-        strings(&[KIND.as_bytes(), &crypto::public_key(&self.seed)])
+        ssh_strings(&[KIND.as_bytes(), &crypto::public_key(&self.seed)])
     }
 
-    /// OpenSSH's PROTOCOL.key, without encryption.
+    /// The private key in the format of OpenSSH's PROTOCOL.key, without encryption.
     fn private_text(&self) -> String {
         let pair = [&self.seed[..], &crypto::public_key(&self.seed)].concat();
-        let mut private = [&[0; 8][..], &self.public_blob(), &strings(&[&pair, COMMENT.as_bytes()])].concat();
+        let mut private =
+            [&[0; 8][..], &self.public_blob(), &ssh_strings(&[&pair, COMMENT.as_bytes()])].concat();
         private.extend((1..).take(private.len().next_multiple_of(8) - private.len()));
 
         let head =
-            [&b"openssh-key-v1\0"[..], &strings(&[b"none", b"none", b""]), &1_u32.to_be_bytes()].concat();
-        let text = base64::encode(&[head, strings(&[&self.public_blob(), &private])].concat());
+            [&b"openssh-key-v1\0"[..], &ssh_strings(&[b"none", b"none", b""]), &1_u32.to_be_bytes()].concat();
+        let text = base64::encode(&[head, ssh_strings(&[&self.public_blob(), &private])].concat());
         let lines = Vec::from_iter(text.as_bytes().chunks(PEM_WIDTH).map(String::from_utf8_lossy));
         format!(
             "-----BEGIN OPENSSH PRIVATE KEY-----\n{}\n-----END OPENSSH PRIVATE KEY-----\n",
@@ -70,20 +71,20 @@ impl Key {
     }
 }
 
-/// RFC 4251, 5.
-fn strings(all: &[&[u8]]) -> Vec<u8> {
+/// Encodes each item as an SSH string, which is its length and then its bytes (RFC 4251, 5).
+fn ssh_strings(all: &[&[u8]]) -> Vec<u8> {
     all.iter()
         .flat_map(|bytes| (bytes.len() as u32).to_be_bytes().into_iter().chain(bytes.iter().copied()))
         .collect()
 }
 
-/// Makes these `keys` the only ones of the copy. Returns whether that has changed anything.
-pub fn authorize(keys: &[Key], program: &str, config: &str) -> Result<bool, String> {
+/// Replaces picored's lines in root's `authorized_keys` with one for each of `keys`. Returns whether the file has changed.
+pub fn authorize(keys: &[SshKey], program: &str, config: &str) -> Result<bool, String> {
     if [program, config].iter().any(|path| path.contains(['\'', '"', '\\', '\n'])) {
         return Err(format!("{program} has a character in its path that sshd cannot take"));
     }
     let command = format!("'{program}' {COPY} {SERVE} '{config}'");
-    let line = |key: &Key| {
+    let line = |key: &SshKey| {
         format!(
             "{RESTRICTIONS},command=\"{command}\" {KIND} {} {COMMENT}\n",
             base64::encode(&key.public_blob())
@@ -103,17 +104,18 @@ pub fn authorize(keys: &[Key], program: &str, config: &str) -> Result<bool, Stri
     Ok(new != old)
 }
 
-pub fn is_authorized(key: &Key) -> bool {
+pub fn is_authorized(key: &SshKey) -> bool {
     let text = fs::read(authorized_keys()).unwrap_or_default();
     String::from_utf8_lossy(&text).contains(&base64::encode(&key.public_blob()))
 }
 
-/// The file may be a link, as on Proxmox.
+/// The real path of root's `authorized_keys`. The file may be a link, as on Proxmox.
 fn authorized_keys() -> PathBuf {
     let path = disk::roots_ssh_folder().join("authorized_keys");
     path.canonicalize().unwrap_or(path)
 }
 
+/// The content of `authorized_keys` with `ours` in place of picored's earlier lines.
 fn with_lines(old: &[u8], ours: &str) -> Vec<u8> {
     let is_ours = |line: &&[u8]| {
         line.trim_ascii_end().ends_with(COMMENT.as_bytes()) && line.starts_with(RESTRICTIONS.as_bytes())

@@ -11,29 +11,34 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::disk::Scratch;
-use super::key::Key;
-use super::site::Site;
+use super::key::SshKey;
+use super::site::StandbyApp;
 use super::sshd;
-use super::state::State;
+use super::state::DataState;
 use crate::encoding::json;
 use crate::text::shortened;
 use crate::tools::host::program;
 use crate::wire::base64;
 
-/// The first word of the two remote commands. The first reads a [`Question`], and the second is rsync's sender.
+/// The first word of the remote command that reads a [`Question`] and answers it.
 pub const ASK: &str = "ask";
+/// The first word of the remote command that starts rsync's sender.
 pub const SEND: &str = "send";
 const POLL: Duration = Duration::from_millis(20);
-/// ssh's own timeout does not cover a login that hangs.
+/// How often to look whether the login has succeeded. ssh's own timeout does not cover a login that hangs.
 const LOGIN_POLLS_MAX: u32 = 3_000;
-/// `Link::open` knows the server by its proof instead of its host key, which changes when a server is reinstalled. A man
-/// in the middle cannot get that proof, because a login's signature is valid for one session.
+/// ssh's options for the master connection.
+///
+/// `SshLink::open` knows the server by its proof instead of its host key, which changes when a server is reinstalled. A man in
+/// the middle cannot get that proof, because a login's signature is valid for one session.
 const LOGIN: &str = "-F /dev/null -M -N -l root -o BatchMode=yes -o IdentitiesOnly=yes -o LogLevel=ERROR \
     -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null -o Compression=yes \
     -o ConnectTimeout=10 -o ServerAliveInterval=10 -o KexAlgorithms=^curve25519-sha256";
-/// A session must never open a connection of its own, which would lack the proof.
+/// ssh's options for a session over the master connection. It must never open a connection of its own, which would lack the
+/// proof.
 const SESSION: &str = "-F /dev/null -o ProxyCommand=false -o LogLevel=ERROR";
 
+/// A standby's request to another server, which is sent as JSON.
 #[derive(Serialize, Deserialize)]
 pub struct Question {
     pub app: String,
@@ -42,19 +47,19 @@ pub struct Question {
     pub step: Step,
 }
 
+/// What a [`Question`] asks the other server to do.
 #[derive(Serialize, Deserialize)]
 pub enum Step {
-    /// The answer has a proof for each key.
-    Prove {
-        challenge: String,
-    },
-    /// Makes the dumps. The answer is a [`Manifest`]. The numbers say which data the standby has.
+    /// Asks the server to prove that it has the cluster's key. The answer has a proof for each key.
+    Prove { challenge: String },
+    /// Makes the dumps. The answer is a [`Manifest`]. `term` and `serial` say which data the asking standby has.
     Export {
         entries: Vec<Box<str>>,
         term: u64,
         serial: u64,
+        /// Set if the source is asked as a fellow standby, because the primary is dead.
         asks_standby: bool,
-        /// Version 0.9 lacks it, and gets each dump as one file.
+        /// Set if the asking server can fetch a dump in pieces. Version 0.9 lacks the field, and gets each dump as one file.
         #[serde(default)]
         takes_pieces: bool,
     },
@@ -64,44 +69,49 @@ pub enum Step {
     End,
     /// Waits until the primary's writes have ended. The answer is the number of that freeze.
     Drain,
-    /// The same for `--force`. The answer is a `drain::Drained`. Version 0.9 does not know this step.
+    /// Like `Drain`, but goes on even if a write may still arrive. The answer is a `drain::Drained`. Version 0.9 does not
+    /// know this step.
     ForcedDrain,
-    Resign {
-        freeze: u64,
-    },
+    /// Has the primary give up its role, if it is still in the freeze with this number.
+    Resign { freeze: u64 },
 }
 
+/// The source's description of one copy.
 #[derive(Serialize, Deserialize)]
 pub struct Manifest {
     pub term: u64,
-    /// Only the primary numbers its copies.
+    /// The number of this copy. `None` from a standby, because only the primary numbers its copies.
     pub serial: Option<u64>,
+    /// The source's boot ID.
     pub boot: String,
-    /// How old a standby's data is.
+    /// The age of the source's data. It is 0 if the source is the primary.
     pub age_secs: u64,
-    /// In the order of `copy`.
-    pub parts: Vec<State>,
-    /// Version 0.9 lacks it. It sends each dump as one file, and knows no other options of rsync than its own.
+    /// The description of each entry, in the order of `copy`.
+    pub parts: Vec<DataState>,
+    /// Set if the source sends dumps in pieces. Version 0.9 lacks the field. It sends each dump as one file, and accepts no
+    /// other options of rsync than its own.
     #[serde(default)]
     pub has_pieces: bool,
 }
 
-pub struct Link<'a> {
-    pub site: &'a Site<'a>,
+/// An open SSH connection to a server that has proven that it has the cluster's key.
+pub struct SshLink<'a> {
+    pub site: &'a StandbyApp<'a>,
     pub server: String,
+    /// The ssh process that holds the connection.
     master: Child,
-    /// It has the connection's socket, whose path must be short.
+    /// The folder with the connection's socket. ssh runs in it, because a socket's path must be short.
     scratch: Scratch,
 }
 
-impl<'a> Link<'a> {
-    pub fn open(site: &'a Site<'a>, server: &str) -> Result<Self, String> {
+impl<'a> SshLink<'a> {
+    pub fn open(site: &'a StandbyApp<'a>, server: &str) -> Result<Self, String> {
         let members = site.daemon().members()?;
         let member = members.iter().find(|member| member.name == server);
         let addr: SocketAddr =
             member.and_then(|member| member.address.parse().ok()).ok_or(format!("{server} is no member"))?;
 
-        let key = Key::all(site.config)?.remove(0);
+        let key = SshKey::all(site.config)?.remove(0);
         let scratch = Scratch::new(site.folder().join("tmp"))?;
         let mut ssh = program::command("ssh");
         ssh.args(LOGIN.split_whitespace()).args([
@@ -171,7 +181,8 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// rsync with its source, which is the entry of `copy` at this position. Add the options and the destination.
+    /// Builds an rsync command whose source is the entry of `copy` at this position. The caller adds the options and the
+    /// destination.
     pub fn rsync(&self, position: usize) -> Command {
         let mut rsync = self.command("rsync");
         let node = base64::encode(self.site.node().as_bytes());
@@ -192,7 +203,7 @@ impl<'a> Link<'a> {
     }
 }
 
-impl Drop for Link<'_> {
+impl Drop for SshLink<'_> {
     fn drop(&mut self) {
         let _ = self.master.kill();
         let _ = self.master.wait();

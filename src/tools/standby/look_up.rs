@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::path::Path;
 
-use super::site::Site;
+use super::site::StandbyApp;
 use crate::config::Config;
 use crate::control::children::look_up::Published;
 use crate::tools::lookup::{self, Client};
@@ -15,7 +15,7 @@ pub fn lines(config: &Config) -> String {
     let (mut client, names) = (Client::for_time(TIME_MAX), lookup::managed(config));
     let mut lines = String::new();
 
-    for site in Site::all(config, Path::new("")) {
+    for site in StandbyApp::all(config, Path::new("")) {
         let name = names.iter().find(|name| name.handler.has_app(site.app));
         let answer = name.and_then(|name| client.look_up(name)).unwrap_or_default();
         let published = config

@@ -9,9 +9,9 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::folder::survey::Folder;
-use super::rules::{self, DataAge};
-use super::site::Site;
-use super::state::{self, State};
+use super::rules::{self, DataVersion};
+use super::site::StandbyApp;
+use super::state::{self, DataState};
 use super::{database, disk};
 use crate::config::data::Data;
 use crate::control::copy::CopyStep;
@@ -25,33 +25,34 @@ const FILE: &str = "served.json";
 pub struct Served {
     term: u64,
     serial: u64,
-    /// By the entries of `copy`.
-    parts: BTreeMap<String, Census>,
+    /// The data of each entry of `copy`, by the entry's text.
+    parts: BTreeMap<String, ServedEntry>,
 }
 
+/// The facts about one entry that show later whether its data was lost.
 #[derive(PartialEq, Serialize, Deserialize)]
-struct Census {
+struct ServedEntry {
     births: Vec<String>,
     item_count: u64,
 }
 
 impl Served {
-    pub fn read(site: &Site<'_>) -> Self {
+    pub fn read(site: &StandbyApp<'_>) -> Self {
         json::read(&fs::read(site.folder().join(FILE)).unwrap_or_default()).unwrap_or_default()
     }
 
-    /// For a former primary, once all of its data is a copy of the new one's.
-    pub fn remove(site: &Site<'_>) {
+    /// Removes the file. A former primary does so once all of its data is a copy of the new primary's.
+    pub fn remove(site: &StandbyApp<'_>) {
         let _ = fs::remove_file(site.folder().join(FILE));
     }
 
-    pub fn age(&self) -> DataAge {
-        DataAge { term: self.term, serial: self.serial }
+    pub fn version(&self) -> DataVersion {
+        DataVersion { term: self.term, serial: self.serial }
     }
 }
 
-/// Notes the data of a copy. `states` are in the order of `copy`.
-pub fn note(site: &Site<'_>, age: DataAge, states: &[State]) -> Result<(), String> {
+/// Records which data this server has given in a copy. `states` are in the order of `copy`.
+pub fn note(site: &StandbyApp<'_>, version: DataVersion, states: &[DataState]) -> Result<(), String> {
     // Two standbys may copy at once.
     let lock_path = site.folder().join("out");
     let lock = fs::create_dir_all(&lock_path)
@@ -60,34 +61,38 @@ pub fn note(site: &Site<'_>, age: DataAge, states: &[State]) -> Result<(), Strin
     flock(&lock, FlockOperation::LockExclusive).map_err(|errno| disk::error(&lock_path)(errno.into()))?;
 
     let mut served = Served::read(site);
-    if served.term != age.term {
-        served = Served { term: age.term, ..Served::default() };
+    if served.term != version.term {
+        served = Served { term: version.term, ..Served::default() };
     }
-    served.serial = served.serial.max(age.serial);
+    served.serial = served.serial.max(version.serial);
     for ((entry, _), state) in
         site.parts().into_iter().zip(states).filter(|(_, state)| state.trouble.is_none())
     {
         served
             .parts
-            .insert(entry.into(), Census { births: state.births.clone(), item_count: state.item_count });
+            .insert(entry.into(), ServedEntry { births: state.births.clone(), item_count: state.item_count });
     }
     disk::replace(&site.folder().join(FILE), &json::text(&served))
 }
 
 /// Notes the data of a server that has just been promoted, and may give no copy for a long time.
-pub fn note_own_data(site: &Site<'_>) -> Result<(), String> {
-    let census = |(_, data)| match count(site, data) {
+pub fn note_own_data(site: &StandbyApp<'_>) -> Result<(), String> {
+    let states = Vec::from_iter(site.parts().into_iter().map(|(_, data)| measure(site, data)));
+    note(site, DataVersion { term: site.daemon().role()?.term, serial: 0 }, &states)
+}
+
+/// Describes an entry by its birth marks and its number of files or rows only.
+fn measure(site: &StandbyApp<'_>, data: Data<'_>) -> DataState {
+    match count(site, data) {
         Ok(item_count) => {
-            State { births: births(site, data).unwrap_or_default(), item_count, ..State::default() }
+            DataState { births: births(site, data).unwrap_or_default(), item_count, ..DataState::default() }
         }
-        Err(why) => State { trouble: Some(why), ..State::default() },
-    };
-    let states = Vec::from_iter(site.parts().into_iter().map(census));
-    note(site, DataAge { term: site.daemon().role()?.term, serial: 0 }, &states)
+        Err(why) => DataState { trouble: Some(why), ..DataState::default() },
+    }
 }
 
 /// Tells the daemon whether the data is there. It tells nothing while a database does not answer.
-pub fn inspect(site: &Site<'_>) -> Result<(), String> {
+pub fn inspect(site: &StandbyApp<'_>) -> Result<(), String> {
     let step = if is_lost(site, site.daemon().role()?.term)? { CopyStep::Emptied } else { CopyStep::Intact };
     site.daemon().report(step)
 }
@@ -95,8 +100,11 @@ pub fn inspect(site: &Site<'_>) -> Result<(), String> {
 /// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged by its folders.
 ///
 /// Data that merely shrinks is not lost, and neither is one entry of several. The standbys hold those back.
-pub fn is_lost(site: &Site<'_>, term: u64) -> Result<bool, String> {
+pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
     let served = Served::read(site);
+    if served.term != term {
+        return Ok(false);
+    }
     let mut parts = site.parts();
     let is_folder = |data: &Data<'_>| matches!(data, Data::Folder(_));
     if !parts.iter().all(|(_, data)| is_folder(data)) {
@@ -104,7 +112,7 @@ pub fn is_lost(site: &Site<'_>, term: u64) -> Result<bool, String> {
     }
 
     let mut has_lost_one = false;
-    for (entry, data) in parts.into_iter().filter(|_| served.term == term) {
+    for (entry, data) in parts {
         let Some(before) = served.parts.get(entry).filter(|before| before.item_count > 0) else { continue };
         let births = births(site, data)?;
         if !state::is_recreated(&before.births, &births) {
@@ -119,14 +127,14 @@ pub fn is_lost(site: &Site<'_>, term: u64) -> Result<bool, String> {
     Ok(has_lost_one)
 }
 
-fn births(site: &Site<'_>, data: Data<'_>) -> Result<Vec<String>, String> {
+fn births(site: &StandbyApp<'_>, data: Data<'_>) -> Result<Vec<String>, String> {
     match data {
         Data::Folder(path) => Ok(Folder::open(site, path)?.births()),
         _ => database::open(data)?.births(),
     }
 }
 
-fn count(site: &Site<'_>, data: Data<'_>) -> Result<u64, String> {
+fn count(site: &StandbyApp<'_>, data: Data<'_>) -> Result<u64, String> {
     match data {
         Data::Folder(path) => Ok(Folder::open(site, path)?.inspect()?.item_count),
         _ => database::open(data)?.count_rows(),

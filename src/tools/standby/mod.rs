@@ -39,14 +39,14 @@ use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
-use set_up::Caller;
-use site::Site;
+use set_up::CopyCaller;
+use site::StandbyApp;
 pub use site::saves_folder;
 
-/// The site's visitors come first.
+/// The niceness of a routine copy. It is raised, so that the site's visitors come first.
 const NICE: i32 = 10;
 
-/// `__copy STEP CONFIG`, for the daemon, sshd and the uninstaller.
+/// Runs `__copy STEP CONFIG`, which the daemon, sshd and the uninstaller call.
 pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
     let step = args.next().unwrap_or_default();
     let path = PathBuf::from(args.next().unwrap_or_default());
@@ -94,13 +94,20 @@ pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
     print_or_fail(result, exit::REFUSED)
 }
 
+/// Loads the configuration. It also sets the umask, so that only root can read the files of this process.
 fn load(path: &Path) -> Result<Config, String> {
     rustix::process::umask(Mode::from_raw_mode(0o077));
     files::load_parts(path).map(|(config, _)| config).map_err(|error| error.text(""))
 }
 
-fn named_sites<'a>(config: &'a Config, path: &'a Path, app: Option<&str>) -> Result<Vec<Site<'a>>, String> {
-    let sites = Vec::from_iter(Site::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)));
+/// The app that the operator has named, or else all apps with read-only standbys.
+fn named_sites<'a>(
+    config: &'a Config,
+    path: &'a Path,
+    app: Option<&str>,
+) -> Result<Vec<StandbyApp<'a>>, String> {
+    let sites =
+        Vec::from_iter(StandbyApp::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)));
     match app {
         Some(app) if sites.is_empty() => {
             Err(format!("this server has no app {} with \"standby\": \"read-only\"", typed(app)))
@@ -109,48 +116,51 @@ fn named_sites<'a>(config: &'a Config, path: &'a Path, app: Option<&str>) -> Res
     }
 }
 
-/// The daemon has each failure already. A site that the operator is working on is left out.
+/// Makes the routine copy of each app. It prints nothing, because failures are reported through the control socket. An app is
+/// left out while the operator copies or promotes it, or while a release pauses its copy.
 fn copy_all(config: &Config, path: &Path) -> String {
     // The daemon then ends this process together with its children.
     let _ = rustix::process::setsid();
     let _ = rustix::process::setpriority_process(None, NICE);
 
-    for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+    for site in StandbyApp::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
         match record::try_lock(&site) {
             Ok(None) => {}
             Ok(Some(_lock)) if turns::is_paused(&site) => {}
-            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, Caller::Daemon, &|_| {})),
+            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, CopyCaller::Daemon, &|_| {})),
             Err(why) => drop(site.daemon().report(CopyStep::Fail { why: &why })),
         }
     }
     String::new()
 }
 
-fn catch_up(site: &Site<'_>, is_forced: bool) -> Result<(), String> {
+/// Makes one app's copy for `picored copy`. It also fails if this server would lack something as the primary.
+fn catch_up(site: &StandbyApp<'_>, is_forced: bool) -> Result<(), String> {
     let _lock = record::lock(site)?;
-    let caller = if is_forced { Caller::ForcingOperator } else { Caller::Operator };
+    let caller = if is_forced { CopyCaller::ForcingOperator } else { CopyCaller::Operator };
     let lacks = set_up::follow_primary(site, caller, &|line| say(site, line))?;
     if lacks.is_empty() { Ok(()) } else { Err(lacks.join("; also, ")) }
 }
 
 /// For the apps whose primary this server is: reports whether their data is there, and lets what it saved as a standby expire.
 fn inspect_all(config: &Config, path: &Path) -> String {
-    for site in Site::all(config, path).filter(|site| site.copying() == Copying::Made) {
+    for site in StandbyApp::all(config, path).filter(|site| site.copying() == Copying::Made) {
         if site.daemon().role().is_ok_and(|role| role.primary.as_deref() == Some(site.node())) {
             let _ = loss::inspect(&site);
             if let Ok(Some(_lock)) = record::try_lock(&site) {
                 let _ = std::fs::remove_dir_all(site.folder().join("dumps"));
-                store::Store::of(&site).review(&site);
+                store::SaveStore::of(&site).review(&site);
             }
         }
     }
     String::new()
 }
 
-fn with_app(site: &Site<'_>, result: Result<(), String>) -> Result<(), String> {
+/// Puts the app's name before the error.
+fn with_app(site: &StandbyApp<'_>, result: Result<(), String>) -> Result<(), String> {
     result.map_err(|why| format!("{}: {}", site.app, visible(&why)))
 }
 
-fn say(site: &Site<'_>, line: &str) {
+fn say(site: &StandbyApp<'_>, line: &str) {
     print(&format!("{}: {}\n", site.app, visible(line)));
 }

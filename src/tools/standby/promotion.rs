@@ -4,14 +4,14 @@ use core::time::Duration;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 
-use super::daemon::Daemon;
+use super::daemon::DaemonClient;
 use super::drain::Drained;
 use super::fetch::repair::{self, Threshold};
-use super::fetch::{self, Occasion};
-use super::link::{Link, Step};
+use super::fetch::{self, CopyOccasion};
+use super::link::{SshLink, Step};
 use super::loss;
-use super::record::Record;
-use super::site::{Say, Site};
+use super::record::CopyRecord;
+use super::site::{Say, StandbyApp};
 use crate::control::copy::CopyStep;
 use crate::control::{Member, Role};
 use crate::safety::ranking::backup::Copying;
@@ -22,9 +22,19 @@ use crate::text::duration;
 
 /// Why the primary has not resigned.
 enum TakeOverError {
-    /// Its writes may not have ended, or this server would lack something. The copy itself works.
+    /// The primary's writes may not have ended, or this server would lack something. The copy itself works.
     Refused(String),
+    /// A copy has failed, or a request to the primary or to the daemon.
     Copy(String),
+}
+
+/// The result of the last copy from the old primary.
+enum LastCopy {
+    /// The copy is complete, and the old primary has resigned.
+    Made,
+    /// No running primary has data to give, or picored does not copy this app's data.
+    NotTried,
+    Failed(String),
 }
 
 impl From<String> for TakeOverError {
@@ -33,7 +43,8 @@ impl From<String> for TakeOverError {
     }
 }
 
-pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
+/// Promotes this server. The caller must hold the app's lock.
+pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
     let (daemon, me) = (site.daemon(), site.node());
     let role = daemon.role()?;
     if !role.has_settled {
@@ -45,63 +56,66 @@ pub fn run(site: &Site<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String>
     }
 
     let members = daemon.members()?;
-    let is_running =
-        |name: &&str| members.iter().any(|member| member.name == *name && is_source(site, member));
-    let primary = role.primary.as_deref().filter(is_running);
+    let running_primary = role
+        .primary
+        .as_deref()
+        .filter(|name| members.iter().any(|member| member.name == *name && is_source(site, member)));
 
-    let last_copy = match primary.filter(|_| site.copying() == Copying::Made) {
-        Some(primary) => match take_over(site, primary, is_forced, say) {
-            Ok(()) => Ok(()),
-            Err(TakeOverError::Refused(why)) if is_forced => Err(why),
+    let last_copy = match running_primary {
+        Some(primary) if site.copying() == Copying::Made => match take_over(site, primary, is_forced, say) {
+            Ok(()) => LastCopy::Made,
+            Err(TakeOverError::Refused(why)) if is_forced => LastCopy::Failed(why),
             Err(TakeOverError::Refused(why)) => {
-                Record { refusal: Some(why.clone()), ..Record::read(site) }.write(site)?;
+                CopyRecord { refusal: Some(why.clone()), ..CopyRecord::read(site) }.write(site)?;
                 return Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)));
             }
             Err(TakeOverError::Copy(why)) => {
                 let _ = daemon.report(CopyStep::Fail { why: &why });
-                Err(why)
+                LastCopy::Failed(why)
             }
         },
-        None => Err(String::new()),
+        _ => LastCopy::NotTried,
     };
-    if let Err(why) = last_copy {
-        let why = if why.is_empty() { why } else { format!("the last copy has failed: {why}; ") };
-        go_on_without_primary(site, &role, &members, is_forced, say).map_err(|obstacle| why + &obstacle)?;
+    match last_copy {
+        LastCopy::Made => {}
+        LastCopy::NotTried => go_on_without_primary(site, &role, &members, is_forced, say)?,
+        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, is_forced, say)
+            .map_err(|obstacle| format!("the last copy has failed: {why}; {obstacle}"))?,
     }
 
     daemon.report(CopyStep::Promote)?;
     say(&format!("{me} is the primary now, and takes writes"));
     if site.copying() == Copying::Made {
-        let _ = Record { refusal: None, ..Record::read(site) }.write(site);
+        let _ = CopyRecord { refusal: None, ..CopyRecord::read(site) }.write(site);
         let _ = loss::note_own_data(site);
     }
     Ok(())
 }
 
-/// Why a standby whose primary makes no last copy needs `--force`.
-pub fn obstacle(site: &Site<'_>, role: &Role) -> Option<String> {
+/// Says why this server needs `--force` to be promoted without a last copy from the primary. `None` if it does not.
+pub fn obstacle(site: &StandbyApp<'_>, role: &Role) -> Option<String> {
     let me = site.node();
-    let way_on = how_to_force(site);
+    let force_advice = how_to_force(site);
     let primary = role.primary.as_deref().unwrap_or_default();
 
     if role.stage == Stage::Behind {
-        Some(format!("{me} has older data than a standby. {way_on}"))
+        Some(format!("{me} has older data than a standby. {force_advice}"))
     } else if role.stage == Stage::NoData {
-        Some(format!("{me} has no copy of the data. {way_on}"))
+        Some(format!("{me} has no copy of the data. {force_advice}"))
     } else if primary == me {
-        Some(format!("a standby that {me} cannot reach may have newer data. {way_on}"))
+        Some(format!("a standby that {me} cannot reach may have newer data. {force_advice}"))
     } else if role.has_writes && site.copying() == Copying::Made {
-        Some(format!("{primary} still takes writes, which would be lost. {way_on}"))
+        Some(format!("{primary} still takes writes, which would be lost. {force_advice}"))
     } else if role.has_writes {
         Some(format!("{primary} still takes writes; run `picored maint on` there, and copy its data"))
     } else if role.is_stale && site.copying() != Copying::Unknown {
-        Some(format!("{}. {way_on}", describe_age(me, role)))
+        Some(format!("{}. {force_advice}", describe_age(me, role)))
     } else {
         None
     }
 }
 
-fn how_to_force(site: &Site<'_>) -> String {
+fn how_to_force(site: &StandbyApp<'_>) -> String {
     format!("To promote {} anyway, run `picored promote {} --force` on it", site.node(), site.app)
 }
 
@@ -116,10 +130,17 @@ pub fn describe_age(me: &str, role: &Role) -> String {
     format!("the data on {me} is {age} old, and lacks up to {missing} of writes{failure}")
 }
 
+/// Makes a copy, freezes the primary, makes the last copy, and has the primary resign.
+///
 /// The first copy keeps the time without writes short, and shows that the last one can work.
-fn take_over(site: &Site<'_>, primary: &str, is_forced: bool, say: Say<'_>) -> Result<(), TakeOverError> {
-    let link = Link::open(site, primary)?;
-    let lacks = fetch::run(&link, Occasion::Routine, say)?;
+fn take_over(
+    site: &StandbyApp<'_>,
+    primary: &str,
+    is_forced: bool,
+    say: Say<'_>,
+) -> Result<(), TakeOverError> {
+    let link = SshLink::open(site, primary)?;
+    let lacks = fetch::run(&link, CopyOccasion::Routine, say)?;
     if !lacks.is_empty() && !is_forced {
         return Err(TakeOverError::Refused(lacks.join("; also, ")));
     }
@@ -127,13 +148,13 @@ fn take_over(site: &Site<'_>, primary: &str, is_forced: bool, say: Say<'_>) -> R
     while_frozen(site.daemon(), || {
         let freeze = drain(&link, is_forced, say).map_err(TakeOverError::Refused)?;
         say(&format!("{primary} has stopped its writes"));
-        fetch::run(&link, Occasion::Routine, say)?;
+        fetch::run(&link, CopyOccasion::Routine, say)?;
         Ok(link.ask(Step::Resign { freeze })?)
     })
 }
 
 /// Waits for the requests on the primary, and returns the number of its freeze.
-fn drain(link: &Link<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> {
+fn drain(link: &SshLink<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> {
     // A primary of version 0.9 knows only the plain step, and never refuses it because of a request.
     if is_forced && let Ok(Drained { freeze, risk }) = link.ask(Step::ForcedDrain) {
         if let Some(risk) = risk {
@@ -144,9 +165,11 @@ fn drain(link: &Link<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> 
     link.ask(Step::Drain)
 }
 
+/// Runs `work` while the primary is asked to refuse writes. A thread renews that request.
+///
 /// If this process dies, the lease runs out, and the primary takes writes again.
 fn while_frozen(
-    daemon: Daemon<'_>,
+    daemon: DaemonClient<'_>,
     work: impl FnOnce() -> Result<(), TakeOverError>,
 ) -> Result<(), TakeOverError> {
     daemon.report(CopyStep::Freeze)?;
@@ -158,6 +181,7 @@ fn while_frozen(
                 let _ = daemon.report(CopyStep::Freeze);
             }
         });
+        // Dropping the sender ends the thread, even if `work` panics.
         let _keep_going = keep_going;
         work()
     });
@@ -165,8 +189,10 @@ fn while_frozen(
     result
 }
 
+/// Prepares a promotion without a last copy: fetches a newer copy from another standby, or else repairs the data here. Unless
+/// `is_forced` is set, it fails if there is an [`obstacle`]. `before` is the role from before the promotion began.
 fn go_on_without_primary(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     before: &Role,
     members: &[Member],
     is_forced: bool,
@@ -175,15 +201,17 @@ fn go_on_without_primary(
     let is_standby = before.primary.as_deref() != Some(site.node());
     if site.copying() == Copying::Made && is_standby && !before.has_writes {
         let fetched = match newer_standby(site, members) {
-            Some(other) => Link::open(site, other)
-                .and_then(|link| fetch::run(&link, Occasion::FromStandby, say))
+            Some(other) => SshLink::open(site, other)
+                .and_then(|link| fetch::run(&link, CopyOccasion::FromStandby, say))
                 .map(drop)
                 .map_err(|why| {
                     format!("{other} has a newer copy, which cannot be fetched: {why}. Promote that server")
                 }),
             None => repair::run(site, Threshold::AnyLost),
         };
-        fetched.or_else(|why| if is_forced { Ok(()) } else { Err(why) })?;
+        if !is_forced {
+            fetched?;
+        }
     }
 
     // A promotion that has failed half way has made the primary refuse writes for a moment.
@@ -197,8 +225,10 @@ fn go_on_without_primary(
     Ok(())
 }
 
-/// Both the serial and the date must say so, because a serial is taken before its copy is complete.
-fn newer_standby<'a>(site: &Site<'_>, members: &'a [Member]) -> Option<&'a str> {
+/// Finds the running server with the newest copy, if that is newer than the one here.
+///
+/// Both the serial and the date must be newer, because a serial is taken before its copy is complete.
+fn newer_standby<'a>(site: &StandbyApp<'_>, members: &'a [Member]) -> Option<&'a str> {
     let own = position(site, members.iter().find(|member| member.is_self)?);
     let is_newer = |other: Position<'_>| {
         (other.term, other.serial) > (own.term, own.serial) && other.copied_at > own.copied_at
@@ -208,11 +238,12 @@ fn newer_standby<'a>(site: &Site<'_>, members: &'a [Member]) -> Option<&'a str> 
     newer.max_by_key(|member| position(site, member).serial).map(|member| &*member.name)
 }
 
-fn is_source(site: &Site<'_>, member: &Member) -> bool {
+/// Whether a member is another server that runs and has data to give.
+fn is_source(site: &StandbyApp<'_>, member: &Member) -> bool {
     let is_running = member.state.known().is_some_and(|state| state.is_running());
     is_running && !member.is_self && !position(site, member).stage.lacks_data()
 }
 
-fn position<'a>(site: &Site<'_>, member: &'a Member) -> Position<'a> {
+fn position<'a>(site: &StandbyApp<'_>, member: &'a Member) -> Position<'a> {
     Position::parse(member.tags.get(&Name::Position(site.app).to_string()).map_or("", String::as_str))
 }

@@ -12,7 +12,7 @@ const NAME_VARIABLES: [(&str, [&str; 2]); 2] =
 /// Where the official image of WordPress has its uploads, plugins and themes.
 const WORDPRESS_CONTENT: &str = "/var/www/html/wp-content";
 
-/// Entries for `copy`.
+/// The entries that `install` proposes for `copy`.
 #[derive(Default)]
 pub struct Proposal {
     pub folders: Vec<String>,
@@ -32,16 +32,27 @@ pub fn find() -> Proposal {
     proposal
 }
 
-/// An application's container often has the same variables, so the database must answer there.
+/// The entry of `copy` for the database in this container, if it has one.
+///
+/// An application's container often has the same variables, so the database must also answer there.
 fn database_in(container: &Container) -> Option<String> {
-    let is_usable = |entry: &String| {
-        let database = Data::parse(entry).and_then(|data| database::open(data).ok());
-        database.is_some_and(|database| database.births().is_ok())
-    };
-    let entry = |(kind, variables): (&str, [&str; 2])| {
-        let named = variables.into_iter().find_map(|variable| container.variable(variable));
-        let default = container.variable("PGDATA").filter(|_| kind == "postgresql").map(|_| "postgres");
-        Some(format!("{kind}:{}@{}", named.or(default)?, container.name()))
-    };
-    NAME_VARIABLES.into_iter().filter_map(entry).find(is_usable)
+    for (kind, variables) in NAME_VARIABLES {
+        let mut name = variables.into_iter().find_map(|variable| container.variable(variable));
+        if name.is_none() && kind == "postgresql" && container.variable("PGDATA").is_some() {
+            name = Some("postgres");
+        }
+        let Some(name) = name else { continue };
+
+        let entry = format!("{kind}:{name}@{}", container.name());
+        if is_reachable(&entry) {
+            return Some(entry);
+        }
+    }
+    None
+}
+
+/// Whether the database that this entry of `copy` names answers a query.
+fn is_reachable(entry: &str) -> bool {
+    let database = Data::parse(entry).and_then(|data| database::open(data).ok());
+    database.is_some_and(|database| database.births().is_ok())
 }

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::folder::survey::Folder;
-use super::key::{self, Key};
-use super::site::{Site, saves_folder};
-use super::store::{NOTICE, SaveKind, Store};
+use super::key::{self, SshKey};
+use super::site::{StandbyApp, saves_folder};
+use super::store::{NOTICE, SaveKind, SaveStore};
 use super::{database, disk, promotion, sshd};
 use crate::config::Config;
 use crate::config::data::Data;
@@ -21,8 +21,8 @@ pub enum Finding {
 
 /// Whether the app's data has yet to come from another server. Its checks and its home page say nothing until then.
 pub fn awaits_first_copy(config: &Config, app: &str) -> bool {
-    let Some(site) =
-        Site::all(config, Path::new("")).find(|site| site.app == app && site.copying() == Copying::Made)
+    let Some(site) = StandbyApp::all(config, Path::new(""))
+        .find(|site| site.app == app && site.copying() == Copying::Made)
     else {
         return false;
     };
@@ -32,10 +32,10 @@ pub fn awaits_first_copy(config: &Config, app: &str) -> bool {
     }
 }
 
-/// By app. `is_staged` is set for a file that is not installed yet.
+/// Returns all findings, each with the name of its app. `is_staged` is set for a file that is not installed yet.
 pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<(&'a str, Finding)> {
     let mut all = Vec::new();
-    for site in Site::all(config, path) {
+    for site in StandbyApp::all(config, path) {
         let role = site.daemon().role().ok();
         let mut found = Vec::new();
 
@@ -58,12 +58,13 @@ pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<
     all
 }
 
-fn obstacles(site: &Site<'_>, role: Option<&Role>, is_staged: bool) -> Vec<String> {
+/// What keeps this server from giving or taking a copy, apart from sshd's settings.
+fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>, is_staged: bool) -> Vec<String> {
     if !rustix::process::geteuid().is_root() {
         return vec!["\"copy\" needs a picored that runs as root".into()];
     }
     let mut found = Vec::new();
-    match Key::all(site.config) {
+    match SshKey::all(site.config) {
         Err(why) => return vec![why],
         Ok(keys) if !is_staged && !key::is_authorized(&keys[0]) => {
             found.push("root's authorized_keys lacks the key of the copy; run `picored install`".into());
@@ -84,8 +85,8 @@ fn obstacles(site: &Site<'_>, role: Option<&Role>, is_staged: bool) -> Vec<Strin
     found
 }
 
-/// Fails unless this server could give the data, or else take it.
-fn test_entry(site: &Site<'_>, data: Data<'_>, is_source: bool) -> Result<(), String> {
+/// Fails unless this server could give the entry's data (if `is_source` is set) or take it (if not).
+fn test_entry(site: &StandbyApp<'_>, data: Data<'_>, is_source: bool) -> Result<(), String> {
     match data {
         Data::Folder(path) if is_source && !Path::new(path).exists() => Err(format!("{path} does not exist")),
         Data::Folder(path) => Folder::open(site, path)?.test(),
@@ -98,8 +99,8 @@ fn test_entry(site: &Site<'_>, data: Data<'_>, is_source: bool) -> Result<(), St
 }
 
 /// Names each save that does not expire, and says how far the others go back.
-fn of_store(site: &Site<'_>) -> Vec<Finding> {
-    let (saves, mut found) = (Store::of(site).saves(), Vec::new());
+fn of_store(site: &StandbyApp<'_>) -> Vec<Finding> {
+    let (saves, mut found) = (SaveStore::of(site).saves(), Vec::new());
     if let Some(oldest) = saves.first().filter(|save| save.kind == SaveKind::Ordinary) {
         let (folder, day) = (saves_folder(site.app), oldest.stamp.split('T').next().unwrap_or_default());
         found.push(Finding::Ok(format!("{} has what copies have replaced since {day}", folder.display())));
@@ -114,7 +115,8 @@ fn of_store(site: &Site<'_>) -> Vec<Finding> {
     found
 }
 
-fn of_copy(site: &Site<'_>, role: &Role) -> Option<Finding> {
+/// The finding about a standby's last copy. `None` on the primary, and without `copy`.
+fn of_copy(site: &StandbyApp<'_>, role: &Role) -> Option<Finding> {
     if site.copying() == Copying::Unknown || role.primary.as_deref() == Some(site.node()) {
         return None;
     }
@@ -127,7 +129,8 @@ fn of_copy(site: &Site<'_>, role: &Role) -> Option<Finding> {
     })
 }
 
-fn of_new_file(site: &Site<'_>, role: &Role) -> Option<Finding> {
+/// The finding about a new file that names another primary than the current one.
+fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<Finding> {
     let (app, new) = (site.app, site.policy.named_primary()?);
     let old = role.primary.as_deref().unwrap_or("no server");
     if new == old {

@@ -11,18 +11,19 @@ use serde::{Deserialize, Serialize};
 use super::database::Applied;
 use super::database::dump::Dump;
 use super::disk;
-use super::site::Site;
+use super::site::StandbyApp;
 use super::state::{self, Volume};
 use crate::encoding::json;
 
+/// The content of `record.json`: what this standby has copied of one app.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Record {
+pub struct CopyRecord {
     /// The term of the source of the last copy. Version 0.9 has it only here, and not for each entry.
     pub term: u64,
-    /// The boot ID of that source, likewise.
+    /// The boot ID of the source of the last copy. Version 0.9 has it only here, and not for each entry.
     pub boot: String,
-    /// By the entries of `copy`.
+    /// What this server has of each entry of `copy`, by the entry's text.
     pub parts: BTreeMap<String, Loaded>,
     /// Why the last promotion was refused. Each attempt stops the site's writes, so only the operator makes another.
     pub refusal: Option<String>,
@@ -50,16 +51,17 @@ pub struct Loaded {
     pub own_digest: String,
     /// The volumes of a folder here, after the copy. `None` in a record of version 0.9.
     pub own_volumes: Option<Vec<Volume>>,
-    /// The volumes of a folder on the source. `None` unless that has told them.
+    /// The volumes of a folder on the source. `None` unless the source has reported them.
     pub volumes: Option<Vec<Volume>>,
-    /// Set if the last copy of a folder has deleted nothing, has left out a link, or has lacked an owner.
+    /// Set if the last copy of a folder was incomplete: it has held its deletions back, has left out a link, or has lacked an
+    /// owner.
     pub is_partial: bool,
     /// Set while a volume of a folder is missing on the source.
     pub lacks_volume: bool,
     /// Set once a container has been seen to write to a folder. It may be down at the next copy.
     pub has_numeric_owners: bool,
     /// The save that gets what is replaced in a folder, until a copy is complete.
-    pub saving: Option<Saving>,
+    pub saving: Option<PendingSave>,
 
     /// What the loads have put into a database.
     pub applied: Applied,
@@ -73,15 +75,17 @@ pub struct Loaded {
     pub doubts: Vec<Doubt>,
 }
 
+/// A table that was emptied, dropped or created anew, which has caused an extra save.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Doubt {
     pub table: String,
-    /// In Unix time.
+    /// When the change was seen, in Unix time.
     pub at: u64,
 }
 
+/// The save that a copy of a folder writes to. It is recorded, so that an interrupted copy goes on with the same save.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Saving {
+pub struct PendingSave {
     /// The save's name in the store.
     pub name: String,
     /// Set if the folder had changed after the last copy that the new primary got.
@@ -91,6 +95,7 @@ pub struct Saving {
 /// What a promoted server had copied last, by the entries of `copy`.
 pub type Inheritance = BTreeMap<String, Inherited>;
 
+/// What a promoted server had copied last of one entry. The former primary compares its data with this to find lost writes.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inherited {
@@ -115,9 +120,9 @@ impl Loaded {
     }
 }
 
-impl Record {
-    /// Without a readable record, the next copy saves all that it replaces.
-    pub fn read(site: &Site<'_>) -> Self {
+impl CopyRecord {
+    /// Reads the app's record. A missing or damaged one counts as empty, so the next copy saves all that it replaces.
+    pub fn read(site: &StandbyApp<'_>) -> Self {
         let text = fs::read(site.folder().join("record.json")).unwrap_or_default();
         Self::parse(&text)
     }
@@ -131,7 +136,8 @@ impl Record {
         record
     }
 
-    pub fn write(&self, site: &Site<'_>) -> Result<(), String> {
+    /// Writes the record, unless the file already has the same.
+    pub fn write(&self, site: &StandbyApp<'_>) -> Result<(), String> {
         if *self == Self::read(site) {
             return Ok(());
         }
@@ -147,16 +153,17 @@ impl Record {
     }
 }
 
-/// One copy or promotion runs at a time. The lock ends with the file.
-pub fn lock(site: &Site<'_>) -> Result<File, String> {
+/// Waits for the app's lock, which lets one copy or promotion run at a time. Dropping the file releases the lock.
+pub fn lock(site: &StandbyApp<'_>) -> Result<File, String> {
     lock_with(site, FlockOperation::LockExclusive)?.ok_or("another copy is running".into())
 }
 
-pub fn try_lock(site: &Site<'_>) -> Result<Option<File>, String> {
+/// Takes the app's lock without waiting. Returns `None` if another copy or promotion holds it.
+pub fn try_lock(site: &StandbyApp<'_>) -> Result<Option<File>, String> {
     lock_with(site, FlockOperation::NonBlockingLockExclusive)
 }
 
-fn lock_with(site: &Site<'_>, operation: FlockOperation) -> Result<Option<File>, String> {
+fn lock_with(site: &StandbyApp<'_>, operation: FlockOperation) -> Result<Option<File>, String> {
     let folder = site.folder();
     let file =
         fs::create_dir_all(&folder).and_then(|()| File::open(&folder)).map_err(disk::error(&folder))?;
@@ -173,7 +180,7 @@ mod tests {
 
     #[test]
     fn the_record_of_version_0_9_is_read() {
-        let record = Record::parse(
+        let record = CopyRecord::parse(
             br#"{"term":2,"boot":"b","saving":null,"parts":{"/srv":{"digest":"d","own_digest":"o","weight":7,"at":1}}}"#,
         );
         let Loaded { digest, own_digest, item_count, term, boot, .. } = &record.parts["/srv"];

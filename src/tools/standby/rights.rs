@@ -55,7 +55,7 @@ pub fn has_owners(source: &Rights) -> bool {
         && source.groups.iter().all(|group| users::group_id(group).is_some())
 }
 
-/// Asks the kernel, so the rights of all folders on the way count.
+/// Whether the user can write to the folder. It asks the kernel, so the rights of all folders on the way count.
 fn can_write(name: &str, folder: &Path) -> bool {
     let Some(user) = users::find(name) else { return false };
     program::run(program::command("test").uid(user.uid).gid(user.gid).arg("-w").arg(folder)).is_ok()

@@ -4,22 +4,23 @@ use super::database::dump::{Counter, Index, Piece};
 use super::record::Inherited;
 use super::state::{self, SHRINK_MARGIN};
 
-/// A database may lose this many rows on any day, however few are left. Those of sessions come and go.
+/// The margin of [`has_shrunk`] for a database in normal operation. The rows of sessions, for example, come and go.
 pub const ROUTINE_ROWS: u64 = 200;
 
 /// How a new dump relates to the one before it.
 #[derive(Debug, PartialEq)]
 pub enum Direction {
     Forward,
-    /// These tables were emptied, dropped or created anew. That is often meant, and may be a restore.
+    /// These tables were emptied, dropped or created anew. That is often intended, but may also be the restore of an old
+    /// backup.
     Doubtful(Vec<String>),
     /// The database is as it was at an earlier time.
     Back,
 }
 
-/// Which data a server has.
+/// The version of a server's data: the term of the primary that it is from, and the serial of a copy in that term.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
-pub struct DataAge {
+pub struct DataVersion {
     pub term: u64,
     pub serial: u64,
 }
@@ -29,13 +30,11 @@ pub fn has_shrunk(before: u64, now: u64, margin: u64) -> bool {
     before > 2 * now + margin
 }
 
+/// Judges by the tables and their counters whether the database has gone forward or back between two dumps.
 pub fn direction(old: &Index, new: &Index) -> Direction {
     let is_recreated = state::is_recreated(&old.births, &new.births);
-    let is_replaced = |Piece { name, digest, .. }: &&Piece| {
-        let is_reborn = is_recreated || old.table_births.get(name) != new.table_births.get(name);
-        new.piece(name).is_none_or(|piece| piece.rows == 0 || (is_reborn && piece.digest != *digest))
-    };
-    let mut doubted = Vec::from_iter(old.lasting_rows().filter(is_replaced).map(|piece| piece.name.clone()));
+    let replaced = old.lasting_rows().filter(|piece| is_replaced(piece, old, new, is_recreated));
+    let mut doubted = Vec::from_iter(replaced.map(|piece| piece.name.clone()));
 
     for (name, before) in &old.counters {
         let now = new.counters.get(name);
@@ -62,13 +61,23 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
     }
 }
 
+/// Whether a table of the old dump was dropped, emptied, or created anew with other rows. `is_recreated` is about the whole database.
+fn is_replaced(before: &Piece, old: &Index, new: &Index, is_recreated: bool) -> bool {
+    let Some(now) = new.piece(&before.name) else { return true };
+    let is_new_table =
+        is_recreated || old.table_births.get(&before.name) != new.table_births.get(&before.name);
+    now.rows == 0 || (is_new_table && now.digest != before.digest)
+}
+
+/// Whether a counter has gone down by more than the deletion of a few rows could explain.
 fn is_below(now: &Counter, before: &Counter) -> bool {
     let margin = if now.reuses_numbers { SHRINK_MARGIN } else { 0 };
     now.value.saturating_add(margin) < before.value
 }
 
-/// Whether the new primary got all that a server with data of this age has, as when that was restored from a snapshot.
-pub fn is_superseded(own: DataAge, inherited: &Inherited) -> bool {
+/// Whether the new primary has copied a later version than `own`, so that it lacks no write from here. That happens if this
+/// server was restored from a snapshot.
+pub fn is_superseded(own: DataVersion, inherited: &Inherited) -> bool {
     own.term == inherited.term && own.serial < inherited.serial
 }
 

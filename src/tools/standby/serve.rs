@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::database::dump::{INDEX, WHOLE};
 use super::disk::{self, Scratch};
 use super::folder::survey::Folder;
-use super::key::Key;
+use super::key::SshKey;
 use super::link::{ASK, Manifest, Question, SEND, Step};
-use super::record::Record;
-use super::rules::DataAge;
-use super::site::Site;
-use super::state::State;
-use super::store::Store;
+use super::record::CopyRecord;
+use super::rules::DataVersion;
+use super::site::StandbyApp;
+use super::state::DataState;
+use super::store::SaveStore;
 use super::{database, drain, loss, record};
 use crate::config::Config;
 use crate::config::data::Data;
@@ -25,36 +25,44 @@ use crate::safety::ranking::backup::Copying;
 use crate::tools::host::program;
 use crate::wire::base64;
 
+/// The size limit of a [`Question`], in bytes.
 const QUESTION_MAX: u64 = 64 << 10;
 /// The short options of rsync's sender that only say what to compare and to keep.
 const HARMLESS_OPTIONS: &str = "logtprIAX";
-/// The only such long option.
+/// The only long option of rsync's sender that a standby may choose.
 const NUMERIC_OWNERS: &str = "--numeric-ids";
 
+/// Runs the command that a standby has sent over SSH: answers a question, or starts rsync's sender.
 pub fn run(config: &Config, path: &Path) -> Result<String, String> {
-    let keys = Key::all(config)?;
-    let find = |app: &str| {
-        let site = Site::all(config, path).find(|site| site.app == app && site.copying() == Copying::Made);
-        site.ok_or("the file has no \"copy\" for this app; install the same file on all servers".to_owned())
-    };
-
+    let keys = SshKey::all(config)?;
     let command = env::var("SSH_ORIGINAL_COMMAND").unwrap_or_default();
     match command.split(' ').collect::<Vec<_>>()[..] {
         [ASK] => {
             let text = io::read_to_string(io::Read::take(io::stdin(), QUESTION_MAX)).unwrap_or_default();
             let question = json::read::<Question>(&text).map_err(|error| error.to_string());
-            let result = question.and_then(|question| answer(&find(&question.app)?, &keys, question));
+            let result = question
+                .and_then(|question| answer(&find_app(config, path, &question.app)?, &keys, question));
             Ok(format!("\n{}\n", json::text(&result)))
         }
         [SEND, app, node, position, "--server", "--sender", options, ref others @ ..] => {
             let node = String::from_utf8(base64::decode(node).unwrap_or_default()).unwrap_or_default();
-            send(&find(app)?, &node, position, options, others.contains(&NUMERIC_OWNERS))
+            send(&find_app(config, path, app)?, &node, position, options, others.contains(&NUMERIC_OWNERS))
         }
         _ => Err("this key only copies the site's data".into()),
     }
 }
 
-fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) -> Result<Value, String> {
+/// Finds the app that a standby asks for, among those whose data picored copies.
+fn find_app<'a>(config: &'a Config, path: &'a Path, app: &str) -> Result<StandbyApp<'a>, String> {
+    let site = StandbyApp::all(config, path).find(|site| site.app == app && site.copying() == Copying::Made);
+    site.ok_or("the file has no \"copy\" for this app; install the same file on all servers".to_owned())
+}
+
+fn answer(
+    site: &StandbyApp<'_>,
+    keys: &[SshKey],
+    Question { node, step, .. }: Question,
+) -> Result<Value, String> {
     let daemon = site.daemon();
     Ok(match step {
         Step::Prove { challenge } => keys.iter().map(|key| key.proof(&challenge)).collect(),
@@ -63,9 +71,10 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
         }
         Step::Export { term, serial, asks_standby, takes_pieces, .. } => {
             let _lock = if asks_standby { Some(record::lock(site)?) } else { None };
-            json!(export(site, &node, (!asks_standby).then_some(DataAge { term, serial }), takes_pieces)?)
+            let standby = if asks_standby { None } else { Some(DataVersion { term, serial }) };
+            json!(export(site, &node, standby, takes_pieces)?)
         }
-        Step::Inheritance => json!(Record::read(site).inheritance()),
+        Step::Inheritance => json!(CopyRecord::read(site).inheritance()),
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
         Step::Drain => json!(drain::run(site, false)?.freeze),
         Step::ForcedDrain => json!(drain::run(site, true)?),
@@ -73,20 +82,23 @@ fn answer(site: &Site<'_>, keys: &[Key], Question { node, step, .. }: Question) 
     })
 }
 
-/// `standby` is the data of a standby that asks the primary. It is `None` if that asks another standby.
+/// Dumps the databases and describes all entries for the standby `node`.
+///
+/// `standby` says which data that standby has, so that the primary can number the copy. It is `None` if this server is asked
+/// as a fellow standby.
 fn export(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     node: &str,
-    standby: Option<DataAge>,
+    standby: Option<DataVersion>,
     takes_pieces: bool,
 ) -> Result<Manifest, String> {
     let members = site.daemon().members()?;
     if members.iter().all(|member| member.name != node) {
         return Err("the standby is no member here".into());
     }
-    let (role, store) = (site.daemon().role()?, Store::of(site));
+    let (role, store) = (site.daemon().role()?, SaveStore::of(site));
 
-    // Those of a server that has gone would stay for ever.
+    // The dumps for a server that is no longer a member would stay for ever.
     let kept = Vec::from_iter(members.iter().map(|member| dumps_for(site, &member.name)));
     for folder in disk::children(&site.folder().join("out")).iter().filter(|folder| !kept.contains(folder)) {
         let _ = fs::remove_dir_all(folder);
@@ -98,20 +110,20 @@ fn export(
         let folder = dumps.0.join(position.to_string());
         parts.push(export_part(site, data, &folder, &store, takes_pieces).unwrap_or_else(|why| {
             let _ = fs::remove_dir_all(&folder);
-            State { trouble: Some(why), ..State::default() }
+            DataState { trouble: Some(why), ..DataState::default() }
         }));
     }
 
     // The serial comes last, so that no snapshot has it without all that is in the dumps.
     let (term, serial, age_secs) = match standby {
         Some(standby) => {
-            let DataAge { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
+            let DataVersion { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
             (term, Some(serial), 0)
         }
         None => (role.term, None, role.age_secs.ok_or("there is no copy here")?),
     };
-    // Version 0.9 would take such an entry for an empty one.
-    if let Some(why) = parts.iter().find_map(|part| part.trouble.clone()).filter(|_| !takes_pieces) {
+    // Version 0.9 would mistake an entry that cannot be read for an empty one.
+    if !takes_pieces && let Some(why) = parts.iter().find_map(|part| part.trouble.clone()) {
         return Err(why);
     }
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().into();
@@ -122,16 +134,17 @@ fn export(
 
 /// Describes an entry, and puts a database's dump into `folder`.
 fn export_part(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     data: Data<'_>,
     folder: &Path,
-    store: &Store,
+    store: &SaveStore,
     takes_pieces: bool,
-) -> Result<State, String> {
+) -> Result<DataState, String> {
     if let Data::Folder(path) = data {
         return Folder::open(site, path)?.describe();
     }
-    let (database, make_room) = (database::open(data)?, |path: &_, bytes| store.make_room(path, bytes));
+    let database = database::open(data)?;
+    let make_room = |path: &_, bytes| store.make_room(path, bytes);
     let dump = database::export(&*database, folder, &make_room)?;
     let mut state = database::describe(&*database, &dump)?;
     if !takes_pieces {
@@ -142,31 +155,35 @@ fn export_part(
 
 /// Has the daemon number the copy. It refuses if this server has lost the data that a standby has.
 fn number_copy(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     node: &str,
-    standby: DataAge,
+    standby: DataVersion,
     own_term: u64,
-    parts: &[State],
-) -> Result<DataAge, String> {
-    let (daemon, is_lost) = (site.daemon(), loss::is_lost(site, own_term) == Ok(true));
+    parts: &[DataState],
+) -> Result<DataVersion, String> {
+    let daemon = site.daemon();
+    let is_lost = loss::is_lost(site, own_term) == Ok(true);
     if is_lost {
         daemon.report(CopyStep::Emptied)?;
     }
     let Exported { term, serial } = daemon.export(node, standby.term, standby.serial)?;
-    loss::note(site, DataAge { term, serial }, parts)?;
+    loss::note(site, DataVersion { term, serial }, parts)?;
     if is_lost {
         daemon.report(CopyStep::Intact)?;
     }
-    Ok(DataAge { term, serial })
+    Ok(DataVersion { term, serial })
 }
 
-fn dumps_for(site: &Site<'_>, node: &str) -> PathBuf {
+/// The folder with the dumps that the standby `node` is fetching.
+fn dumps_for(site: &StandbyApp<'_>, node: &str) -> PathBuf {
     site.folder().join("out").join(base64::encode(node.as_bytes()).replace('/', "_") + "-dumps")
 }
 
-/// Of the client's command line, only the harmless options and its list of capabilities count.
+/// Replaces this process with rsync's sender for the entry at `position`, and so returns only on failure.
+///
+/// Of the client's command line, only the harmless options and its list of capabilities are passed on.
 fn send(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     node: &str,
     position: &str,
     options: &str,
@@ -188,7 +205,10 @@ fn send(
 
     let mut rsync = program::command("rsync");
     rsync.args(["--server", "--sender", &format!("-{options}")]);
-    rsync.args(has_numeric_owners.then_some(NUMERIC_OWNERS)).args([".", source]);
+    if has_numeric_owners {
+        rsync.arg(NUMERIC_OWNERS);
+    }
+    rsync.args([".", source]);
     let error = rsync.current_dir(folder).stdin(std::process::Stdio::inherit()).exec();
     Err(program::not_started(&rsync, &error))
 }

@@ -6,12 +6,12 @@ use std::time::Instant;
 use std::{fs, thread};
 
 use super::fetch::repair::{self, Threshold};
-use super::fetch::{self, Occasion};
-use super::key::{self, Key};
-use super::link::Link;
-use super::record::Record;
-use super::site::{FOLDER, Say, Site};
-use super::store::Store;
+use super::fetch::{self, CopyOccasion};
+use super::key::{self, SshKey};
+use super::link::SshLink;
+use super::record::CopyRecord;
+use super::site::{FOLDER, Say, StandbyApp};
+use super::store::SaveStore;
 use super::{promotion, record};
 use crate::config::Config;
 use crate::config::data::Data;
@@ -23,11 +23,12 @@ use crate::text::duration;
 use crate::tools::host::program;
 use crate::tools::host::sandbox;
 
-/// The operator's own copy counts as failing at this age.
+/// The age at which a copy that the operator makes with other tools counts as failing.
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
-/// For `settle`, and for the news of the primary.
+/// The longest wait for the daemon to settle, and to hear from the primary.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The shipped unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
+/// The name of the systemd drop-in that widens the sandbox. The shipped unit keeps picored from writing to /home and /usr,
+/// and from setting a folder's set-group-ID bit.
 const DROP_IN: &str = "copy.conf";
 const DROP_IN_TEXT: &str =
     "# picored has written this, because the copy of the data must keep its owners and modes.
@@ -40,17 +41,18 @@ CapabilityBoundingSet=CAP_FSETID
 
 /// Who has asked for a copy.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Caller {
+pub(super) enum CopyCaller {
     Daemon,
     Operator,
     /// The operator, with `--force`.
     ForcingOperator,
 }
 
-/// Lets the other servers copy from this one, or no longer. Every server may become the primary.
+/// Lets the other servers copy from this one if an app needs that, and otherwise takes that right away. Standbys do so too,
+/// because every server may become the primary. Returns a line for the operator if `authorized_keys` has changed.
 pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&'static str>, String> {
-    let is_needed = Site::all(config, path).any(|site| site.copying() == Copying::Made);
-    let keys = if is_needed { Key::all(config)? } else { Vec::new() };
+    let is_needed = StandbyApp::all(config, path).any(|site| site.copying() == Copying::Made);
+    let keys = if is_needed { SshKey::all(config)? } else { Vec::new() };
 
     if is_needed {
         sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
@@ -58,9 +60,13 @@ pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&
         remove_work();
     }
     let has_changed = key::authorize(&keys, program, &path.to_string_lossy())?;
-    Ok(has_changed.then_some(match is_needed {
-        true => "added a key to root's authorized_keys, which opens no shell, and serves only to copy the data and to promote a standby",
-        false => "removed the key of the copy from root's authorized_keys",
+    if !has_changed {
+        return Ok(None);
+    }
+    Ok(Some(if is_needed {
+        "added a key to root's authorized_keys, which opens no shell, and serves only to copy the data and to promote a standby"
+    } else {
+        "removed the key of the copy from root's authorized_keys"
     }))
 }
 
@@ -69,15 +75,18 @@ pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     let mut faults = Vec::new();
 
-    for site in Site::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+    for site in StandbyApp::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
         let Some(role) = settled_role(&site) else { continue };
         if role.has_writes || role.is_called || role.primary.as_deref() == Some(site.node()) {
             let say = |line: &str| say(&format!("{}: {line}", site.app));
-            let result = record::lock(&site).and_then(|_lock| follow_primary(&site, Caller::Operator, &say));
+            let result =
+                record::lock(&site).and_then(|_lock| follow_primary(&site, CopyCaller::Operator, &say));
             match result {
-                Ok(lacks) => lacks.iter().for_each(|lack| {
-                    say(&format!("WARNING: this standby could not take over fully: {lack}"))
-                }),
+                Ok(lacks) => {
+                    for lack in lacks {
+                        say(&format!("WARNING: this standby could not take over fully: {lack}"));
+                    }
+                }
                 Err(why) if role.is_called => {
                     faults.push(format!("{} was not promoted for {}: {why}", site.node(), site.app))
                 }
@@ -89,34 +98,48 @@ pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
     faults
 }
 
-/// `None` while this server waits for the others.
-fn settled_role(site: &Site<'_>) -> Option<Role> {
+/// Waits until the daemon has settled and knows of a primary or a copy, but at most for [`PATIENCE`]. Returns `None` if this
+/// server is still the only member, or if the daemon does not answer.
+fn settled_role(site: &StandbyApp<'_>) -> Option<Role> {
     let began = Instant::now();
     loop {
         let role = site.daemon().role().ok();
         let is_alone = site.daemon().members().is_ok_and(|members| members.len() == 1);
-        let is_known =
-            |role: &Role| role.has_settled && (role.has_writes || role.is_called || role.age_secs.is_some());
-        if is_alone || role.as_ref().is_some_and(is_known) || began.elapsed() > PATIENCE {
-            return role.filter(|_| !is_alone);
+        if is_alone {
+            return None;
+        }
+        let is_known = role.as_ref().is_some_and(|role| {
+            role.has_settled && (role.has_writes || role.is_called || role.age_secs.is_some())
+        });
+        if is_known || began.elapsed() > PATIENCE {
+            return role;
         }
         thread::sleep(PATIENCE / 100);
     }
 }
 
-/// The caller has the lock. The daemon is told of a failure. Returns what this standby would lack as the primary.
-pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> Result<Vec<String>, String> {
+/// Makes one copy from the primary, or the promotion that the file asks for. Returns what this standby would lack as the
+/// primary.
+///
+/// The caller must hold the app's lock. A failed copy is also reported to the daemon.
+pub(super) fn follow_primary(
+    site: &StandbyApp<'_>,
+    caller: CopyCaller,
+    say: Say<'_>,
+) -> Result<Vec<String>, String> {
     let role = site.daemon().role()?;
     if role.primary.as_deref() == Some(site.node()) {
         say(&format!("{} is the primary", site.node()));
         return Ok(Vec::new());
     }
-    let record = Record::read(site);
-    let refusal = record.refusal.clone().filter(|_| role.is_called);
-    if refusal.is_none() && record.refusal.is_some() {
-        Record { refusal: None, ..record }.write(site)?;
+    let record = CopyRecord::read(site);
+    let was_refused = record.refusal.is_some();
+    if was_refused && !role.is_called {
+        CopyRecord { refusal: None, ..record }.write(site)?;
     }
-    if role.is_called && !(refusal.is_some() && caller == Caller::Daemon && role.has_writes) {
+    // Each attempt stops the site's writes, so the daemon does not repeat a promotion that was refused.
+    let waits_for_operator = was_refused && caller == CopyCaller::Daemon && role.has_writes;
+    if role.is_called && !waits_for_operator {
         return promotion::run(site, false, say).map(|()| Vec::new());
     }
 
@@ -124,14 +147,17 @@ pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> R
         ([(_, Data::Age(program))], _) => return report_age(site, program, say).map(|()| Vec::new()),
         (_, None) => Err("no server is the primary; see `picored status`".into()),
         (_, Some(primary)) => {
-            let occasion =
-                if caller == Caller::ForcingOperator { Occasion::Forced } else { Occasion::Routine };
-            Link::open(site, primary).and_then(|link| fetch::run(&link, occasion, say))
+            let occasion = if caller == CopyCaller::ForcingOperator {
+                CopyOccasion::Forced
+            } else {
+                CopyOccasion::Routine
+            };
+            SshLink::open(site, primary).and_then(|link| fetch::run(&link, occasion, say))
         }
     };
     if let Err(why) = &result {
         let _ = site.daemon().report(CopyStep::Fail { why });
-        Store::of(site).review(site);
+        SaveStore::of(site).review(site);
         if !role.has_writes {
             let _ = repair::run(site, Threshold::HalfLost);
         }
@@ -139,7 +165,8 @@ pub(super) fn follow_primary(site: &Site<'_>, caller: Caller, say: Say<'_>) -> R
     result
 }
 
-fn report_age(site: &Site<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
+/// Asks the operator's program how old the data here is, and tells the daemon. It fails above [`AGE_MAX`].
+fn report_age(site: &StandbyApp<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
     let age = read_age(program).inspect_err(|why| drop(site.daemon().report(CopyStep::Fail { why })))?;
     let text = format!("the data here is {} old", duration(age));
 
@@ -161,7 +188,7 @@ fn read_age(program: &str) -> Result<Duration, String> {
     whole.parse().map(Duration::from_secs).map_err(|_| format!("{program} prints no number of seconds"))
 }
 
-/// For the uninstaller.
+/// Removes the key and the working files of the copy, for the uninstaller. Returns the text to print.
 pub(super) fn remove() -> Result<String, String> {
     key::authorize(&[], "", "")?;
     remove_work();
@@ -172,7 +199,7 @@ pub(super) fn remove() -> Result<String, String> {
     })
 }
 
-/// The saves stay, because they may be the only copy of some writes.
+/// Removes the working files of the copy and its drop-in. The saves stay, because they may be the only copy of some writes.
 fn remove_work() {
     let apps = Path::new(FOLDER).join("apps");
     for app in fs::read_dir(&apps).into_iter().flatten().flatten().map(|entry| entry.path()) {

@@ -2,27 +2,28 @@
 
 use std::path::{Path, PathBuf};
 
-use super::daemon::Daemon;
+use super::daemon::DaemonClient;
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::safety::AppPolicy;
 use crate::safety::ranking::backup::Copying;
 
-/// It has the key, and a folder for each app in `apps`.
+/// The folder of the copy's own files. It has the SSH key, and a folder for each app in `apps`.
 pub const FOLDER: &str = "/var/lib/picored-copy";
 
-/// Shows a line of progress to the operator, if there is one.
+/// A function that shows a line of progress to the operator. During a routine copy, it does nothing.
 pub type Say<'a> = &'a dyn Fn(&str);
 
-pub struct Site<'a> {
+/// An app with read-only standbys that this server serves.
+pub struct StandbyApp<'a> {
     pub app: &'a str,
     pub policy: &'a AppPolicy,
     pub config: &'a Config,
-    /// That of the file.
+    /// The path of the configuration file.
     pub path: &'a Path,
 }
 
-impl<'a> Site<'a> {
+impl<'a> StandbyApp<'a> {
     pub fn all(config: &'a Config, path: &'a Path) -> impl Iterator<Item = Self> {
         let apps = config
             .agent
@@ -32,6 +33,7 @@ impl<'a> Site<'a> {
         apps.map(move |app| Self { app: &app.check.name, policy: &app.policy, config, path })
     }
 
+    /// This server's name.
     pub fn node(&self) -> &'a str {
         &self.config.agent.membership.node
     }
@@ -45,6 +47,7 @@ impl<'a> Site<'a> {
         self.policy.copied().iter().filter_map(|entry| Some((&**entry, Data::parse(entry)?))).collect()
     }
 
+    /// The folder with this app's record, dumps and saves.
     pub fn folder(&self) -> PathBuf {
         folder_of(self.app)
     }
@@ -54,8 +57,8 @@ impl<'a> Site<'a> {
         self.folder().join("dumps").join(file_name(entry))
     }
 
-    pub fn daemon(&self) -> Daemon<'a> {
-        Daemon { socket: Path::new(&*self.config.control), app: self.app }
+    pub fn daemon(&self) -> DaemonClient<'a> {
+        DaemonClient { socket: Path::new(&*self.config.control), app: self.app }
     }
 }
 

@@ -14,16 +14,16 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::site::Site;
+use super::site::StandbyApp;
 use crate::control::Role;
 use crate::encoding::json;
 use crate::membership::State;
-pub use obstacle::Obstacle;
-use rules::Refusal;
-use server::{Connection, Settings, Sshd};
+pub use obstacle::LoginObstacle;
+use rules::RefusingSetting;
+use server::{RootLogin, Sshd, SshdSettings};
 
 /// Returns all that keeps the other servers of the site from logging in here. `role` is the running daemon's.
-pub fn obstacles(site: &Site<'_>, role: Option<&Role>) -> Vec<Obstacle> {
+pub fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>) -> Vec<LoginObstacle> {
     if !rustix::process::geteuid().is_root() {
         return Vec::new();
     }
@@ -36,10 +36,11 @@ pub fn obstacles(site: &Site<'_>, role: Option<&Role>) -> Vec<Obstacle> {
     // A standby works without any login. A failure here would make `install` refuse its promotion in an emergency.
     let later =
         found.into_iter().map(|obstacle| format!("before you promote this server: {}", obstacle.text));
-    later.map(Obstacle::possible).collect()
+    later.map(LoginObstacle::possible).collect()
 }
 
-fn on_any_server(site: &Site<'_>) -> Vec<Obstacle> {
+/// Finds the obstacles, without regard to whether this server is the primary.
+fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
     let mut peers = addresses(site);
     let local = peers.remove(site.node());
     let port = port_of(site, site.node());
@@ -47,18 +48,21 @@ fn on_any_server(site: &Site<'_>) -> Vec<Obstacle> {
     let (sshd, global) = match Sshd::find(local, port) {
         Ok(found) => found,
         Err(why) => {
-            return vec![Obstacle::possible(format!(
+            return vec![LoginObstacle::possible(format!(
                 "picored cannot read the settings of an OpenSSH server here ({why}). For the copy, the SSH server on \
                  port {port} must accept the keys in root's authorized_keys"
             ))];
         }
     };
 
-    let mut refused: BTreeMap<Vec<Refusal>, Vec<Peer>> = BTreeMap::new();
+    let mut refused: BTreeMap<Vec<RefusingSetting>, Vec<PeerServer>> = BTreeMap::new();
     for (name, address) in peers {
-        let connection = Connection { remote: address, host: global.host_name(address), local, port };
+        let connection = RootLogin { remote: address, host: global.host_name(address), local, port };
         if let Ok(settings) = sshd.settings(Some(&connection)) {
-            refused.entry(rules::refusals(&settings, &connection)).or_default().push(Peer { name, address });
+            refused
+                .entry(rules::refusals(&settings, &connection))
+                .or_default()
+                .push(PeerServer { name, address });
         }
     }
     refused.remove(&Vec::new());
@@ -78,7 +82,7 @@ fn on_any_server(site: &Site<'_>) -> Vec<Obstacle> {
 }
 
 /// The SSH port of a server. It is in the server's `ssh` in `nodes`, if that is like `ssh://root@192.0.2.1:2222`.
-pub fn port_of(site: &Site<'_>, server: &str) -> u16 {
+pub fn port_of(site: &StandbyApp<'_>, server: &str) -> u16 {
     let text = fs::read_to_string(site.path).unwrap_or_default();
     let file: Value = json::read(text.trim_start_matches('\u{feff}')).unwrap_or_default();
     let url = file["nodes"][server]["ssh"].as_str().and_then(|login| login.strip_prefix("ssh://"));
@@ -86,13 +90,13 @@ pub fn port_of(site: &Site<'_>, server: &str) -> u16 {
 }
 
 /// Another server of the site.
-struct Peer {
+struct PeerServer {
     name: String,
     address: IpAddr,
 }
 
 /// The gossip address of each server of the site, including this one. The copy connects to that address.
-fn addresses(site: &Site<'_>) -> BTreeMap<String, IpAddr> {
+fn addresses(site: &StandbyApp<'_>) -> BTreeMap<String, IpAddr> {
     let mut found = BTreeMap::new();
     for member in site.daemon().members().unwrap_or_default() {
         let has_app = member.state != State::Left && member.apps.iter().any(|app| app.name == site.app);
@@ -105,16 +109,18 @@ fn addresses(site: &Site<'_>) -> BTreeMap<String, IpAddr> {
 
     for server in &site.config.servers {
         let has_app = server.apps.iter().any(|(app, _)| **app == *site.app);
-        if let Some(address) = server.gossip.filter(|_| has_app) {
+        if has_app && let Some(address) = server.gossip {
             found.insert(server.name.to_string(), address.ip().to_canonical());
         }
     }
     found
 }
 
+/// Words the settings that refuse these peers as one obstacle.
+///
 /// The remedy is a `Match` block for root and these servers only. So it changes nothing for the operator's own login, and
 /// lets no key open a shell.
-fn describe(refusals: &[Refusal], peers: &[Peer]) -> Obstacle {
+fn describe(refusals: &[RefusingSetting], peers: &[PeerServer]) -> LoginObstacle {
     let names = Vec::from_iter(peers.iter().map(|peer| &*peer.name)).join(", ");
     let addresses = Vec::from_iter(peers.iter().map(|peer| peer.address.to_string())).join(",");
     let causes = Vec::from_iter(refusals.iter().map(|refusal| &*refusal.cause)).join(", and ");
@@ -137,11 +143,12 @@ fn describe(refusals: &[Refusal], peers: &[Peer]) -> Obstacle {
     if refusals.iter().any(|refusal| refusal.is_denial) {
         text += ". If another Match block denies root, remove root from that block too";
     }
-    Obstacle { text, is_certain }
+    LoginObstacle { text, is_certain }
 }
 
-/// It is never certain, because a router may forward the port.
-fn wrong_port(node: &str, settings: &Settings, local: Option<IpAddr>, port: u16) -> Obstacle {
+/// The obstacle that sshd does not listen where the copy connects. It is never certain, because a router may forward the
+/// port.
+fn wrong_port(node: &str, settings: &SshdSettings, local: Option<IpAddr>, port: u16) -> LoginObstacle {
     let host = match local {
         Some(IpAddr::V6(address)) => format!("[{address}]"),
         Some(IpAddr::V4(address)) => address.to_string(),
@@ -161,7 +168,7 @@ fn wrong_port(node: &str, settings: &Settings, local: Option<IpAddr>, port: u16)
     };
 
     let sockets = Vec::from_iter(settings.all("listenaddress")).join(", ");
-    Obstacle::possible(format!(
+    LoginObstacle::possible(format!(
         "the copy connects to {host}:{port}, but sshd listens at {sockets}. Unless that port is forwarded, {remedy}"
     ))
 }

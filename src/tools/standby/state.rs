@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 
 /// Data that has lost no more than this many files or rows has not shrunk, however little is left.
 pub const SHRINK_MARGIN: u64 = 10;
-/// How many birth marks describe an entry.
+/// The most birth marks that describe an entry. See [`DataState::births`].
 pub const BIRTHS_MAX: usize = 16;
 
+/// A description of the data of one entry of `copy`, which is a folder or a database.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct State {
+pub struct DataState {
     /// A hash that changes with the data.
     pub digest: String,
     pub bytes: u64,
@@ -23,7 +24,9 @@ pub struct State {
 
     /// Why the entry cannot be read. The other fields are then empty.
     pub trouble: Option<String>,
-    /// Marks of the oldest tables, or of a folder's oldest children. Data that was created anew has none of its earlier marks.
+    /// The birth marks of the oldest tables, or of a folder's oldest children. A birth mark, such as a time of creation,
+    /// tells a table or a file from a later one of the same name. So data that was created anew has none of its earlier
+    /// marks.
     pub births: Vec<String>,
     /// The database server and its release series, such as `PostgreSQL 15`.
     pub version: Option<String>,
@@ -38,7 +41,7 @@ pub struct State {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rights {
-    /// Set if a container writes there. Its owners are then numbers, whatever the host calls them.
+    /// Set if a container writes to the folder or file. Its owners are then numbers, whatever the host calls them.
     pub is_in_container: bool,
     /// The names of the owners, without root.
     pub users: Vec<String>,
@@ -50,18 +53,20 @@ pub struct Rights {
     pub has_attributes: bool,
 }
 
+/// A mounted file system that a folder is on, or has inside it.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Volume {
     pub mount_point: String,
-    /// Tells it from another volume at the same place.
+    /// The birth mark of the volume's root, which tells it from another volume at the same place.
     pub birth: Option<String>,
 }
 
+/// A symbolic link in a copied folder whose target is in no entry of `copy`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct OutwardLink {
     /// The link's path within the folder.
     pub path: String,
-    /// Where it leads. `None` if that does not exist.
+    /// The path that the link leads to. `None` if that does not exist.
     pub target: Option<String>,
     pub leads_to_folder: bool,
 }

@@ -1,11 +1,11 @@
 //! The store of what copies have replaced, in an app's folder `saved`.
 //!
-//! | Save | Has | Goes |
+//! | Save | Content | When it is deleted |
 //! | --- | --- | --- |
 //! | `DAY/TIME` | What an ordinary copy has replaced | After `copy_retention`, or first when the disk is short |
-//! | `DAYTTIME-replaced` | The last state before a change of direction, a step back in time, or `--force` | After `copy_retention` |
-//! | The same with [`NOTICE`] | Writes that the primary lacks | Only when the disk is short, and never the newest three |
-//! | Any other name | The data from before the first copy, or a save of version 0.9 | The same |
+//! | `DAYTTIME-replaced` | The last state before a change of primary, a step back in time, or `--force` | After `copy_retention` |
+//! | `DAYTTIME-replaced` with [`NOTICE`] | Writes that the primary lacks | Only when the disk is short, and never the newest three |
+//! | Any other name | The data from before the first copy, or a save of version 0.9 | Only when the disk is short, and never the newest three |
 
 use core::time::Duration;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use super::database::dump::{Dump, WHOLE};
 use super::database::{Database, WholeReader};
 use super::disk::{self, Space};
-use super::site::{Site, file_name, saves_folder};
+use super::site::{StandbyApp, file_name, saves_folder};
 use crate::control::copy::CopyStep;
 use crate::driver::os::clock::unix_now;
 use crate::text::rfc3339;
@@ -25,46 +25,49 @@ use crate::tools::host::program::{self, Input};
 /// The file that marks a save with lost writes, and says how to read them.
 pub const NOTICE: &str = "LOST-WRITES.txt";
 const EXPIRING_ENDING: &str = "-replaced";
-/// So many of the saves that do not expire are never deleted.
+/// The number of the newest lasting saves that are never deleted, even when the disk is short.
 const PROTECTED_MAX: usize = 3;
 /// The length of a date such as `2027-01-04`.
 const DAY_LENGTH: usize = 10;
-/// The free space is checked after this many bytes.
-const STEP: u64 = 8 << 20;
+/// The number of bytes that are written between two checks of the free space.
+const SPACE_CHECK_BYTES: u64 = 8 << 20;
 
-pub struct Store {
+/// One app's saves. A *save* is a folder with the data that one copy has replaced.
+pub struct SaveStore {
     folder: PathBuf,
     retention: Duration,
     /// When this copy began, in Unix time.
     now: Duration,
-    /// The same in the saves' names, such as `2027-01-04T18-00-00`. No earlier save has it.
+    /// The time `now` as the saves' names have it, such as `2027-01-04T18-00-00`. No earlier save has the same stamp.
     stamp: String,
 }
 
 pub struct Save {
     pub path: PathBuf,
     pub kind: SaveKind,
-    /// When it was made, as in [`Store::stamp`].
+    /// When the save was made, in the form of [`SaveStore::stamp`]. It is empty if the save's name has no date.
     pub stamp: String,
 }
 
-/// In the order in which they give way.
+/// How long a save is kept. When the disk is short, the kinds are deleted in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SaveKind {
+    /// What a routine copy has replaced.
     Ordinary,
+    /// The last state before a change of primary, a step back in time, or `--force`.
     LastState,
-    /// It may be the only place that has some writes.
+    /// A save that does not expire, because it may be the only place that has some writes.
     Lasting,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Usage {
+struct DiskUsage {
     bytes: u64,
     inodes: u64,
 }
 
-impl Store {
-    pub fn of(site: &Site<'_>) -> Self {
+impl SaveStore {
+    pub fn of(site: &StandbyApp<'_>) -> Self {
         Self::new(saves_folder(site.app), site.policy.copy_retention(), unix_now())
     }
 
@@ -81,7 +84,7 @@ impl Store {
         self.now.as_secs()
     }
 
-    /// Unset if the operator wants no ordinary saves.
+    /// Whether ordinary saves are kept. The operator turns them off with a `copy_retention` of 0.
     pub fn has_retention(&self) -> bool {
         !self.retention.is_zero()
     }
@@ -99,7 +102,7 @@ impl Store {
         self.folder.join(name)
     }
 
-    /// All saves, in the order in which they give way.
+    /// All saves, in the order in which they are deleted when the disk is short.
     pub fn saves(&self) -> Vec<Save> {
         let mut saves = Vec::new();
         for path in disk::children(&self.folder) {
@@ -127,12 +130,12 @@ impl Store {
     }
 
     /// Prunes the store, and tells the daemon whether it has lost writes.
-    pub fn review(&self, site: &Site<'_>) {
+    pub fn review(&self, site: &StandbyApp<'_>) {
         self.prune();
         let newest =
             self.saves().into_iter().rev().map(|save| save.path.join(NOTICE)).find(|notice| notice.exists());
         let place = newest.map(|notice| format!("to get them back, read {}", notice.display()));
-        // The next copy tells it again.
+        // If this report is lost, the next copy repeats it.
         let _ = site.daemon().report(CopyStep::LostWrites { place: place.as_deref() });
     }
 
@@ -145,7 +148,7 @@ impl Store {
 
         let Ok(space) = Space::at(&self.folder) else { return };
         // Measuring takes a while, and is needless on a disk that is at least half empty.
-        if fits(Usage { bytes: space.used_bytes, inodes: space.used_inodes }, &space) {
+        if fits(DiskUsage { bytes: space.used_bytes, inodes: space.used_inodes }, &space) {
             return;
         }
         let mut total = usage(&self.folder);
@@ -156,7 +159,7 @@ impl Store {
             if Space::at(&self.folder).is_ok_and(|space| fits(total, &space)) {
                 return;
             }
-            total = Usage {
+            total = DiskUsage {
                 bytes: total.bytes.saturating_sub(freed.bytes),
                 inodes: total.inodes.saturating_sub(freed.inodes),
             };
@@ -164,7 +167,8 @@ impl Store {
         }
     }
 
-    /// Whether the store could keep so many bytes of files that are deleted in a folder. Only a small deletion may push other saves out.
+    /// Whether the store has room for `bytes` of files that a copy would delete in `folder`. Only a small deletion may push
+    /// other saves out.
     pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
         let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
         // On one disk, the files only move.
@@ -173,7 +177,7 @@ impl Store {
         is_small || !self.has_retention() || needed + usage(&self.folder).bytes <= space.free_bytes
     }
 
-    /// Makes sure that so many bytes can be written at a path. Saves give way, but only if that helps.
+    /// Fails unless `bytes` can be written at `path`. It deletes saves to make room, but only if that frees enough.
     pub fn make_room(&self, path: &Path, bytes: u64) -> Result<(), String> {
         let space = Space::at(path)?;
         let shortfall = space.shortfall(bytes);
@@ -184,7 +188,9 @@ impl Store {
                 freed += usage(&save.path).bytes;
                 chosen.push(save.path);
                 if freed >= shortfall {
-                    chosen.iter().for_each(|path| self.remove(path));
+                    for path in &chosen {
+                        self.remove(path);
+                    }
                     break;
                 }
             }
@@ -239,8 +245,10 @@ impl Store {
 
         let mut gzip = program::command("gzip");
         let output = program::stream(gzip.arg("-1"), content, &mut |compressed| loop {
-            self.make_room(path, STEP)?;
-            if io::copy(&mut compressed.take(STEP), &mut file).map_err(disk::error(path))? < STEP {
+            self.make_room(path, SPACE_CHECK_BYTES)?;
+            if io::copy(&mut compressed.take(SPACE_CHECK_BYTES), &mut file).map_err(disk::error(path))?
+                < SPACE_CHECK_BYTES
+            {
                 return Ok(());
             }
         })?;
@@ -248,7 +256,7 @@ impl Store {
         file.flush().and_then(|()| file.sync_all()).map_err(disk::error(path))
     }
 
-    /// The saves that may give way, in that order.
+    /// The saves that may be deleted when the disk is short, in the order of deletion.
     fn dispensable(&self) -> Vec<Save> {
         let mut saves = self.saves();
         let protected = saves.iter().filter(|save| save.kind == SaveKind::Lasting).count().min(PROTECTED_MAX);
@@ -262,12 +270,13 @@ impl Store {
     }
 }
 
-fn fits(usage: Usage, space: &Space) -> bool {
+/// Whether a store of this size takes no more of its disk than is free.
+fn fits(usage: DiskUsage, space: &Space) -> bool {
     usage.bytes <= space.free_bytes && space.free_inodes.is_none_or(|free| usage.inodes <= free)
 }
 
-fn usage(folder: &Path) -> Usage {
-    let mut usage = Usage::default();
+fn usage(folder: &Path) -> DiskUsage {
+    let mut usage = DiskUsage::default();
     let _ = disk::walk(folder, &[], &mut |_, found| {
         usage.bytes += found.blocks() * 512;
         usage.inodes += 1;
@@ -292,18 +301,18 @@ mod tests {
     /// 2027-01-11 at midnight.
     const NOW: Duration = Duration::from_secs(1_799_625_600);
 
-    fn store_with(test: &str, files: &[&str]) -> (Scratch, Store) {
+    fn store_with(test: &str, files: &[&str]) -> (Scratch, SaveStore) {
         let scratch =
             Scratch::new(std::env::temp_dir().join(format!("picored-{test}-{}", std::process::id())))
                 .unwrap();
         for file in files {
             disk::replace(&scratch.0.join(file), "data").unwrap();
         }
-        let store = Store::new(scratch.0.clone(), 7 * DAY, NOW);
+        let store = SaveStore::new(scratch.0.clone(), 7 * DAY, NOW);
         (scratch, store)
     }
 
-    fn names(store: &Store, saves: Vec<Save>) -> Vec<String> {
+    fn names(store: &SaveStore, saves: Vec<Save>) -> Vec<String> {
         saves
             .iter()
             .map(|save| save.path.strip_prefix(&store.folder).unwrap().display().to_string())

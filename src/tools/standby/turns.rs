@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::site::Site;
+use super::site::StandbyApp;
 use crate::config::Config;
 use crate::control::{Member, Role};
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
@@ -41,14 +41,14 @@ struct ReleaseFacts {
 }
 
 /// Whether the daemon's routine copy leaves this site out for now. `picored copy` and a promotion never pause.
-pub(super) fn is_paused(site: &Site<'_>) -> bool {
+pub(super) fn is_paused(site: &StandbyApp<'_>) -> bool {
     ReleaseFacts::of(site).is_some_and(|facts| facts.pause().is_some())
 }
 
-/// Has an entry for each app of which this server is a standby, or only for `app`.
+/// Decides whether to copy before the command of a turn, for each app of which this server is a standby, or only for `app`.
 pub fn before_command(config: &Config, path: &Path, app: Option<&str>) -> Vec<BeforeCommand> {
     let mut steps = Vec::new();
-    for site in Site::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)) {
+    for site in StandbyApp::all(config, path).filter(|site| app.is_none_or(|app| app == site.app)) {
         let Some(facts) = ReleaseFacts::of(&site) else { continue };
         let app = site.app.into();
 
@@ -62,7 +62,7 @@ pub fn before_command(config: &Config, path: &Path, app: Option<&str>) -> Vec<Be
 
 impl ReleaseFacts {
     /// Returns `None` unless picored copies the site's data to this server from a known primary.
-    fn of(site: &Site<'_>) -> Option<Self> {
+    fn of(site: &StandbyApp<'_>) -> Option<Self> {
         if site.copying() != Copying::Made {
             return None;
         }
@@ -81,7 +81,10 @@ impl ReleaseFacts {
         })
     }
 
-    /// A pause may last while the primary takes no writes. Otherwise it ends once [`MISSING_MAX_SECS`] are missing here.
+    /// Says why the routine copy pauses now, if it does.
+    ///
+    /// A pause has no limit while the primary takes no writes. Otherwise it ends once [`MISSING_MAX_SECS`] of writes are
+    /// missing here.
     fn pause(&self) -> Option<Pause> {
         let role = &self.role;
         if role.age_secs.is_none() || role.is_called {
@@ -100,7 +103,10 @@ impl ReleaseFacts {
         if self.primary_code == CopyState::Differs {
             return Some(Pause::PrimaryLacksRelease); // A standby that needed repair has had its turn first.
         }
-        matches!(self.own_turn, Some(Stage::Working | Stage::Checking)).then_some(Pause::OwnTurn)
+        match self.own_turn {
+            Some(Stage::Working | Stage::Checking) => Some(Pause::OwnTurn),
+            _ => None,
+        }
     }
 
     fn why_turn_skips(&self) -> Option<&'static str> {
@@ -115,13 +121,15 @@ impl ReleaseFacts {
     }
 }
 
+/// The stage of the member's turn, if it has one that includes this app.
 fn turn_of(member: &Member, app: &str) -> Option<Stage> {
     let (stage, apps) = member.tags.get(&Name::Run.to_string())?.split_once(':')?;
     let turn = TurnTag { stage: Stage::parse(stage)?, apps };
     turn.has_app(app).then_some(turn.stage)
 }
 
-/// With the minute until the next copy, this stays below the five minutes of missing writes that block a promotion.
+/// The seconds of missing writes that end a pause. Together with the minute until the next copy, this stays below the five
+/// minutes that block a promotion.
 const MISSING_MAX_SECS: u64 = 180;
 
 #[cfg(test)]

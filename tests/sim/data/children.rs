@@ -16,11 +16,11 @@ use crate::{millis, secs};
 #[derive(Clone, Default)]
 pub struct Data {
     pub writes: BTreeSet<u32>,
-    /// What copies have replaced after a change of direction.
+    /// The writes that copies have replaced here, as after a change of primary.
     pub saved: BTreeSet<u32>,
-    /// That of the last copy.
+    /// The term of the last copy.
     pub term: u64,
-    /// It counts up when the database is created anew.
+    /// A number that counts up when the database is created anew.
     pub birth: u32,
     /// What the primary had at the last copy that it gave.
     pub served: Option<Served>,
@@ -43,20 +43,20 @@ pub struct Served {
 }
 
 impl Data {
-    /// The application finds no database, and creates one.
+    /// Takes the database's volume away. The application then finds no database, and creates one.
     pub fn unmount_database(&mut self) {
         self.unmounted.append(&mut self.writes);
         self.birth += 1;
     }
 
-    /// Each fifth write is an upload.
+    /// Takes the volume with the uploads away. Each fifth write is an upload.
     pub fn unmount_uploads(&mut self) {
         self.unmounted.extend(self.writes.iter().filter(|write| write.is_multiple_of(5)));
         self.writes.retain(|write| !write.is_multiple_of(5));
         self.lacks_uploads = true;
     }
 
-    /// The operator keeps what was written meanwhile.
+    /// Mounts the volume again. The operator keeps what was written meanwhile.
     pub fn mount(&mut self) {
         self.is_replaced |= !self.unmounted.is_empty() && !self.is_original();
         self.writes.append(&mut self.unmounted);
@@ -68,6 +68,7 @@ impl Data {
         self.served.is_some_and(|served| served.term > self.term)
     }
 
+    /// Whether the database was created anew in this term, and has less than half of the writes that it last gave a standby.
     pub fn is_lost(&self, term: u64) -> bool {
         let is_recreated = |served: &Served| served.term == term && served.birth != self.birth;
         self.served.filter(is_recreated).is_some_and(|served| served.count > 2 * self.writes.len())
@@ -78,11 +79,11 @@ impl Data {
     }
 }
 
-/// A step that could not be taken.
-pub type Step<T> = Result<T, String>;
+/// The result of a step of a child. The error says why the step could not be taken.
+pub type StepResult<T> = Result<T, String>;
 
 impl World {
-    /// A copy takes many steps, so the story makes it with [`World::run_due_copies`].
+    /// Starts a child. A copy or an inspection takes many steps, so it is only marked as due for [`World::run_due_copies`].
     pub fn start_standby_job(&mut self, index: usize, job: StandbyJob) {
         match job {
             StandbyJob::Copy => self.nodes[index].is_copy_due = true,
@@ -110,19 +111,19 @@ impl World {
         }
     }
 
-    pub fn role(&mut self, index: usize) -> Step<Role> {
+    pub fn role(&mut self, index: usize) -> StepResult<Role> {
         let reply = self.step_on(index, CopyStep::Ask)?;
         Ok(serde_json::from_value(reply).expect("a role"))
     }
 
-    /// Returns whether the data is lost.
-    fn inspect(&mut self, index: usize) -> Step<bool> {
+    /// Tells the daemon whether its data is lost, and returns that.
+    fn inspect(&mut self, index: usize) -> StepResult<bool> {
         let term = self.role(index)?.term;
         let is_lost = self.nodes[index].data.is_lost(term);
         self.step_on(index, if is_lost { CopyStep::Emptied } else { CopyStep::Intact }).map(|_| is_lost)
     }
 
-    fn follow_primary(&mut self, index: usize) -> Step<()> {
+    fn follow_primary(&mut self, index: usize) -> StepResult<()> {
         let role = self.role(index)?;
         match role.primary.as_deref().map(|name| self.index(name)) {
             Some(primary) if primary == index => Ok(()),
@@ -134,7 +135,7 @@ impl World {
         }
     }
 
-    fn fetch(&mut self, index: usize, primary: usize) -> Step<()> {
+    fn fetch(&mut self, index: usize, primary: usize) -> StepResult<()> {
         let role = self.role(index)?;
         let name = self.nodes[index].name.clone();
         self.reach_by_ssh(index, primary)?;
@@ -186,7 +187,7 @@ impl World {
     }
 
     /// `picored promote`.
-    pub fn promote(&mut self, index: usize, is_forced: bool) -> Step<()> {
+    pub fn promote(&mut self, index: usize, is_forced: bool) -> StepResult<()> {
         let role = self.role(index)?;
         let primary = role.primary.as_deref().map(|name| self.index(name));
         if !role.has_settled || (primary == Some(index) && role.stage == Stage::Ready) {
@@ -207,7 +208,8 @@ impl World {
         Ok(())
     }
 
-    fn take_over(&mut self, index: usize, primary: usize) -> Step<()> {
+    /// Makes the copies of a planned promotion, and has the primary resign.
+    fn take_over(&mut self, index: usize, primary: usize) -> StepResult<()> {
         self.fetch(index, primary)?;
         if self.nodes[primary].data.lacks_uploads {
             return Err("it would lack something".into());
@@ -217,7 +219,8 @@ impl World {
         self.step_on(index, CopyStep::Thaw).and(result)
     }
 
-    fn copy_last(&mut self, index: usize, primary: usize) -> Step<()> {
+    /// Waits until the primary refuses writes, makes the last copy, and asserts that no write is lost.
+    fn copy_last(&mut self, index: usize, primary: usize) -> StepResult<()> {
         for _ in 0..10 {
             self.visit_for(secs(1));
             let role = self.role(primary)?;
@@ -243,12 +246,13 @@ impl World {
         Err("the primary has not stopped its writes".into())
     }
 
-    fn reach_by_ssh(&self, from: usize, to: usize) -> Step<()> {
+    fn reach_by_ssh(&self, from: usize, to: usize) -> StepResult<()> {
         let is_cut = self.net.is_cut(from, to) || self.net.is_cut(to, from);
         if is_cut || self.nodes[from].copy_fails { Err("no SSH login".into()) } else { Ok(()) }
     }
 
-    fn step_on(&mut self, index: usize, step: CopyStep<'_>) -> Step<Value> {
+    /// Sends a step to a node's daemon, and returns the reply.
+    fn step_on(&mut self, index: usize, step: CopyStep<'_>) -> StepResult<Value> {
         if !self.nodes[index].is_awake() {
             return Err("no daemon answers".into());
         }

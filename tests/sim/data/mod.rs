@@ -26,7 +26,7 @@ fn copied_from(primary: &str) -> Option<Backup> {
     read_only(primary).map(|backup| Backup { copy: vec!["/srv/data".into()], ..backup })
 }
 
-/// n1 is the primary.
+/// Starts a cluster in which n1 is the primary, and lets it run for five minutes.
 fn cluster(seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed).nodes(nodes).with(|settings| {
         *settings = readme::settings(false);
@@ -39,7 +39,7 @@ fn cluster(seed: u64, nodes: usize) -> World {
 }
 
 impl World {
-    /// Each second, a visitor who follows DNS tries to write.
+    /// Lets time pass. Each second, a visitor who follows DNS tries to write.
     fn visit_for(&mut self, time: Duration) {
         for _ in 0..time.as_secs() {
             self.run_for(secs(1));
@@ -50,6 +50,7 @@ impl World {
         }
     }
 
+    /// Lets time pass with visitors, and with the copies that the daemons ask for.
     fn live_for(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
@@ -72,7 +73,7 @@ impl World {
         Snapshot { state: disk.text().expect("it has run").into(), data: data.clone() }
     }
 
-    /// The server must be off.
+    /// Starts a server from a snapshot of its disk. The server must be off.
     fn restore(&mut self, name: &str, snapshot: &Snapshot) {
         let node = self.node_mut(name);
         node.data = snapshot.data.clone();
@@ -80,7 +81,7 @@ impl World {
         self.start_with(name, Memory::Older);
     }
 
-    /// The same, and it gets the first file again.
+    /// Starts a server with an empty disk and the original configuration. The server must be off.
     fn reinstall(&mut self, name: &str) {
         let node = self.node_mut(name);
         (node.data, node.marks, node.settings) = Default::default();

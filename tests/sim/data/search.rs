@@ -12,7 +12,7 @@ use crate::{mins, search, secs};
 #[derive(Default)]
 struct Story {
     snapshots: Vec<(String, Snapshot)>,
-    /// A server has lost data.
+    /// Set once a server has lost data.
     has_loss: bool,
     /// The writes that were on a disk which was then restored or reinstalled, and on no other.
     destroyed: BTreeSet<u32>,
@@ -87,7 +87,7 @@ impl Story {
     }
 }
 
-/// It must take no write while it can hear a standby that has the data.
+/// Boots a primary without its database, and asserts that it takes no write while it can hear a standby that has the data.
 fn boot_empty(world: &mut World, index: usize) {
     let (name, last_write) = (world.nodes[index].name.clone(), world.last_write);
     world.nodes[index].data.unmount_database();
@@ -109,6 +109,7 @@ fn boot_empty(world: &mut World, index: usize) {
     }
 }
 
+/// All writes that some server has: in its data, in a save, or on a volume that is not mounted.
 fn everywhere(world: &World) -> BTreeSet<u32> {
     world
         .nodes

@@ -9,6 +9,7 @@ use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
 use crate::tools::standby::readiness::{self, Finding};
 
+/// Reports what `standby::readiness` finds. `is_staged` is set for a file that is not installed yet.
 pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
     for (app, finding) in readiness::findings(config, path, is_staged) {
         report.begin(Test::Copy, app);
@@ -23,32 +24,33 @@ pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) 
     }
 }
 
-/// The running daemon knows no roles if it is version 0.8, or if its standbys are not read-only yet.
+/// Checks a change of the primary in a new file while the running daemon knows no roles. That is so if it is version 0.8, or
+/// if its standbys are not read-only yet.
 fn test_without_role(report: &mut Report, config: &Config) {
-    let ask = |request| reply_to(Path::new(&*config.control), &request);
+    let socket = Path::new(&*config.control);
 
     for app in config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby()) {
         let name = app.check.name.to_string();
-        if ask(Request::Copy {
+        let ask_role = Request::Copy {
             app: name.clone(),
             step: CopyStepName::Ask,
             text: None,
             term: None,
             number: None,
-        })
-        .is_ok()
-        {
-            continue;
-        }
-        let Ok(why) = ask(Request::Why { app: Some(name) }).and_then(|reply| reply.parse::<Why>()) else {
-            continue;
         };
-        let Some(live) = why.apps.first() else { continue };
-        let Some((old, new)) =
-            live.primary.as_deref().zip(app.policy.named_primary()).filter(|(old, new)| old != new)
+        if reply_to(socket, &ask_role).is_ok() {
+            continue; // The daemon knows the roles, so `readiness` has judged the file.
+        }
+        let Ok(why) =
+            reply_to(socket, &Request::Why { app: Some(name) }).and_then(|reply| reply.parse::<Why>())
         else {
             continue;
         };
+        let Some(live) = why.apps.first() else { continue };
+        let (Some(old), Some(new)) = (live.primary.as_deref(), app.policy.named_primary()) else { continue };
+        if old == new {
+            continue;
+        }
 
         let addresses = live.addresses.iter().filter(|address| address.node == old);
         let mut verdicts = addresses.filter_map(|address| address.verdict.as_ref()?.known());

@@ -1,6 +1,6 @@
 //! What the loads so far have put into a standby's database. With it, the next load changes only what differs.
 //!
-//! Each statement here stays true when a load is killed, because it names what the standby's own database looked like.
+//! These notes stay true when a load is killed, because each has a fingerprint of the standby's own database at that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,19 +15,20 @@ pub type Fingerprints = BTreeMap<String, String>;
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Applied {
-    /// By the names of the pieces.
-    pub pieces: BTreeMap<String, Outcome>,
+    /// The digests of each loaded table, by the name of its piece.
+    pub pieces: BTreeMap<String, LoadedDigests>,
     /// The last schema that was applied completely.
-    pub schema: Option<Outcome>,
-    /// A server may word a definition differently after it has loaded it. This leads from the digest of our wording to that of the source's.
+    pub schema: Option<LoadedDigests>,
+    /// A map from the digest of a definition as this server words it to the digest of the source's wording. A database server
+    /// may word a definition differently after it has loaded it.
     rewordings: BTreeMap<String, String>,
     /// For each right that the source has granted, the statement that takes it back.
     revocations: BTreeSet<String>,
 }
 
-/// Something from the source, and what it has become here.
+/// The digests of a table or a schema after a load: on the source, and here. If either has changed, it is loaded again.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct LoadedDigests {
     /// The digest on the source.
     pub source: String,
     /// The fingerprint here.
@@ -57,15 +58,18 @@ impl Applied {
         let mut earlier = core::mem::take(&mut self.pieces);
         for piece in dump.index.data() {
             let outcome = match fingerprints.remove(&piece.name) {
-                Some(own) => Some(Outcome { source: piece.digest.clone(), own }),
+                Some(own) => Some(LoadedDigests { source: piece.digest.clone(), own }),
                 None => earlier.remove(&piece.name),
             };
-            self.pieces.extend(outcome.map(|outcome| (piece.name.clone(), outcome)));
+            if let Some(outcome) = outcome {
+                self.pieces.insert(piece.name.clone(), outcome);
+            }
         }
     }
 
+    /// Whether neither the source's schema nor this server's has changed since a load last applied it completely.
     pub fn has_schema<D: Definition>(&self, source: &[D], own: &[D]) -> bool {
-        self.schema == Some(Outcome { source: digest_of_all(source), own: digest_of_all(own) })
+        self.schema == Some(LoadedDigests { source: digest_of_all(source), own: digest_of_all(own) })
     }
 
     /// Notes that applying the definitions `source` has resulted in `own`.
@@ -80,7 +84,7 @@ impl Applied {
                 self.rewordings.insert(definition.digest(), digest.clone());
             }
         }
-        self.schema = Some(Outcome { source: digest_of_all(source), own: digest_of_all(own) });
+        self.schema = Some(LoadedDigests { source: digest_of_all(source), own: digest_of_all(own) });
     }
 
     /// For each of our `own` definitions, the position of the same one in `source`.
@@ -92,7 +96,8 @@ impl Applied {
         own.iter().map(D::digest).map(position).collect()
     }
 
-    /// Takes the statements that would revoke all of the source's present rights. Returns those for the rights that it no longer has.
+    /// Remembers the statements that would revoke all rights that the source grants now. Returns the earlier statements for
+    /// the rights that it no longer grants, which the caller must run.
     pub fn follow_rights(&mut self, revocations: BTreeSet<String>) -> Vec<String> {
         let due = self.revocations.difference(&revocations).cloned().collect();
         self.revocations = revocations;

@@ -19,9 +19,10 @@ pub const INDEX: &str = "index";
 pub const WHOLE: &str = "dump";
 /// The name of the piece with the definitions, as JSON. No table has that name, because those are quoted or qualified.
 const SCHEMA: &str = "schema";
-/// The free space is checked after this many bytes.
-const STEP: u64 = 8 << 20;
+/// The number of bytes that are written between two checks of the free space.
+const SPACE_CHECK_BYTES: u64 = 8 << 20;
 
+/// A dump on the disk: its folder, and the index of the pieces in it.
 #[derive(Clone)]
 pub struct Dump {
     pub folder: PathBuf,
@@ -32,14 +33,15 @@ pub struct Dump {
 #[serde(default)]
 pub struct Index {
     pub pieces: Vec<Piece>,
-    /// The numbers that only grow while the database goes forward in time, by name.
+    /// The numbers that only grow while the database goes forward in time, such as its sequences, by name.
     pub counters: BTreeMap<String, Counter>,
-    /// See [`State::births`](crate::tools::standby::state::State::births).
+    /// The database's birth marks. See [`DataState::births`](crate::tools::standby::state::DataState::births).
     pub births: Vec<String>,
-    /// By the names of the pieces, a mark that changes when that table is created anew.
+    /// A mark for each table that changes when the table is created anew, by the name of its piece.
     pub table_births: BTreeMap<String, String>,
 }
 
+/// One file of a dump, such as the rows of one table.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Piece {
@@ -51,6 +53,7 @@ pub struct Piece {
     pub is_volatile: bool,
 }
 
+/// A number that a database counts up, such as a sequence or an `AUTO_INCREMENT`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Counter {
     pub value: u64,
@@ -67,7 +70,7 @@ pub struct PieceWriter<'a> {
     file: BufWriter<File>,
     digest: Digest,
     first_row: Digest,
-    /// The size up to which there is room.
+    /// The size of the piece up to which the free space has been checked.
     checked_until: u64,
     make_room: MakeRoom<'a>,
 }
@@ -198,8 +201,8 @@ impl PieceWriter<'_> {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.piece.bytes += bytes.len() as u64;
         if self.piece.bytes > self.checked_until {
-            (self.make_room)(&self.path, STEP + bytes.len() as u64)?;
-            self.checked_until = self.piece.bytes + STEP;
+            (self.make_room)(&self.path, SPACE_CHECK_BYTES + bytes.len() as u64)?;
+            self.checked_until = self.piece.bytes + SPACE_CHECK_BYTES;
         }
 
         self.digest.add(bytes);
@@ -214,7 +217,7 @@ impl PieceWriter<'_> {
     }
 }
 
-/// A table may have any name, so its file is named by a hash.
+/// The name of a piece's file. A table may have any name, so its file is named by a hash.
 pub fn file_name(piece: &str) -> String {
     match piece {
         WHOLE | SCHEMA => piece.into(),

@@ -5,17 +5,18 @@ use std::io::{self, Write};
 use super::applied::{Applied, Fingerprints};
 use super::dump::{Dump, DumpWriter};
 use crate::tools::standby::disk::MakeRoom;
-use crate::tools::standby::state::State;
+use crate::tools::standby::state::DataState;
 
 /// One database on this server.
 pub trait Database: Sync {
-    /// Fails unless this server could give the data, or else take it.
+    /// Fails unless this server could give the data (if `is_source` is set) or take it (if not).
     fn test(&self, is_source: bool) -> Result<(), String>;
 
-    /// The fields of [`State`] that a dump does not tell: the version and the rights.
-    fn describe(&self) -> Result<State, String>;
+    /// The fields of [`DataState`] that a dump does not tell: the version and the rights.
+    fn describe(&self) -> Result<DataState, String>;
 
-    /// See [`State::births`]. A database that is missing or has no table has none. It takes only a moment.
+    /// The database's birth marks; see [`DataState::births`]. A database that is missing or has no table has none. The query is
+    /// quick.
     fn births(&self) -> Result<Vec<String>, String>;
 
     /// Counts the rows that survive a restart. The database must exist.
@@ -30,7 +31,7 @@ pub trait Database: Sync {
     /// Writes a dump as one file, for this reader.
     fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()>;
 
-    /// The shell commands that make a database of its own from such a file, after it was compressed.
+    /// The shell commands that load a compressed file from [`Self::write_whole`] into a separate database, named [`RESCUE`].
     fn rescue_commands(&self, file: &str) -> String;
 
     /// The fingerprints of all tables here.
@@ -45,14 +46,16 @@ pub trait Database: Sync {
 pub enum WholeReader {
     /// The operator, with the database's own client.
     Client,
-    /// A standby of version 0.9, which has a transaction around it.
+    /// A standby of version 0.9, which loads the file inside a transaction.
     Version0_9,
 }
 
+/// The arguments of [`Database::load`].
 pub struct Load<'a> {
     pub dump: &'a Dump,
     /// What the source has said about the database.
-    pub source: &'a State,
+    pub source: &'a DataState,
+    /// What earlier loads have put into the database. The load updates it.
     pub applied: &'a mut Applied,
     pub make_room: MakeRoom<'a>,
 }

@@ -12,7 +12,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use super::disk::{self, MakeRoom};
-use super::state::State;
+use super::state::DataState;
 use crate::config::data::Data;
 pub use applied::Applied;
 use dump::{Dump, DumpWriter, WHOLE};
@@ -44,8 +44,9 @@ pub fn convert(database: &dyn Database, folder: &Path, make_room: MakeRoom<'_>) 
     writer.finish()
 }
 
-pub fn describe(database: &dyn Database, dump: &Dump) -> Result<State, String> {
-    Ok(State {
+/// Describes a database and its dump for a standby.
+pub fn describe(database: &dyn Database, dump: &Dump) -> Result<DataState, String> {
+    Ok(DataState {
         digest: dump.digest(),
         bytes: dump.index.bytes(),
         item_count: dump.index.row_count(),
@@ -54,7 +55,7 @@ pub fn describe(database: &dyn Database, dump: &Dump) -> Result<State, String> {
     })
 }
 
-/// Turns a dump into the single file that version 0.9 expects. Returns the digest of that.
+/// Turns a dump into the single file that version 0.9 expects. Returns the digest of that file.
 pub fn join_for_0_9(database: &dyn Database, dump: &Dump, make_room: MakeRoom<'_>) -> Result<String, String> {
     let path = dump.path(WHOLE);
     if !path.exists() {

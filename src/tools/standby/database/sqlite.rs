@@ -13,7 +13,7 @@ use super::dump::{self, Counter, Dump, DumpWriter, Piece, WHOLE};
 use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
 use crate::tools::host::program;
 use crate::tools::host::users;
-use crate::tools::standby::state::State;
+use crate::tools::standby::state::DataState;
 use crate::tools::standby::{crypto, disk, rights};
 
 /// The endings of a database's files.
@@ -25,7 +25,8 @@ const TABLES: &str = r#"SELECT sql NOT LIKE '%WITHOUT%ROWID%', printf('"%w"', na
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\'"#;
 /// Lists the counters of `AUTOINCREMENT`. It fails if no table has one.
 const SEQUENCES: &str = r#"SELECT printf('"%w"', name), seq FROM sqlite_sequence;"#;
-/// It prints 1 first if a reader has kept it from finishing.
+/// Moves the WAL's content into the database, and truncates the WAL. Its output begins with 1 if a reader has kept it from
+/// finishing.
 const CHECKPOINT: &str = "PRAGMA wal_checkpoint(TRUNCATE);\n";
 
 pub struct Sqlite {
@@ -33,7 +34,7 @@ pub struct Sqlite {
     path: PathBuf,
 }
 
-struct Table {
+struct SqliteTable {
     quoted_name: String,
     has_row_ids: bool,
 }
@@ -44,6 +45,7 @@ impl Sqlite {
         Ok(Self { path: disk::resolve(path)? })
     }
 
+    /// The path of the database's file with one of the [`ENDINGS`].
     fn file(&self, ending: &str) -> PathBuf {
         format!("{}{ending}", self.path.display()).into()
     }
@@ -53,7 +55,7 @@ impl Sqlite {
     }
 
     /// Gives the database's files the source's owner and mode. It creates the main one if that is missing.
-    fn adopt_rights(&self, source: &State) -> Result<(), String> {
+    fn adopt_rights(&self, source: &DataState) -> Result<(), String> {
         let owner = users::owner_ids(&source.owner);
         if !self.path.exists() {
             let Some((uid, gid)) = owner else {
@@ -85,7 +87,7 @@ impl Sqlite {
         Ok(())
     }
 
-    /// It writes through SQLite, so an application may keep its connection.
+    /// Replaces the database's content with the dump. It writes through SQLite, so an application may keep its connection.
     fn restore(&self, dump: &Dump) -> Result<(), String> {
         // Each load puts the whole database into the WAL, and an open connection keeps SQLite from truncating that.
         if run(&self.path, &dump.folder, &[], CHECKPOINT)?.starts_with('1') {
@@ -106,7 +108,7 @@ impl Database for Sqlite {
         Ok(())
     }
 
-    fn describe(&self) -> Result<State, String> {
+    fn describe(&self) -> Result<DataState, String> {
         let found = self.path.metadata().map_err(disk::error(&self.path))?;
         let folder = self.path.parent().unwrap_or(&self.path);
         let rights = rights::describe(folder, &[found.uid()].into(), &[found.gid()].into());
@@ -115,11 +117,14 @@ impl Database for Sqlite {
         } else {
             users::owner_names(found.uid(), found.gid())
         };
-        Ok(State { owner, mode: found.mode() & 0o666, rights, ..State::default() })
+        Ok(DataState { owner, mode: found.mode() & 0o666, rights, ..DataState::default() })
     }
 
     fn births(&self) -> Result<Vec<String>, String> {
-        Ok(Vec::from_iter(disk::birth(&self.path).filter(|_| self.size("") > 0)))
+        match disk::birth(&self.path) {
+            Some(birth) if self.size("") > 0 => Ok(vec![birth]),
+            _ => Ok(Vec::new()),
+        }
     }
 
     fn count_rows(&self) -> Result<u64, String> {
@@ -173,7 +178,7 @@ impl Database for Sqlite {
     }
 }
 
-/// Describes the backup in the dump's folder.
+/// Adds the backup file in the dump's folder to the index, with its counters.
 fn add_backup(dump: &mut DumpWriter<'_>) -> Result<(), String> {
     let path = dump.folder.join(WHOLE);
     // SQLite then makes no files beside it.
@@ -210,7 +215,7 @@ fn counters(database: &Path) -> Result<Vec<(String, Counter)>, String> {
     // A row may span lines, so a random word ends each table's answer.
     let separator = crypto::random_word()?;
     let mut script = String::from(".mode quote\n");
-    for Table { quoted_name: name, .. } in &tables {
+    for SqliteTable { quoted_name: name, .. } in &tables {
         script += &format!("SELECT COALESCE(MAX(rowid), 0) FROM {name};\n");
         script += &format!("SELECT * FROM {name} ORDER BY rowid LIMIT 1;\n.print {separator}\n");
     }
@@ -227,12 +232,13 @@ fn counters(database: &Path) -> Result<Vec<(String, Counter)>, String> {
     Ok(counters)
 }
 
-fn tables(database: &Path, options: &[&str]) -> Result<Vec<Table>, String> {
+fn tables(database: &Path, options: &[&str]) -> Result<Vec<SqliteTable>, String> {
     let listing = run(database, "/".as_ref(), options, &format!("{TABLES};\n"))?;
     let rows = listing.lines().filter_map(|line| line.split_once('|'));
-    Ok(rows.map(|(flag, name)| Table { quoted_name: name.into(), has_row_ids: flag == "1" }).collect())
+    Ok(rows.map(|(flag, name)| SqliteTable { quoted_name: name.into(), has_row_ids: flag == "1" }).collect())
 }
 
+/// Runs a script with `sqlite3` in the working directory `folder`, and returns what it prints.
 fn run(database: &Path, folder: &Path, options: &[&str], script: &str) -> Result<String, String> {
     let mut sqlite = program::command("sqlite3");
     sqlite.current_dir(folder).args(["-batch", "-bail", "-init", "/dev/null", "-cmd", ".timeout 30000"]);

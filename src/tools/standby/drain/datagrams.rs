@@ -13,9 +13,10 @@ use rustix::net::{
 
 use crate::tools::web::place::network::Network;
 
-/// The kernel doubles this, which gives room for about 3,500 full datagrams between two reads.
+/// The size of a raw socket's receive buffer. The kernel doubles it, which gives room for about 3,500 full datagrams between
+/// two reads.
 const QUEUE_BYTES: usize = 4 << 20;
-/// A flood must not keep one read going for ever.
+/// The limit for one read, which a flood must not keep going for ever.
 const DATAGRAMS_PER_READ_MAX: usize = 50_000;
 /// Room for the longest IPv4 header, the UDP header, and the start of the payload.
 const PACKET_BYTES_MAX: usize = 128;
@@ -30,7 +31,7 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// That takes `CAP_NET_RAW`.
+    /// Opens raw sockets in the network. That needs `CAP_NET_RAW`.
     pub fn open(network: Network, ports: BTreeSet<u16>) -> io::Result<Self> {
         let sockets = network.enter(|| {
             let mut sockets = vec![open_raw(AddressFamily::INET)?];
@@ -43,7 +44,8 @@ impl Capture {
         Ok(Self { network, ports, sockets, drops: 0 })
     }
 
-    /// Passes on the sender and the first bytes of each datagram since the last read. Returns whether that was all.
+    /// Passes on the sender and the first bytes of each datagram since the last read. Returns false if some may have been
+    /// missed.
     pub fn read(&mut self, mut handle: impl FnMut(SocketAddr, &[u8])) -> bool {
         let mut is_complete = true;
         for socket in &self.sockets {
@@ -56,7 +58,7 @@ impl Capture {
         is_complete
     }
 
-    /// Returns whether the queue is empty now.
+    /// Passes on the datagrams that wait at one socket. Returns whether its queue is empty now.
     fn empty_queue(&self, socket: &OwnedFd, handle: &mut impl FnMut(SocketAddr, &[u8])) -> bool {
         let mut packet = [0; PACKET_BYTES_MAX];
         for _ in 0..DATAGRAMS_PER_READ_MAX {
@@ -103,7 +105,7 @@ struct Datagram<'a> {
 }
 
 impl<'a> Datagram<'a> {
-    /// raw(7): an IPv4 socket gets the IP header too, and an IPv6 socket does not.
+    /// Reads a packet from a raw socket. An IPv4 socket gets the IP header too, and an IPv6 socket does not; see raw(7).
     fn parse(sender: SocketAddr, packet: &'a [u8]) -> Option<Self> {
         let ip_header_size = if sender.is_ipv4() { usize::from(packet.first()? & 0x0f) * 4 } else { 0 };
         let (header, payload) = packet.get(ip_header_size..)?.split_first_chunk::<UDP_HEADER_SIZE>()?;

@@ -3,10 +3,10 @@
 use core::net::{IpAddr, Ipv4Addr};
 use std::collections::BTreeSet;
 
-use super::obstacle::Obstacle;
+use super::obstacle::DrainObstacle;
 use crate::check::attempt::Target;
 use crate::driver::net::advertise;
-use crate::tools::standby::site::Site;
+use crate::tools::standby::site::StandbyApp;
 use crate::tools::web::facts::plan::{self, Container};
 use crate::tools::web::place::front::{self, Front};
 use crate::tools::web::place::network::Network;
@@ -23,7 +23,7 @@ pub struct Ports {
     in_container: Option<u16>,
 }
 
-/// A network with its own numbers of the site's ports.
+/// A network namespace, and the ports at which the site's visitors arrive in it.
 pub struct Entrance {
     pub network: Network,
     pub ports: BTreeSet<u16>,
@@ -32,12 +32,12 @@ pub struct Entrance {
 #[derive(Default)]
 pub struct Entrances {
     pub found: Vec<Entrance>,
-    /// Why there may be more.
-    pub blind_spot: Option<Obstacle>,
+    /// The reason why some entrances may not have been found.
+    pub blind_spot: Option<DrainObstacle>,
 }
 
 impl Ports {
-    pub fn of(site: &Site<'_>, web_site: &plan::Site, container: Option<&Container>) -> Self {
+    pub fn of(site: &StandbyApp<'_>, web_site: &plan::Site, container: Option<&Container>) -> Self {
         let mut public = BTreeSet::from([HTTPS, HTTP]);
         let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
         for check in apps.flat_map(|app| &app.check.checks) {
@@ -62,20 +62,21 @@ impl Entrances {
         entrances
     }
 
-    fn add_public_port(&mut self, ports: &Ports, port: u16) -> Result<(), Obstacle> {
+    fn add_public_port(&mut self, ports: &Ports, port: u16) -> Result<(), DrainObstacle> {
         // Even in front of a container, a proxy on the host may take some of the connections.
         self.add(Network::own()?, port);
 
         match (find_front(ports.addr, port), ports.in_container) {
             (Front::Found(listener), _) => self.add(listener.process.network()?, listener.port),
-            (Front::Hidden, _) => return Err(Obstacle::HiddenServer { port }),
+            (Front::Hidden, _) => return Err(DrainObstacle::HiddenServer { port }),
             (Front::Nobody, Some(inner_port)) if port == HTTPS => self.add_all_networks(inner_port),
             (Front::Nobody, _) => {}
         }
         Ok(())
     }
 
-    /// A container that is stopping or overloaded takes no connection, but still finishes its requests.
+    /// Adds this port in every network but our own, for a container that does not answer. A container that is stopping or
+    /// overloaded takes no connection, but still finishes its requests.
     fn add_all_networks(&mut self, port: u16) {
         let own = Network::own().ok();
         for process in Process::all() {
@@ -93,7 +94,8 @@ impl Entrances {
     }
 }
 
-/// Behind NAT, no interface has the site's address, and the web server may listen at any of the others.
+/// Finds the process that takes the connections to this port. Behind NAT, no interface has the site's address, and the web
+/// server may listen at any of the others.
 fn find_front(addr: IpAddr, port: u16) -> Front {
     let mut candidates = advertise::interface_addresses();
     if candidates.contains(&addr) {

@@ -17,16 +17,17 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
-use super::site::Site;
+use super::site::StandbyApp;
 use crate::safety::ranking::position::Stage;
 use crate::tools::web::facts::plan::{self, Plan};
 use crate::tools::web::hand_over::standby;
 use entrances::Ports;
-use obstacle::Obstacle;
-use watch::Watch;
+use obstacle::DrainObstacle;
+use watch::ConnectionWatch;
 
 const POLL: Duration = Duration::from_millis(200);
-/// The longest wait for the gossip and the marks.
+/// The longest wait until the web server refuses writes. The freeze must first arrive by gossip, and the marks must be
+/// written.
 const REFUSAL_MAX: Duration = Duration::from_secs(20);
 /// The longest search for the web server, which may be restarting.
 const SEARCH_MAX: Duration = Duration::from_secs(3);
@@ -36,6 +37,7 @@ const REQUESTS_MAX: Duration = Duration::from_secs(120);
 const LAST_PAUSE: Duration = Duration::from_secs(2);
 const LACKS_LINE: &str = "its web server does not refuse writes; add picored's line there";
 
+/// The result of a drain, which the primary sends to the standby.
 #[derive(Serialize, Deserialize)]
 pub struct Drained {
     /// The number of the freeze.
@@ -44,7 +46,9 @@ pub struct Drained {
     pub risk: Option<String>,
 }
 
-pub fn run(site: &Site<'_>, is_forced: bool) -> Result<Drained, String> {
+/// Waits until the web server refuses writes and the earlier requests have ended, and closes their connections. With
+/// `is_forced`, an obstacle is returned as a risk instead of an error.
+pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
     let plan = Plan::read(site.path)?.ok_or(LACKS_LINE)?;
     let web_site = plan.sites.iter().find(|web_site| web_site.app == site.app).ok_or(LACKS_LINE)?;
     let freeze = retry(REFUSAL_MAX, || require_refusal(site, web_site))?;
@@ -52,14 +56,15 @@ pub fn run(site: &Site<'_>, is_forced: bool) -> Result<Drained, String> {
     let ports = Ports::of(site, web_site, plan.container.as_ref());
 
     // Waiting would not make the connections visible, and would only keep the site from taking writes.
-    let mut watch = match retry(SEARCH_MAX, || Watch::begin(&ports).require_full_view()) {
+    let mut watch = match retry(SEARCH_MAX, || ConnectionWatch::begin(&ports).require_full_view()) {
         Ok(watch) => watch,
-        Err(_) if is_forced => Watch::begin(&ports),
+        Err(_) if is_forced => ConnectionWatch::begin(&ports),
         Err(obstacle) => return Err(obstacle.with_advice()),
     };
 
-    // A refused promotion cuts nobody off.
-    if let Err(obstacle) = wait(&mut watch, deadline)
+    // Refuse before any connection is closed, so that a refused promotion cuts nobody off.
+    let waited = wait(&mut watch, deadline);
+    if let Err(obstacle) = waited
         && !obstacle.ends_by_closing()
         && !is_forced
     {
@@ -81,11 +86,11 @@ pub fn run(site: &Site<'_>, is_forced: bool) -> Result<Drained, String> {
     Ok(Drained { freeze, risk })
 }
 
-fn wait(watch: &mut Watch, deadline: Instant) -> Result<(), Obstacle> {
+fn wait(watch: &mut ConnectionWatch, deadline: Instant) -> Result<(), DrainObstacle> {
     retry(deadline.saturating_duration_since(Instant::now()), || watch.require_quiet())
 }
 
-/// Makes at least one attempt, and returns the result of the last.
+/// Repeats an attempt until it succeeds or `limit` has passed. It makes at least one, and returns the result of the last.
 fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let began = Instant::now();
     loop {
@@ -97,12 +102,12 @@ fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Re
 }
 
 /// Returns the number of the freeze, if the web server refuses new writes.
-fn require_refusal(site: &Site<'_>, web_site: &plan::Site) -> Result<u64, String> {
+fn require_refusal(site: &StandbyApp<'_>, web_site: &plan::Site) -> Result<u64, String> {
     let freeze = current_freeze(site)?;
     if standby::takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
 }
 
-fn current_freeze(site: &Site<'_>) -> Result<u64, String> {
+fn current_freeze(site: &StandbyApp<'_>) -> Result<u64, String> {
     let role = site.daemon().role()?;
     if role.stage == Stage::Frozen { Ok(role.freezes) } else { Err("it has not stopped its writes".into()) }
 }

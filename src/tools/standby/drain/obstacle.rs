@@ -6,9 +6,10 @@ use std::io;
 
 use crate::driver::disk::files;
 
-/// The variants are in the order of their weight, so that the greatest one is reported.
+/// A reason why a write may still arrive. The variants go from the least to the most serious, and the most serious one is
+/// reported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
+pub enum DrainObstacle {
     /// A TCP connection of this client has a request under way.
     Request(IpAddr),
     /// A TCP connection of this client has survived our attempt to close it, and is not silent.
@@ -23,7 +24,7 @@ pub enum Obstacle {
     Unreadable(String),
 }
 
-impl Obstacle {
+impl DrainObstacle {
     pub fn ends_by_closing(&self) -> bool {
         matches!(self, Self::Request(_))
     }
@@ -41,13 +42,13 @@ impl Obstacle {
     }
 }
 
-impl From<io::Error> for Obstacle {
+impl From<io::Error> for DrainObstacle {
     fn from(error: io::Error) -> Self {
         Self::Unreadable(files::reason(&error).to_string())
     }
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for DrainObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Request(client) => write!(f, "a request from {client} is still under way"),

@@ -7,54 +7,67 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::obstacle::Obstacle;
+use super::obstacle::DrainObstacle;
 
-/// Browsers send a ping every 15 s while a request is open, and drop a connection after 30 s of silence.
+/// The silence after which a connection counts as ended. Browsers send a ping every 15 s while a request is open, and drop a
+/// connection after 30 s of silence.
 const SILENCE: Duration = Duration::from_secs(30);
-/// About 4 MB. Any further flow counts as one from before the freeze.
+/// The most flows that are remembered, which takes about 4 MB. Any further flow counts as one from before the freeze.
 const FLOWS_MAX: usize = 50_000;
 /// RFC 8999, 5.1: this bit of the first byte marks a long header, which only a handshake uses.
 const LONG_HEADER: u8 = 0x80;
 
+/// The HTTP/3 traffic of one network. A flow is the datagrams from one address and port.
 pub struct Flows {
-    by_client: BTreeMap<SocketAddr, Origin>,
+    by_client: BTreeMap<SocketAddr, FlowOrigin>,
     /// The last sign that a request may be open. At first, that is the time before we began to watch.
-    last_sign: (Instant, Obstacle),
+    last_sign: ActivitySign,
+}
+
+/// Something that shows that a request may have been open at a certain time.
+struct ActivitySign {
+    at: Instant,
+    /// What to report until the silence after it has been long enough.
+    obstacle: DrainObstacle,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Origin {
-    /// We have not seen its handshake. That is also true of a client whose address has changed.
+enum FlowOrigin {
+    /// We have not seen the flow's handshake. That is also true of a client whose address has changed.
     BeforeFreeze,
     AfterFreeze,
 }
 
 impl Flows {
     pub fn new(now: Instant) -> Self {
-        Self { by_client: BTreeMap::new(), last_sign: (now, Obstacle::MissedDatagrams) }
+        Self {
+            by_client: BTreeMap::new(),
+            last_sign: ActivitySign { at: now, obstacle: DrainObstacle::MissedDatagrams },
+        }
     }
 
     pub fn handle_datagram(&mut self, now: Instant, client: SocketAddr, payload: &[u8]) {
         let Some(first_byte) = payload.first() else { return };
-        let apparent = if first_byte & LONG_HEADER == 0 { Origin::BeforeFreeze } else { Origin::AfterFreeze };
+        let apparent =
+            if first_byte & LONG_HEADER == 0 { FlowOrigin::BeforeFreeze } else { FlowOrigin::AfterFreeze };
 
         let origin = self.by_client.get(&client).copied().unwrap_or(apparent);
         if self.by_client.len() < FLOWS_MAX {
             self.by_client.insert(client, origin);
         }
-        if origin == Origin::BeforeFreeze {
-            self.last_sign = (now, Obstacle::Http3(client.ip()));
+        if origin == FlowOrigin::BeforeFreeze {
+            self.last_sign = ActivitySign { at: now, obstacle: DrainObstacle::Http3(client.ip()) };
         }
     }
 
-    /// A datagram that we have missed may have belonged to any flow.
+    /// Notes that datagrams were missed. They may have belonged to any flow.
     pub fn handle_loss(&mut self, now: Instant) {
-        self.last_sign = (now, Obstacle::MissedDatagrams);
+        self.last_sign = ActivitySign { at: now, obstacle: DrainObstacle::MissedDatagrams };
     }
 
-    pub fn obstacle(&self, now: Instant) -> Option<Obstacle> {
-        let (seen, obstacle) = &self.last_sign;
-        (now < *seen + SILENCE).then(|| obstacle.clone())
+    pub fn obstacle(&self, now: Instant) -> Option<DrainObstacle> {
+        let ActivitySign { at, obstacle } = &self.last_sign;
+        if now < *at + SILENCE { Some(obstacle.clone()) } else { None }
     }
 }
 
@@ -77,7 +90,7 @@ mod tests {
         assert_eq!(flows.obstacle(began + SILENCE), None);
 
         flows.handle_loss(began + SILENCE);
-        assert_eq!(flows.obstacle(began + SILENCE), Some(Obstacle::MissedDatagrams));
+        assert_eq!(flows.obstacle(began + SILENCE), Some(DrainObstacle::MissedDatagrams));
     }
 
     #[test]
@@ -91,7 +104,7 @@ mod tests {
 
         flows.handle_datagram(now, client(2), DATA);
         flows.handle_datagram(now + SILENCE, client(2), HANDSHAKE);
-        assert_eq!(flows.obstacle(now + SILENCE), Some(Obstacle::Http3(client(2).ip())));
+        assert_eq!(flows.obstacle(now + SILENCE), Some(DrainObstacle::Http3(client(2).ip())));
         assert_eq!(flows.obstacle(now + SILENCE * 2), None);
     }
 

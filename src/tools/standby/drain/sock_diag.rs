@@ -33,7 +33,7 @@ const BYTES_RECEIVED: usize = 128;
 const IPPROTO_TCP: u8 = 6;
 /// `TCP_ESTABLISHED` and `TCP_CLOSE_WAIT`, the states in which the server can still answer.
 const OPEN_STATES: u32 = 1 << 1 | 1 << 8;
-/// The kernel makes no part of an answer larger than this.
+/// The size of the largest part of an answer that the kernel sends.
 const PART_MAX: usize = 32 << 10;
 
 pub struct SockDiag(OwnedFd);
@@ -55,7 +55,7 @@ pub struct Traffic {
 }
 
 impl SockDiag {
-    /// It sees the network of the calling thread.
+    /// Opens a socket that sees the network of the calling thread.
     pub fn open() -> io::Result<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // The kernel answers synchronously.
         Ok(Self(socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG))?))
@@ -156,7 +156,7 @@ fn take_message<'a>(rest: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
     Some(message)
 }
 
-/// The last message of an answer begins with 0, or with a negative error number.
+/// Reads the result from the last message of an answer, which begins with 0 or with a negative error number.
 fn status(body: &[u8]) -> io::Result<()> {
     match field(body, 0).map(i32::from_ne_bytes) {
         Some(0) => Ok(()),

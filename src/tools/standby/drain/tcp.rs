@@ -8,56 +8,63 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Instant;
 
-use super::obstacle::Obstacle;
+use super::obstacle::DrainObstacle;
 use super::sock_diag::{SockDiag, SocketId, Traffic};
 
-/// A client that has sent nothing for this long has no request under way.
+/// The silence after which a client is taken to have no request under way.
 const SILENCE: Duration = Duration::from_secs(30);
-/// The traffic of this much time shows whether a client is uploading.
+/// The period over which traffic is measured to tell whether a client is uploading.
 const WINDOW: Duration = Duration::from_secs(5);
 /// The fewest bytes in one window that count as an upload. Pings and most polling stay below that.
 const UPLOAD_BYTES_MIN: u64 = 4096;
 /// The time for an answer to reach the client, before its connection may be closed.
 const DELIVERY: Duration = Duration::from_secs(1);
 
+/// The TCP connections that one network had at the freeze.
 pub struct Connections {
     kernel: SockDiag,
     ports: BTreeSet<u16>,
-    earlier: BTreeMap<SocketId, Request>,
+    earlier: BTreeMap<SocketId, EarlierRequest>,
+    /// Set once we have tried to close the connections.
     has_closed: bool,
 }
 
 /// The request that a connection may have had under way at the freeze.
-struct Request {
-    phase: Phase,
+struct EarlierRequest {
+    phase: RequestPhase,
     window_began: Instant,
     /// The connection's traffic when the window began.
     before: Traffic,
 }
 
 #[derive(Clone, Copy)]
-enum Phase {
+enum RequestPhase {
     /// The client has just sent data. The first window shows whether that is an upload.
     Unclear,
-    /// With HTTP/2, the server also speaks during and after an upload, so we cannot recognise its answer.
+    /// The client is uploading. With HTTP/2, the server also sends during and after an upload, so we cannot recognise its
+    /// answer, and wait for silence instead.
     Uploading { until: Instant },
-    /// The request is open for as long as the client has spoken last.
+    /// The request is open for as long as the client has sent data more recently than the server.
     AwaitingAnswer,
-    /// Any later request on this connection began after the freeze.
+    /// The request has ended. Any later request on this connection began after the freeze.
     Ended { at: Instant },
 }
 
 impl Connections {
+    /// Lists the connections that are open at these ports now.
     pub fn note(kernel: SockDiag, ports: BTreeSet<u16>) -> io::Result<Self> {
         // A busy server's table can change while it is read, and then lacks a connection.
         let listed = [kernel.list(&ports)?, kernel.list(&ports)?].concat();
         let now = Instant::now();
 
-        let earlier = listed.into_iter().map(|(id, traffic)| (id, Request::new(now, traffic))).collect();
+        let earlier =
+            listed.into_iter().map(|(id, traffic)| (id, EarlierRequest::new(now, traffic))).collect();
         Ok(Self { kernel, ports, earlier, has_closed: false })
     }
 
-    pub fn require_quiet(&mut self) -> Result<(), Obstacle> {
+    /// Fails while a connection from before the freeze has a request under way. After [`Self::close`], it fails while one of
+    /// them is still open and not silent.
+    pub fn require_quiet(&mut self) -> Result<(), DrainObstacle> {
         let (now, mut result) = (Instant::now(), Ok(()));
 
         for (id, traffic) in self.kernel.list(&self.ports)? {
@@ -65,9 +72,9 @@ impl Connections {
             request.handle_traffic(now, traffic);
 
             if self.has_closed && traffic.since_received < SILENCE {
-                result = Err(Obstacle::Unclosed(id.client()));
+                result = Err(DrainObstacle::Unclosed(id.client()));
             } else if !self.has_closed && request.is_under_way(now) {
-                result = Err(Obstacle::Request(id.client()));
+                result = Err(DrainObstacle::Request(id.client()));
             }
         }
         result
@@ -82,9 +89,13 @@ impl Connections {
     }
 }
 
-impl Request {
+impl EarlierRequest {
     fn new(now: Instant, traffic: Traffic) -> Self {
-        let phase = if traffic.since_received < WINDOW { Phase::Unclear } else { Phase::AwaitingAnswer };
+        let phase = if traffic.since_received < WINDOW {
+            RequestPhase::Unclear
+        } else {
+            RequestPhase::AwaitingAnswer
+        };
         Self { phase, window_began: now, before: traffic }
     }
 
@@ -95,9 +106,12 @@ impl Request {
 
         let awaits_answer = traffic.since_received < traffic.since_sent && traffic.since_received < SILENCE;
         match self.phase {
-            Phase::Uploading { until } if now >= until => self.phase = Phase::AwaitingAnswer,
-            Phase::AwaitingAnswer if !awaits_answer => self.phase = Phase::Ended { at: now },
-            Phase::Unclear | Phase::Uploading { .. } | Phase::AwaitingAnswer | Phase::Ended { .. } => {}
+            RequestPhase::Uploading { until } if now >= until => self.phase = RequestPhase::AwaitingAnswer,
+            RequestPhase::AwaitingAnswer if !awaits_answer => self.phase = RequestPhase::Ended { at: now },
+            RequestPhase::Unclear
+            | RequestPhase::Uploading { .. }
+            | RequestPhase::AwaitingAnswer
+            | RequestPhase::Ended { .. } => {}
         }
     }
 
@@ -108,12 +122,12 @@ impl Request {
         let is_upload = received >= UPLOAD_BYTES_MIN && received > sent;
 
         self.phase = match self.phase {
-            Phase::Ended { .. } => self.phase,
+            RequestPhase::Ended { .. } => self.phase,
             _ if is_upload => {
-                Phase::Uploading { until: now + SILENCE.saturating_sub(traffic.since_received) }
+                RequestPhase::Uploading { until: now + SILENCE.saturating_sub(traffic.since_received) }
             }
-            Phase::Unclear => Phase::AwaitingAnswer,
-            Phase::Uploading { .. } | Phase::AwaitingAnswer => self.phase,
+            RequestPhase::Unclear => RequestPhase::AwaitingAnswer,
+            RequestPhase::Uploading { .. } | RequestPhase::AwaitingAnswer => self.phase,
         };
         self.window_began = now;
         self.before = traffic;
@@ -121,8 +135,8 @@ impl Request {
 
     fn is_under_way(&self, now: Instant) -> bool {
         match self.phase {
-            Phase::Unclear | Phase::Uploading { .. } | Phase::AwaitingAnswer => true,
-            Phase::Ended { at } => now < at + DELIVERY,
+            RequestPhase::Unclear | RequestPhase::Uploading { .. } | RequestPhase::AwaitingAnswer => true,
+            RequestPhase::Ended { at } => now < at + DELIVERY,
         }
     }
 }
@@ -148,7 +162,7 @@ mod tests {
             traffic.bytes_received += received;
             traffic.bytes_sent += sent;
 
-            let request = request.get_or_insert_with(|| Request::new(now, traffic));
+            let request = request.get_or_insert_with(|| EarlierRequest::new(now, traffic));
             request.handle_traffic(now, traffic);
             if !request.is_under_way(now) {
                 return Some(second);

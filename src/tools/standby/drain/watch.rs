@@ -5,20 +5,20 @@ use std::time::Instant;
 
 use super::datagrams::Capture;
 use super::entrances::{Entrance, Entrances, Ports};
-use super::obstacle::Obstacle;
+use super::obstacle::DrainObstacle;
 use super::quic::Flows;
 use super::sock_diag::SockDiag;
 use super::tcp::Connections;
 
-pub struct Watch {
+pub struct ConnectionWatch {
     tcp: Vec<Connections>,
     http3: Vec<(Capture, Flows)>,
     /// Why some connections may be missing here.
-    blind_spot: Option<Obstacle>,
+    blind_spot: Option<DrainObstacle>,
 }
 
-impl Watch {
-    /// Every connection that exists now counts as one from before the freeze.
+impl ConnectionWatch {
+    /// Begins to watch. Every connection that exists now counts as one from before the freeze.
     pub fn begin(ports: &Ports) -> Self {
         let Entrances { found, blind_spot } = Entrances::find(ports);
         let mut watch = Self { tcp: Vec::new(), http3: Vec::new(), blind_spot };
@@ -49,12 +49,13 @@ impl Watch {
         Ok(())
     }
 
-    pub fn require_full_view(self) -> Result<Self, Obstacle> {
+    /// Fails if some of the site's connections cannot be seen.
+    pub fn require_full_view(self) -> Result<Self, DrainObstacle> {
         self.blind_spot.clone().map_or(Ok(self), Err)
     }
 
-    /// Looks at all connections once. The error is the greatest obstacle.
-    pub fn require_quiet(&mut self) -> Result<(), Obstacle> {
+    /// Looks at all connections once. The error is the most serious obstacle.
+    pub fn require_quiet(&mut self) -> Result<(), DrainObstacle> {
         let mut greatest = self.blind_spot.clone();
 
         for connections in &mut self.tcp {
@@ -62,7 +63,8 @@ impl Watch {
         }
         for (capture, flows) in &mut self.http3 {
             let now = Instant::now();
-            if !capture.read(|client, payload| flows.handle_datagram(now, client, payload)) {
+            let is_complete = capture.read(|client, payload| flows.handle_datagram(now, client, payload));
+            if !is_complete {
                 flows.handle_loss(now);
             }
             greatest = greatest.max(flows.obstacle(now));

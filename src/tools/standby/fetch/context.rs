@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
-use crate::tools::standby::link::{Link, Manifest, Step};
-use crate::tools::standby::record::{Inheritance, Inherited, Loaded, Record};
-use crate::tools::standby::rules::{self, DataAge};
-use crate::tools::standby::site::Site;
-use crate::tools::standby::state::State;
-use crate::tools::standby::store::{SaveKind, Store};
+use crate::tools::standby::link::{Manifest, SshLink, Step};
+use crate::tools::standby::record::{CopyRecord, Inheritance, Inherited, Loaded};
+use crate::tools::standby::rules::{self, DataVersion};
+use crate::tools::standby::site::StandbyApp;
+use crate::tools::standby::state::DataState;
+use crate::tools::standby::store::{SaveKind, SaveStore};
 
+/// Why a copy is made.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Occasion {
+pub enum CopyOccasion {
     Routine,
     /// The operator accepts that the data has shrunk, or that a volume is gone.
     Forced,
@@ -19,29 +20,29 @@ pub enum Occasion {
 }
 
 pub struct Context<'a> {
-    pub link: &'a Link<'a>,
-    pub site: &'a Site<'a>,
+    pub link: &'a SshLink<'a>,
+    pub site: &'a StandbyApp<'a>,
     pub manifest: &'a Manifest,
-    pub occasion: Occasion,
-    pub store: &'a Store,
-    /// What this server gave last as the primary.
-    pub served: DataAge,
+    pub occasion: CopyOccasion,
+    pub store: &'a SaveStore,
+    /// The version of the data that this server gave last as the primary.
+    pub served: DataVersion,
     /// Set if some of the data here is from another primary.
-    pub has_turned: bool,
+    pub has_new_primary: bool,
     /// The entries that this server has never copied.
     pub new_entries: Vec<&'a str>,
-    pub record: Record,
+    pub record: CopyRecord,
 }
 
 /// One entry of `copy`.
-pub struct Part<'a> {
+pub struct CopyPart<'a> {
     pub position: usize,
     pub entry: &'a str,
-    /// What the source says about it.
-    pub source: &'a State,
+    /// The source's description of the entry's data.
+    pub source: &'a DataState,
 }
 
-/// What has become of one entry.
+/// The result of copying one entry.
 #[derive(Default)]
 pub struct PartReport {
     pub has_changed: bool,
@@ -49,11 +50,11 @@ pub struct PartReport {
     pub lacks: Vec<String>,
 }
 
-/// What becomes of this server's data if the source's does not descend from it.
+/// How to save this server's data when the source's data does not descend from it, as after a change of primary.
 pub struct Turnover {
     /// The kind of the save that gets the data.
     pub kind: SaveKind,
-    /// What the new primary got of it. `None` if no write can be missing there, or if that cannot be told.
+    /// What the new primary had copied of this data. `None` if no write can be missing there, or if that cannot be told.
     pub inherited: Option<Inherited>,
 }
 
@@ -63,12 +64,15 @@ impl<'a> Context<'a> {
         self.record.parts.get(entry).filter(|loaded| loaded.term == self.manifest.term)
     }
 
-    /// For an entry whose data here is no copy of the source's. It is from another primary, from before the first copy, or from
-    /// a volume that was mounted after the last copy.
+    /// Decides how to save an entry whose data here is no copy of the source's. Such data is from another primary, from
+    /// before the first copy, or from a volume that was mounted after the last copy.
     pub fn turnover(&self, entry: &str) -> Result<Turnover, String> {
-        let loaded =
-            self.record.parts.get(entry).map(|loaded| DataAge { term: loaded.term, serial: loaded.serial });
-        if !self.manifest.has_pieces || (loaded.is_none() && !self.has_turned) {
+        let loaded = self
+            .record
+            .parts
+            .get(entry)
+            .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
+        if !self.manifest.has_pieces || (loaded.is_none() && !self.has_new_primary) {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }
 
@@ -76,13 +80,16 @@ impl<'a> Context<'a> {
         let inherited = self.link.ask::<Inheritance>(Step::Inheritance)?.remove(entry).unwrap_or_default();
         Ok(Turnover {
             kind: SaveKind::LastState,
-            inherited: (!rules::is_superseded(own, &inherited)).then_some(inherited),
+            inherited: if rules::is_superseded(own, &inherited) { None } else { Some(inherited) },
         })
     }
 
     /// The kind of save for an entry whose data goes on from the last copy. `None` for an ordinary copy.
     pub fn exceptional_save(&self) -> Option<SaveKind> {
-        (self.occasion != Occasion::Routine).then_some(SaveKind::LastState)
+        match self.occasion {
+            CopyOccasion::Routine => None,
+            CopyOccasion::Forced | CopyOccasion::FromStandby => Some(SaveKind::LastState),
+        }
     }
 
     /// Stores what this server has of an entry now.
@@ -102,7 +109,7 @@ impl<'a> Context<'a> {
         move |path, bytes| store.make_room(path, bytes)
     }
 
-    /// How the operator accepts a loss on the source.
+    /// The command with which the operator accepts a loss on the source, for use in a message.
     pub fn force_command(&self) -> String {
         format!("`picored copy {} --force` on {}", self.site.app, self.site.node())
     }

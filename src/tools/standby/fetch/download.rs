@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
-use super::context::{Context, Part};
+use super::context::{Context, CopyPart};
 use crate::tools::host::program;
 use crate::tools::standby::database::dump::{self, Dump, INDEX, WHOLE};
 use crate::tools::standby::database::{self, Database};
 use crate::tools::standby::disk;
 
-/// `folder` is empty, and `basis` is the dump that this server has.
+/// Fetches the source's dump into the empty `folder`. `basis` is the dump that this server already has.
 pub fn run(
     context: &Context<'_>,
-    part: &Part<'_>,
+    part: &CopyPart<'_>,
     database: &dyn Database,
     basis: Option<&Dump>,
     folder: &Path,
@@ -52,14 +52,15 @@ pub fn run(
     Ok(dump)
 }
 
+/// Makes a hard link to `file` in `folder`, so that rsync has an old version to compare with.
 fn link(file: &Path, folder: &Path) {
-    // Without it, rsync only sends more.
+    // If this fails, rsync only has to send more.
     let _ = fs::hard_link(file, folder.join(file.file_name().unwrap_or_default()));
 }
 
 fn fetch_files(
     context: &Context<'_>,
-    part: &Part<'_>,
+    part: &CopyPart<'_>,
     names: &[String],
     folder: &Path,
 ) -> Result<(), String> {
@@ -72,8 +73,9 @@ fn fetch_files(
     program::run(rsync.arg("--temp-dir").arg(context.link.scratch()).arg(folder.join(""))).map(drop)
 }
 
-/// It also writes the file to the disk, because a later copy trusts it without reading it.
-fn verify(part: &Part<'_>, path: &Path, digest: &str) -> Result<(), String> {
+/// Fails unless the file has this digest. It also syncs the file to the disk, because a later copy trusts it without reading
+/// it.
+fn verify(part: &CopyPart<'_>, path: &Path, digest: &str) -> Result<(), String> {
     if dump::digest_of(path)? != digest {
         return Err(format!("the dump of {} has changed on its way", part.entry));
     }

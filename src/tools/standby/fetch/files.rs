@@ -3,33 +3,31 @@
 
 use std::path::Path;
 
-use super::context::{Context, Occasion, Part, PartReport};
+use super::context::{Context, CopyOccasion, CopyPart, PartReport};
 use crate::config::data::Data;
 use crate::tools::standby::folder::links;
-use crate::tools::standby::folder::receive::Receipt;
+use crate::tools::standby::folder::receive::FolderTransfer;
 use crate::tools::standby::folder::survey::Folder;
-use crate::tools::standby::record::{Loaded, Saving};
+use crate::tools::standby::record::{Loaded, PendingSave};
 use crate::tools::standby::site::file_name;
-use crate::tools::standby::state::{SHRINK_MARGIN, State, Volume};
+use crate::tools::standby::state::{DataState, SHRINK_MARGIN, Volume};
 use crate::tools::standby::store::SaveKind;
 use crate::tools::standby::{disk, rights, rules};
 
-pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<PartReport, String> {
-    let (folder, source) = (Folder::open(context.site, path)?, part.source);
+/// Brings the folder at `path` up to date with the source, and records the result.
+pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Result<PartReport, String> {
+    let folder = Folder::open(context.site, path)?;
+    let source = part.source;
     let mut own = folder.inspect()?;
-    let is_in_place = |loaded: &&Loaded| {
-        !loaded.is_displaced(&folder.births())
-            && loaded.own_volumes.as_ref().is_none_or(|volumes| *volumes == own.volumes)
-    };
-    let mut loaded = match context.loaded(part.entry).filter(is_in_place) {
-        Some(loaded) => loaded.clone(),
-        None => start_over(context, part.entry, &own)?,
+    let mut loaded = match context.loaded(part.entry) {
+        Some(loaded) if is_in_place(loaded, &folder, &own) => loaded.clone(),
+        _ => start_over(context, part.entry, &own)?,
     };
 
     // An interrupted copy may have left a renamed file here twice.
-    let deleted = if loaded.digest.is_empty() { 0 } else { own.bytes.saturating_sub(source.bytes) };
+    let deleted_bytes = if loaded.digest.is_empty() { 0 } else { own.bytes.saturating_sub(source.bytes) };
     let hold = reason_to_hold(context, part, &loaded)
-        .or_else(|| reason_to_keep(context, part, &folder.root, deleted));
+        .or_else(|| no_room_to_save(context, part, &folder.root, deleted_bytes));
     let lacks_volume = missing_volume(context, part, &loaded).is_some();
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
@@ -39,15 +37,19 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
 
     if has_changed {
         // A volume that is back hides what was uploaded while it was missing.
-        let has_lost_writes = loaded.lacks_volume && hold.is_none() && context.occasion == Occasion::Routine;
-        let kind = context.exceptional_save().or(has_lost_writes.then_some(SaveKind::LastState));
-        let kept = kind.map(|kind| Saving { name: context.store.name(kind), has_lost_writes });
-        loaded.saving = loaded.saving.or(kept);
+        let has_lost_writes =
+            loaded.lacks_volume && hold.is_none() && context.occasion == CopyOccasion::Routine;
+        let kind = if has_lost_writes { Some(SaveKind::LastState) } else { context.exceptional_save() };
+        if loaded.saving.is_none()
+            && let Some(kind) = kind
+        {
+            loaded.saving = Some(PendingSave { name: context.store.name(kind), has_lost_writes });
+        }
         loaded.has_numeric_owners |= source.rights.is_in_container;
         context.note(part.entry, Loaded { digest: String::new(), ..loaded.clone() })?;
 
         let knows_options = context.manifest.has_pieces;
-        let receipt = Receipt {
+        let transfer = FolderTransfer {
             folder: &folder,
             untouched,
             deletes: hold.is_none(),
@@ -57,7 +59,7 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
             save: None,
         };
         let growth = source.bytes.saturating_sub(own.bytes);
-        receive(context, part, receipt, loaded.saving.take(), growth)?;
+        receive(context, part, transfer, loaded.saving.take(), growth)?;
 
         own = folder.inspect()?;
         let serial = context.serial(&loaded);
@@ -71,12 +73,13 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
     }
 
     // A volume may have come or gone together with its files.
-    let hold = hold.filter(|_| own.item_count > source.item_count || own.bytes > source.bytes);
+    let has_kept_files = own.item_count > source.item_count || own.bytes > source.bytes;
+    let hold = if has_kept_files { hold } else { None };
     loaded.lacks_volume = hold.is_some() && (lacks_volume || loaded.lacks_volume);
     if hold.is_none() {
         loaded.item_count = source.item_count;
-        loaded.volumes = (context.manifest.has_pieces && context.occasion != Occasion::FromStandby)
-            .then(|| source.volumes.clone());
+        let knows_volumes = context.manifest.has_pieces && context.occasion != CopyOccasion::FromStandby;
+        loaded.volumes = if knows_volumes { Some(source.volumes.clone()) } else { None };
     }
     let has_numeric_owners = loaded.has_numeric_owners;
     context
@@ -92,21 +95,27 @@ pub fn copy(context: &mut Context<'_>, part: &Part<'_>, path: &str) -> Result<Pa
     Ok(PartReport { has_changed, lacks })
 }
 
-/// The record of a folder whose files do not come from this source.
-fn start_over(context: &Context<'_>, entry: &str, own: &State) -> Result<Loaded, String> {
+/// Whether the folder here is still the one that the last copy has written to, and is on the same volumes.
+fn is_in_place(loaded: &Loaded, folder: &Folder, own: &DataState) -> bool {
+    !loaded.is_displaced(&folder.births())
+        && loaded.own_volumes.as_ref().is_none_or(|volumes| *volumes == own.volumes)
+}
+
+/// Makes a new record for a folder whose files do not come from this source, and chooses the save for those files.
+fn start_over(context: &Context<'_>, entry: &str, own: &DataState) -> Result<Loaded, String> {
     let turnover = context.turnover(entry)?;
     let has_lost_writes = turnover.inherited.is_some_and(|inherited| inherited.digest != own.digest);
-    let saving = Some(Saving { name: context.store.name(turnover.kind), has_lost_writes });
+    let saving = Some(PendingSave { name: context.store.name(turnover.kind), has_lost_writes });
 
-    // What is known about the source still holds if only the files here are others.
+    // What is known about the source still holds if only the files here were replaced.
     let has_numeric_owners = context.record.parts.get(entry).is_some_and(|loaded| loaded.has_numeric_owners);
     let Loaded { item_count, volumes, .. } = context.loaded(entry).cloned().unwrap_or_default();
     Ok(Loaded { saving, has_numeric_owners, item_count, volumes, ..Loaded::default() })
 }
 
-/// Why nothing may be deleted, with the remedy.
-fn reason_to_hold(context: &Context<'_>, part: &Part<'_>, loaded: &Loaded) -> Option<String> {
-    if context.occasion == Occasion::Forced {
+/// Says why this copy must delete nothing, with the remedy: the source's volumes have changed, or half of its files are gone.
+fn reason_to_hold(context: &Context<'_>, part: &CopyPart<'_>, loaded: &Loaded) -> Option<String> {
+    if context.occasion == CopyOccasion::Forced {
         return None;
     }
     let (server, force, now) = (&context.link.server, context.force_command(), &part.source.volumes);
@@ -116,8 +125,9 @@ fn reason_to_hold(context: &Context<'_>, part: &Part<'_>, loaded: &Loaded) -> Op
             "the volume {path} is missing on {server}; mount it, or delete its files here too with {force}"
         ));
     }
-    let before = loaded.volumes.as_ref().filter(|_| context.occasion == Occasion::Routine);
-    if let Some(volume) = before.and_then(|before| now.iter().find(|volume| !before.contains(volume))) {
+    if let Some(before) = earlier_volumes(context, loaded)
+        && let Some(volume) = now.iter().find(|volume| !before.contains(volume))
+    {
         let path = &volume.mount_point;
         return Some(format!(
             "a new volume at {path} hides files on {server}; move them onto it, or run {force}"
@@ -134,25 +144,38 @@ fn reason_to_hold(context: &Context<'_>, part: &Part<'_>, loaded: &Loaded) -> Op
     None
 }
 
-fn missing_volume<'a>(context: &Context<'_>, part: &Part<'_>, loaded: &'a Loaded) -> Option<&'a Volume> {
-    let before = loaded.volumes.as_ref().filter(|_| context.occasion == Occasion::Routine)?;
+/// The volumes that the source's folder had at an earlier copy, if they are known. Only a routine copy compares them.
+fn earlier_volumes<'a>(context: &Context<'_>, loaded: &'a Loaded) -> Option<&'a [Volume]> {
+    if context.occasion == CopyOccasion::Routine { loaded.volumes.as_deref() } else { None }
+}
+
+/// Finds a volume that the source's folder had at an earlier copy, and lacks now.
+fn missing_volume<'a>(context: &Context<'_>, part: &CopyPart<'_>, loaded: &'a Loaded) -> Option<&'a Volume> {
+    let before = earlier_volumes(context, loaded)?;
     before.iter().find(|volume| !part.source.volumes.contains(volume))
 }
 
-/// Why the folder keeps so many bytes that the source no longer has, with the remedy.
-fn reason_to_keep(context: &Context<'_>, part: &Part<'_>, folder: &Path, deleted: u64) -> Option<String> {
-    (context.occasion != Occasion::Forced && !context.store.could_keep(folder, deleted)).then(|| {
-        format!(
-            "{} on {} has shrunk by {}, which there is no room to save; if that is intended, run {}",
-            part.entry,
-            context.link.server,
-            disk::size(deleted),
-            context.force_command()
-        )
-    })
+/// Says why this copy must delete nothing, with the remedy, if the store has no room for the files that it would delete.
+fn no_room_to_save(
+    context: &Context<'_>,
+    part: &CopyPart<'_>,
+    folder: &Path,
+    deleted_bytes: u64,
+) -> Option<String> {
+    if context.occasion == CopyOccasion::Forced || context.store.could_keep(folder, deleted_bytes) {
+        return None;
+    }
+    Some(format!(
+        "{} on {} has shrunk by {}, which there is no room to save; if that is intended, run {}",
+        part.entry,
+        context.link.server,
+        disk::size(deleted_bytes),
+        context.force_command()
+    ))
 }
 
-/// Whether most of so many missing files may be in a folder that a link now leads to, and that was just added to `copy`.
+/// Whether most of the `missing` files may have moved to a folder that was just added to `copy`, such as the target of a new
+/// link.
 fn has_moved(context: &Context<'_>, missing: u64) -> bool {
     let parts = context.site.parts().into_iter().zip(&context.manifest.parts);
     let new_folders = parts
@@ -163,24 +186,29 @@ fn has_moved(context: &Context<'_>, missing: u64) -> bool {
 /// Runs rsync with the save that an exceptional copy has chosen, or else with an ordinary one. The folder needs `growth` more bytes.
 fn receive(
     context: &Context<'_>,
-    part: &Part<'_>,
-    receipt: Receipt<'_>,
-    saving: Option<Saving>,
+    part: &CopyPart<'_>,
+    transfer: FolderTransfer<'_>,
+    saving: Option<PendingSave>,
     growth: u64,
 ) -> Result<(), String> {
     let store = context.store;
-    let ordinary = store.has_retention().then(|| store.name(SaveKind::Ordinary));
-    let name = saving.as_ref().map(|saving| saving.name.clone()).or(ordinary);
+    let name = match &saving {
+        Some(saving) => Some(saving.name.clone()),
+        None if store.has_retention() => Some(store.name(SaveKind::Ordinary)),
+        None => None,
+    };
     let save = name.map(|name| store.path(&name).join(file_name(part.entry)));
 
-    store.make_room(&receipt.folder.root, growth)?;
-    let result = Receipt { save: save.as_deref(), ..receipt }
+    store.make_room(&transfer.folder.root, growth)?;
+    let result = FolderTransfer { save: save.as_deref(), ..transfer }
         .run(context.link.rsync(part.position), &context.make_room());
     let Some(save) = save else { return result };
     store.remove_if_empty(&save);
 
-    // Even an incomplete save of lost writes must not give way.
-    if let Some(Saving { name, has_lost_writes: true }) = saving.filter(|_| save.exists()) {
+    // Even an incomplete save of lost writes must not expire.
+    if let Some(PendingSave { name, has_lost_writes: true }) = saving
+        && save.exists()
+    {
         let (entry, save) = (part.entry, save.display());
         store.add_notice(
             &name,

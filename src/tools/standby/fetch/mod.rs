@@ -13,40 +13,40 @@ use std::time::Instant;
 
 use super::database::{self, Database};
 use super::disk;
-use super::link::{Link, Manifest, Step};
+use super::link::{Manifest, SshLink, Step};
 use super::loss::Served;
-use super::record::Record;
+use super::record::CopyRecord;
 use super::site::Say;
-use super::state::State;
-use super::store::{NOTICE, SaveKind, Store};
+use super::store::{NOTICE, SaveKind, SaveStore};
 use crate::config::data::Data;
 use crate::control::copy::CopyStep;
-pub use context::Occasion;
-use context::{Context, Part, PartReport};
+pub use context::CopyOccasion;
+use context::{Context, CopyPart, PartReport};
 
-/// What has become of all entries.
+/// The results of all entries of one copy.
 #[derive(Default)]
-struct Tally<'a> {
+struct CopyResults<'a> {
     changed: Vec<&'a str>,
     failures: Vec<String>,
     lacks: Vec<String>,
 }
 
-/// Returns what this server would lack as the primary, each with its remedy. It fails if an entry was not copied.
-pub fn run(link: &Link<'_>, occasion: Occasion, say: Say<'_>) -> Result<Vec<String>, String> {
+/// Makes one copy over this link. Returns what this server would lack as the primary, each with its remedy. It fails if an
+/// entry was not copied.
+pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<Vec<String>, String> {
     let (site, began) = (link.site, Instant::now());
     let role = site.daemon().role()?;
     let manifest: Manifest = link.ask(Step::Export {
         entries: site.policy.copied().into(),
         term: role.term,
         serial: role.serial,
-        asks_standby: occasion == Occasion::FromStandby,
+        asks_standby: occasion == CopyOccasion::FromStandby,
         takes_pieces: true,
     })?;
 
-    let store = Store::of(site);
+    let store = SaveStore::of(site);
     let mut context = begin(link, &manifest, occasion, &store, role.term)?;
-    let Tally { changed, failures, lacks } = copy_parts(&mut context);
+    let CopyResults { changed, failures, lacks } = copy_parts(&mut context);
     let finished = finish(context);
     store.review(site);
 
@@ -71,46 +71,46 @@ pub fn run(link: &Link<'_>, occasion: Occasion, say: Say<'_>) -> Result<Vec<Stri
     Ok(lacks)
 }
 
-/// `own_term` is that of the data which this server has had so far, or 0.
+/// Reads the record, and tells the daemon if new data is about to arrive. `own_term` is the term of the data that this server
+/// has had so far, or 0.
 fn begin<'a>(
-    link: &'a Link<'a>,
+    link: &'a SshLink<'a>,
     manifest: &'a Manifest,
-    occasion: Occasion,
-    store: &'a Store,
+    occasion: CopyOccasion,
+    store: &'a SaveStore,
     own_term: u64,
 ) -> Result<Context<'a>, String> {
     let (site, parts) = (link.site, link.site.parts());
-    let (mut record, served) = (Record::read(site), Served::read(site).age());
+    let (mut record, served) = (CopyRecord::read(site), Served::read(site).version());
     record.parts.retain(|entry, _| parts.iter().any(|(listed, _)| listed == entry));
 
     // The daemon has the new term from the first attempt on, and the files keep the old one until each entry is saved.
     let mut terms = record.parts.values().map(|loaded| loaded.term).chain([own_term, served.term]);
-    let has_turned = terms.any(|term| term > 0 && term != manifest.term);
+    let has_new_primary = terms.any(|term| term > 0 && term != manifest.term);
 
     // From here on, this server may have data that an older primary lacks.
-    let has = |entry: &str, state: &State| {
-        record.parts.get(entry).is_some_and(|loaded| loaded.digest == state.digest)
-    };
-    let is_new = own_term != manifest.term
-        || !parts.iter().zip(&manifest.parts).all(|((entry, _), state)| has(entry, state));
-    if let Some(serial) = manifest.serial.filter(|_| is_new) {
+    let has_all_entries = parts.iter().zip(&manifest.parts).all(|((entry, _), state)| {
+        record.parts.get(*entry).is_some_and(|loaded| loaded.digest == state.digest)
+    });
+    let is_new = own_term != manifest.term || !has_all_entries;
+    if is_new && let Some(serial) = manifest.serial {
         site.daemon().report_durably(CopyStep::Begin { term: manifest.term, serial })?;
     }
 
     let new_entries =
         parts.iter().map(|(entry, _)| *entry).filter(|entry| !record.parts.contains_key(*entry)).collect();
-    Ok(Context { link, site, manifest, occasion, store, served, has_turned, new_entries, record })
+    Ok(Context { link, site, manifest, occasion, store, served, has_new_primary, new_entries, record })
 }
 
-/// The databases are loaded last, so that no row refers to a file that is not here yet.
-fn copy_parts<'a>(context: &mut Context<'a>) -> Tally<'a> {
-    let mut tally = Tally::default();
-    let mut fetched: Vec<(Part<'a>, Box<dyn Database>)> = Vec::new();
+/// Copies all entries. The databases are loaded last, so that no row refers to a file that is not here yet.
+fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
+    let mut tally = CopyResults::default();
+    let mut fetched: Vec<(CopyPart<'a>, Box<dyn Database>)> = Vec::new();
 
     for (position, ((entry, data), source)) in
         context.site.parts().into_iter().zip(&context.manifest.parts).enumerate()
     {
-        let part = Part { position, entry, source };
+        let part = CopyPart { position, entry, source };
         if let Some(why) = &source.trouble {
             tally.failures.push(format!("on {}: {why}", context.link.server));
         } else if let Data::Folder(path) = data {
@@ -133,7 +133,7 @@ fn copy_parts<'a>(context: &mut Context<'a>) -> Tally<'a> {
     tally
 }
 
-/// Removes what is no longer needed.
+/// Removes the dumps of entries that are no longer copied, and writes the record.
 fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(), String> {
     let kept = Vec::from_iter(record.parts.keys().map(|entry| site.dump_folder(entry)));
     for folder in disk::children(&site.folder().join("dumps")).iter().filter(|folder| !kept.contains(folder))
@@ -151,11 +151,13 @@ fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(),
     record.write(site)
 }
 
-impl<'a> Tally<'a> {
+impl<'a> CopyResults<'a> {
     fn add(&mut self, entry: &'a str, result: Result<PartReport, String>) {
         match result {
             Ok(PartReport { has_changed, lacks }) => {
-                self.changed.extend(has_changed.then_some(entry));
+                if has_changed {
+                    self.changed.push(entry);
+                }
                 self.lacks.extend(lacks);
             }
             Err(why) => self.failures.push(why),

@@ -5,24 +5,25 @@ use crate::tools::standby::database::dump::WHOLE;
 use crate::tools::standby::database::{self, Database, Load};
 use crate::tools::standby::disk::Scratch;
 use crate::tools::standby::folder::survey::Folder;
-use crate::tools::standby::record::{Loaded, Record};
+use crate::tools::standby::record::{CopyRecord, Loaded};
 use crate::tools::standby::rules;
-use crate::tools::standby::site::Site;
-use crate::tools::standby::state::{SHRINK_MARGIN, State};
-use crate::tools::standby::store::{SaveKind, Store};
+use crate::tools::standby::site::StandbyApp;
+use crate::tools::standby::state::{DataState, SHRINK_MARGIN};
+use crate::tools::standby::store::{SaveKind, SaveStore};
 
 /// Which databases are loaded again, besides those whose load was killed.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Threshold {
-    /// Those that have lost half of their rows. While a standby serves, its application may delete a few.
+    /// The databases that have lost half of their rows. While a standby serves, its application may delete a few.
     HalfLost,
-    /// Those that have lost any row, because the standby is about to be promoted.
+    /// The databases that have lost any row, because the standby is about to be promoted.
     AnyLost,
 }
 
-/// Fails if the standby still lacks much of what it had copied.
-pub fn run(site: &Site<'_>, threshold: Threshold) -> Result<(), String> {
-    let (mut record, term) = (Record::read(site), site.daemon().role()?.term);
+/// Loads the last dump again into each database that needs it. It fails if the standby still lacks much of what it had
+/// copied.
+pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
+    let (mut record, term) = (CopyRecord::read(site), site.daemon().role()?.term);
     let mut result = Ok(());
 
     for (entry, data) in site.parts() {
@@ -37,7 +38,8 @@ pub fn run(site: &Site<'_>, threshold: Threshold) -> Result<(), String> {
     record.write(site).and(result)
 }
 
-fn require_files(site: &Site<'_>, path: &str, loaded: &Loaded) -> Result<(), String> {
+/// Fails if the folder has lost over half of the files of the last copy.
+fn require_files(site: &StandbyApp<'_>, path: &str, loaded: &Loaded) -> Result<(), String> {
     let (before, now) = (loaded.item_count, Folder::open(site, path)?.inspect()?.item_count);
     if rules::has_shrunk(before, now, SHRINK_MARGIN) {
         return Err(format!(
@@ -47,8 +49,9 @@ fn require_files(site: &Site<'_>, path: &str, loaded: &Loaded) -> Result<(), Str
     Ok(())
 }
 
+/// Loads the last dump again if the database has lost rows, or if its last load was killed.
 fn reload(
-    site: &Site<'_>,
+    site: &StandbyApp<'_>,
     entry: &str,
     database: &dyn Database,
     loaded: &mut Loaded,
@@ -63,7 +66,7 @@ fn reload(
         return Ok(());
     }
 
-    let (store, folder) = (Store::of(site), site.dump_folder(entry));
+    let (store, folder) = (SaveStore::of(site), site.dump_folder(entry));
     let make_room = |path: &_, bytes| store.make_room(path, bytes);
     let dump = match loaded.last_dump(&folder) {
         Some(dump) => dump,
@@ -83,7 +86,7 @@ fn reload(
         store.add_dump(&store.name(SaveKind::LastState), entry, database, &own)?;
     }
 
-    let source = State { owner: loaded.owner.clone(), mode: loaded.mode, ..State::default() };
+    let source = DataState { owner: loaded.owner.clone(), mode: loaded.mode, ..DataState::default() };
     database.load(Load {
         dump: &dump,
         source: &source,

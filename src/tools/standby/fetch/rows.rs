@@ -2,18 +2,18 @@
 
 use std::fs;
 
-use super::context::{Context, Occasion, Part, PartReport};
+use super::context::{Context, CopyOccasion, CopyPart, PartReport};
 use super::download;
 use crate::tools::standby::database::dump::{Dump, WHOLE};
 use crate::tools::standby::database::{self, Applied, Database, Load};
 use crate::tools::standby::disk::{self, Scratch};
 use crate::tools::standby::record::{Doubt, Loaded};
 use crate::tools::standby::rules::{self, Direction, ROUTINE_ROWS};
-use crate::tools::standby::state::{self, SHRINK_MARGIN, State};
+use crate::tools::standby::state::{self, DataState, SHRINK_MARGIN};
 use crate::tools::standby::store::SaveKind;
 
 const DAY_SECS: u64 = 86_400;
-/// A doubtful change gets a dump of its own, but at most this often a day for one table. Some sites empty a table every minute.
+/// The most extra saves a day for doubtful changes of one table. Some sites empty a table every minute.
 const DOUBTFUL_SAVES_MAX: usize = 3;
 /// How many tables a notice names.
 const NAMED_TABLES_MAX: usize = 20;
@@ -25,8 +25,9 @@ struct DueSave {
     loss: Option<String>,
 }
 
-/// Makes the source's dump this server's last one, after it has saved what that replaces. It does not change the database.
-pub fn fetch(context: &mut Context<'_>, part: &Part<'_>, database: &dyn Database) -> Result<(), String> {
+/// Fetches the source's dump, saves the data that it replaces, and keeps it as this server's last dump. It does not change
+/// the database.
+pub fn fetch(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Database) -> Result<(), String> {
     let folder = context.site.dump_folder(part.entry);
     let mut earlier = context.loaded(part.entry).cloned();
     let mut last = earlier.as_ref().and_then(|loaded| loaded.last_dump(&folder));
@@ -79,7 +80,7 @@ pub fn fetch(context: &mut Context<'_>, part: &Part<'_>, database: &dyn Database
 /// Makes the database equal to the last dump. That also undoes what this server has written itself.
 pub fn load(
     context: &mut Context<'_>,
-    part: &Part<'_>,
+    part: &CopyPart<'_>,
     database: &dyn Database,
 ) -> Result<PartReport, String> {
     let dump = Dump::open(&context.site.dump_folder(part.entry))?;
@@ -97,13 +98,13 @@ pub fn load(
         loaded.serial = context.serial(&loaded);
         loaded.digest.clone_from(&part.source.digest);
     }
-    let State { item_count, owner, mode, .. } = part.source.clone();
+    let DataState { item_count, owner, mode, .. } = part.source.clone();
     context.note(part.entry, Loaded { item_count, owner, mode, own_births: database.births()?, ..loaded })?;
     Ok(PartReport { has_changed: is_new || report.has_changed, lacks: report.lacks })
 }
 
-/// What is wrong if the two servers' databases may not load each other's dumps.
-pub fn version_lack(context: &Context<'_>, part: &Part<'_>, database: &dyn Database) -> Option<String> {
+/// A warning with its remedy if the two servers' databases have different versions, and so may not load each other's dumps.
+pub fn version_lack(context: &Context<'_>, part: &CopyPart<'_>, database: &dyn Database) -> Option<String> {
     let (source, own) = (part.source.version.as_ref()?, database.describe().ok()?.version?);
     let (server, me) = (&context.link.server, context.site.node());
     (own != *source).then(|| {
@@ -111,9 +112,10 @@ pub fn version_lack(context: &Context<'_>, part: &Part<'_>, database: &dyn Datab
     })
 }
 
+/// Fails if the source's database has lost over half of its rows, unless the copy is forced.
 fn refuse_shrunk_data(
     context: &Context<'_>,
-    part: &Part<'_>,
+    part: &CopyPart<'_>,
     earlier: &Loaded,
     last: Option<&Dump>,
 ) -> Result<(), String> {
@@ -122,7 +124,7 @@ fn refuse_shrunk_data(
     let is_routine = earlier.boot == context.manifest.boot && !is_recreated && source.item_count > 0;
     let margin = if is_routine { ROUTINE_ROWS } else { SHRINK_MARGIN };
 
-    if context.occasion != Occasion::Forced
+    if context.occasion != CopyOccasion::Forced
         && rules::has_shrunk(earlier.item_count, source.item_count, margin)
     {
         let (entry, server) = (part.entry, &context.link.server);
@@ -134,7 +136,8 @@ fn refuse_shrunk_data(
     Ok(())
 }
 
-/// Dumps this server's database, unless it is empty. `applied` then knows its tables, so those that are alike are not loaded.
+/// Dumps this server's database, unless it is empty. It notes the tables in `applied`, so that those which equal the source's
+/// are not loaded again.
 fn dump_own(
     context: &Context<'_>,
     database: &dyn Database,
@@ -154,13 +157,14 @@ fn has_other_data(old: &Dump, new: &Dump) -> bool {
     !old.index.pieces.iter().map(|piece| &piece.digest).eq(new.index.pieces.iter().map(|piece| &piece.digest))
 }
 
-/// The save for data that the same primary has given. `direction` is `None` if its last dump is not here.
+/// Decides whether to save the old data when the same primary has given it. `direction` is `None` if the last dump is not
+/// here.
 fn save_in_term(
     context: &Context<'_>,
     earlier: &mut Loaded,
     direction: Option<Direction>,
 ) -> Option<DueSave> {
-    if direction == Some(Direction::Back) && context.occasion != Occasion::FromStandby {
+    if direction == Some(Direction::Back) && context.occasion != CopyOccasion::FromStandby {
         let loss = format!(
             "The database on {} has gone back in time. This is its last state before that.",
             context.link.server
@@ -188,9 +192,14 @@ fn save_in_term(
     let has_rebooted = earlier.boot != context.manifest.boot;
     let is_first_of_day = earlier.saved_at.is_none_or(|saved_at| now / DAY_SECS != saved_at / DAY_SECS);
     let is_due = is_first_of_day || is_doubtful || has_rebooted;
-    (is_due && context.store.has_retention()).then_some(DueSave { kind: SaveKind::Ordinary, loss: None })
+    if is_due && context.store.has_retention() {
+        Some(DueSave { kind: SaveKind::Ordinary, loss: None })
+    } else {
+        None
+    }
 }
 
+/// Decides how to save data that is no copy of the source's, and finds the tables with writes that the source lacks.
 fn save_at_turnover(context: &Context<'_>, entry: &str, own: &Dump) -> Result<DueSave, String> {
     let turnover = context.turnover(entry)?;
     let tables = turnover
@@ -203,9 +212,10 @@ fn save_at_turnover(context: &Context<'_>, entry: &str, own: &Dump) -> Result<Du
         loss +=
             &format!(" Look at these tables:\n{}", tables[..tables.len().min(NAMED_TABLES_MAX)].join(", "));
     }
-    Ok(DueSave { kind: turnover.kind, loss: (!tables.is_empty()).then_some(loss) })
+    Ok(DueSave { kind: turnover.kind, loss: if tables.is_empty() { None } else { Some(loss) } })
 }
 
+/// Puts a dump into the store. If it has lost writes, it gets a notice that says how to read them.
 fn save(
     context: &Context<'_>,
     entry: &str,

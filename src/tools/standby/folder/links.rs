@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::tools::standby::state::OutwardLink;
 
-/// How many links of a folder a standby is told of.
+/// The most links of one folder that the source reports to a standby.
 const LINKS_MAX: usize = 200;
-/// Packages and settings are below these, and each server has its own.
+/// The folders with packages and settings, of which each server has its own.
 const SYSTEM_FOLDERS: [&str; 2] = ["/usr", "/etc"];
 
 /// On the source: adds the link at `path` unless an entry of `copy` has its target. `within` is its path in the folder.
@@ -23,8 +23,12 @@ pub fn note(links: &mut Vec<OutwardLink>, path: &Path, within: &Path, listed: &[
         target: target.map(|target| target.to_string_lossy().into()),
     };
 
-    if links.len() == LINKS_MAX && leads_to_data(&link) {
-        links.iter().position(|known| !leads_to_data(known)).map(|position| links.remove(position));
+    // In a full list, a link to data takes the place of a less important one.
+    if links.len() == LINKS_MAX
+        && leads_to_data(&link)
+        && let Some(position) = links.iter().position(|known| !leads_to_data(known))
+    {
+        links.remove(position);
     }
     if links.len() < LINKS_MAX {
         links.push(link);
@@ -56,6 +60,7 @@ pub fn lack(link: &OutwardLink, root: &Path) -> Option<String> {
     }
 }
 
+/// Whether the link leads to a folder that may have the site's data, which is any outside [`SYSTEM_FOLDERS`].
 fn leads_to_data(link: &OutwardLink) -> bool {
     let is_system =
         |target: &String| SYSTEM_FOLDERS.iter().any(|folder| Path::new(target).starts_with(folder));

@@ -20,10 +20,12 @@ const VANISHED: i32 = 24;
 /// How often the free space is checked while rsync runs.
 const ROOM_POLL: Duration = Duration::from_millis(30);
 
-pub struct Receipt<'a> {
+/// One run of rsync that updates a standby's folder.
+pub struct FolderTransfer<'a> {
     pub folder: &'a Folder,
     /// The paths in the folder that stay as they are.
     pub untouched: Vec<PathBuf>,
+    /// Set if the files that the source lacks are deleted here.
     pub deletes: bool,
     pub copies_acls: bool,
     pub copies_attributes: bool,
@@ -32,8 +34,8 @@ pub struct Receipt<'a> {
     pub save: Option<&'a Path>,
 }
 
-impl Receipt<'_> {
-    /// `rsync` has its source already.
+impl FolderTransfer<'_> {
+    /// Adds the options and the destination to `rsync`, which has its source already, and runs it.
     pub fn run(&self, mut rsync: Command, make_room: MakeRoom<'_>) -> Result<(), String> {
         let root = &self.folder.root;
         disk::create_readable(root)?;
@@ -43,15 +45,23 @@ impl Receipt<'_> {
             rsync.args(["--backup", "--backup-dir"]).arg(save);
         }
 
-        let has_room =
-            || [Some(&**root), self.save].into_iter().flatten().try_for_each(|path| make_room(path, 0));
+        let has_room = || self.require_room(make_room);
         let output = has_room().and_then(|()| run_while(rsync.arg(root.join("")), &has_room));
         if let Some(save) = self.save {
-            drop_what_is_still_there(save, root);
+            remove_redundant_files(save, root);
         }
         match output? {
             output if output.status.code() == Some(VANISHED) => Ok(()),
             output => program::result(&rsync, &output).map(drop),
+        }
+    }
+
+    /// Fails once the disk of the folder or that of the save is nearly full.
+    fn require_room(&self, make_room: MakeRoom<'_>) -> Result<(), String> {
+        make_room(&self.folder.root, 0)?;
+        match self.save {
+            Some(save) => make_room(save, 0),
+            None => Ok(()),
         }
     }
 
@@ -81,7 +91,8 @@ impl Receipt<'_> {
 fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) -> Result<Output, String> {
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|error| program::not_started(command, &error))?;
-    let (pid, (sender, ended)) = (Pid::from_child(&child), mpsc::channel());
+    let pid = Pid::from_child(&child);
+    let (sender, ended) = mpsc::channel();
     thread::spawn(move || sender.send(child.wait_with_output()));
 
     let mut permission = Ok(());
@@ -92,8 +103,11 @@ fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) 
             }
             Err(RecvTimeoutError::Disconnected) => unreachable!("the thread sends before it ends"),
             Err(RecvTimeoutError::Timeout) if permission.is_ok() => {
-                // rsync then removes its temporary file.
-                permission = may_go_on().inspect_err(|_| _ = kill_process(pid, Signal::TERM));
+                permission = may_go_on();
+                if permission.is_err() {
+                    // On this signal, rsync removes its temporary file.
+                    let _ = kill_process(pid, Signal::TERM);
+                }
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
@@ -101,7 +115,7 @@ fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) 
 }
 
 /// Removes the saved files that have only grown or been touched, as a log is every minute, and then the empty folders.
-fn drop_what_is_still_there(save: &Path, root: &Path) {
+fn remove_redundant_files(save: &Path, root: &Path) {
     let mut folders = Vec::new();
     let _ = disk::walk(save, &[], &mut |path, found| {
         let current = root.join(path.strip_prefix(save).unwrap_or(path));
@@ -116,7 +130,7 @@ fn drop_what_is_still_there(save: &Path, root: &Path) {
     }
 }
 
-/// Whether `file` begins with all that the file `start` has.
+/// Whether the content of `file` begins with the whole content of the file `start`.
 fn begins_with(file: &Path, start: &Path) -> io::Result<bool> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(file, flags, Mode::empty())?);

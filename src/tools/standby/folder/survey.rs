@@ -14,12 +14,12 @@ use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::tools::standby::crypto::Digest;
 use crate::tools::standby::database::SQLITE_ENDINGS;
-use crate::tools::standby::site::Site;
-use crate::tools::standby::state::{BIRTHS_MAX, Rights, State, Volume};
+use crate::tools::standby::site::StandbyApp;
+use crate::tools::standby::state::{BIRTHS_MAX, DataState, Rights, Volume};
 use crate::tools::standby::{disk, rights};
 
 const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
-/// The files in a folder of this name come and go, so they are not counted.
+/// The name of the folders whose files are not counted, because they come and go.
 const CACHE: &str = "cache";
 /// The limit of Linux for the value of an extended attribute, and for the list of their names.
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
@@ -35,8 +35,8 @@ pub struct Folder {
 }
 
 /// What a walk through a folder adds up.
-struct Tally {
-    state: State,
+struct FolderTotals {
+    state: DataState,
     digest: Digest,
     uids: BTreeSet<u32>,
     gids: BTreeSet<u32>,
@@ -45,7 +45,7 @@ struct Tally {
 }
 
 impl Folder {
-    pub fn open(site: &Site<'_>, path: &str) -> Result<Self, String> {
+    pub fn open(site: &StandbyApp<'_>, path: &str) -> Result<Self, String> {
         let mut folder = Self { root: disk::resolve(path)?, excluded: Vec::new(), listed: Vec::new() };
         for (_, data) in site.parts() {
             let (Data::Folder(path) | Data::Sqlite(path)) = data else { continue };
@@ -62,23 +62,24 @@ impl Folder {
     }
 
     /// Describes the folder for a standby.
-    pub fn describe(&self) -> Result<State, String> {
+    pub fn describe(&self) -> Result<DataState, String> {
         if !self.root.is_dir() {
             return Err(format!("{} is no folder", self.root.display()));
         }
-        let Tally { state, digest, uids, gids, .. } = self.tally()?;
+        let FolderTotals { state, digest, uids, gids, .. } = self.tally()?;
         let Rights { has_acls, has_attributes, .. } = state.rights;
         let rights = Rights { has_acls, has_attributes, ..rights::describe(&self.root, &uids, &gids) };
-        Ok(State { digest: digest.text(), rights, births: self.births(), ..state })
+        Ok(DataState { digest: digest.text(), rights, births: self.births(), ..state })
     }
 
-    /// The same without the owners and the births. With the digest, an unchanged folder costs no list of its files on the wire.
-    pub fn inspect(&self) -> Result<State, String> {
-        let Tally { state, digest, .. } = self.tally()?;
-        Ok(State { digest: digest.text(), ..state })
+    /// Describes the folder without its owners and birth marks. Equal digests spare rsync from sending the list of an
+    /// unchanged folder's files.
+    pub fn inspect(&self) -> Result<DataState, String> {
+        let FolderTotals { state, digest, .. } = self.tally()?;
+        Ok(DataState { digest: digest.text(), ..state })
     }
 
-    /// See [`State::births`].
+    /// The birth marks of the folder's oldest children. See [`DataState::births`].
     pub fn births(&self) -> Vec<String> {
         let mut births =
             Vec::from_iter(disk::children(&self.root).iter().filter_map(|child| disk::birth(child)));
@@ -87,7 +88,8 @@ impl Folder {
         births
     }
 
-    /// Fails if the folder has a database, which rsync would tear while it is in use.
+    /// Fails if the path is no folder, or if it has an unlisted SQLite database, which rsync could copy in the middle of a
+    /// write.
     pub fn test(&self) -> Result<(), String> {
         let root = self.root.display();
         if self.root.exists() && !self.root.is_dir() {
@@ -110,10 +112,15 @@ impl Folder {
         }
     }
 
-    fn tally(&self) -> Result<Tally, String> {
+    fn tally(&self) -> Result<FolderTotals, String> {
         let (state, uids, gids) = Default::default();
-        let mut tally =
-            Tally { state, digest: Digest::start(), uids, gids, buffer: vec![0; 2 * ATTRIBUTE_BYTES_MAX] };
+        let mut tally = FolderTotals {
+            state,
+            digest: Digest::start(),
+            uids,
+            gids,
+            buffer: vec![0; 2 * ATTRIBUTE_BYTES_MAX],
+        };
 
         disk::walk(&self.root, &self.excluded, &mut |path, found| {
             let within = path.strip_prefix(&self.root).unwrap_or(path);
@@ -136,11 +143,14 @@ impl Folder {
     }
 }
 
-impl Tally {
+impl FolderTotals {
     fn add(&mut self, path: &Path, found: &Metadata) {
-        let time = if found.is_dir() { (0, 0, 0) } else { (found.len(), found.mtime(), found.mtime_nsec()) };
+        let size_and_time =
+            if found.is_dir() { (0, 0, 0) } else { (found.len(), found.mtime(), found.mtime_nsec()) };
         self.digest.add(path.as_os_str().as_bytes());
-        self.digest.add(format!("\0{time:?} {} {} {}\0", found.mode(), found.uid(), found.gid()).as_bytes());
+        self.digest.add(
+            format!("\0{size_and_time:?} {} {} {}\0", found.mode(), found.uid(), found.gid()).as_bytes(),
+        );
         if found.is_file() {
             self.state.bytes += found.len();
         }
@@ -151,7 +161,9 @@ impl Tally {
         }
     }
 
-    /// The other attributes are one server's business, such as labels of SELinux, or are dangerous, such as capabilities.
+    /// Adds a file's ACLs and its attributes in the namespace `user` to the digest.
+    ///
+    /// Other attributes belong to one server, such as labels of SELinux, or are dangerous, such as capabilities.
     fn add_attributes(&mut self, path: &Path) {
         let (names, value) = self.buffer.split_at_mut(ATTRIBUTE_BYTES_MAX);
         let length = llistxattr(path, &mut *names).unwrap_or(0);

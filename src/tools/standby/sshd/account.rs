@@ -4,13 +4,13 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::obstacle::Obstacle;
+use super::obstacle::LoginObstacle;
 use super::rules::ONLY_COMMANDS;
-use super::server::Settings;
+use super::server::SshdSettings;
 use crate::driver::os::clock::unix_now;
 use crate::tools::standby::disk;
 
-pub fn obstacles(settings: &Settings) -> Vec<Obstacle> {
+pub fn obstacles(settings: &SshdSettings) -> Vec<LoginObstacle> {
     let has_pam = settings.get("usepam") == Some("yes");
     let mut found = Vec::from_iter(of_shell());
     found.extend(of_password(has_pam));
@@ -21,8 +21,8 @@ pub fn obstacles(settings: &Settings) -> Vec<Obstacle> {
     found
 }
 
-/// sshd starts the command of a key with the user's shell.
-fn of_shell() -> Option<Obstacle> {
+/// Checks that root's shell runs commands, because sshd starts the command of a key with it.
+fn of_shell() -> Option<LoginObstacle> {
     let shell = roots_entry("/etc/passwd").get(6).filter(|shell| !shell.is_empty())?.clone();
     let is_program = fs::metadata(&shell).is_ok_and(|found| found.is_file() && found.mode() & 0o111 != 0);
     if is_program && !["/nologin", "/false", "/true"].iter().any(|name| shell.ends_with(name)) {
@@ -34,8 +34,9 @@ fn of_shell() -> Option<Obstacle> {
     Some(obstacle)
 }
 
-/// Without PAM, sshd reads /etc/shadow itself (`platform_locked_account`). With PAM, that depends on the modules.
-fn of_password(has_pam: bool) -> Vec<Obstacle> {
+/// Checks whether root's account is locked or has expired. Without PAM, sshd reads /etc/shadow itself
+/// (`platform_locked_account`). With PAM, the effect depends on the modules.
+fn of_password(has_pam: bool) -> Vec<LoginObstacle> {
     let entry = roots_entry("/etc/shadow");
     let [changed, age_max, expiry] = [2, 4, 7].map(|field| entry.get(field)?.parse::<u64>().ok());
     let today = unix_now().as_secs() / DAY_SECS;
@@ -46,7 +47,7 @@ fn of_password(has_pam: bool) -> Vec<Obstacle> {
         found.push(disabled("root's account is locked, and sshd does not use PAM", "usermod -p '*' root"));
     }
     if expiry.is_some_and(|expiry| expiry < today) {
-        found.push(Obstacle {
+        found.push(LoginObstacle {
             is_certain: !has_pam,
             ..disabled("root's account has expired", "chage -E -1 root")
         });
@@ -56,7 +57,7 @@ fn of_password(has_pam: bool) -> Vec<Obstacle> {
         changed.zip(age_max).is_some_and(|(changed, age_max)| changed.saturating_add(age_max) < today);
     if has_pam && (changed == Some(0) || is_too_old) {
         let cause = "root's password has expired, so sshd may run no command";
-        found.push(Obstacle::possible(format!(
+        found.push(LoginObstacle::possible(format!(
             "{cause} for the copy. Change the password with `passwd root`. If root has none, set `{ONLY_COMMANDS}` in \
              sshd_config, reload sshd, and run `chage -d -1 -M -1 root`"
         )));
@@ -64,13 +65,14 @@ fn of_password(has_pam: bool) -> Vec<Obstacle> {
     found
 }
 
-/// An obstacle that keeps root from logging in at all. So restricting root first locks nobody out.
-fn disabled(cause: &str, command: &str) -> Obstacle {
+/// Words an obstacle that keeps root from logging in at all. The remedy restricts root's logins first, which therefore locks
+/// nobody out.
+fn disabled(cause: &str, command: &str) -> LoginObstacle {
     let text = format!(
         "no other server can log in here as root to copy the data, because {cause}. First set `{ONLY_COMMANDS}` in \
          sshd_config and reload sshd, so that root gets no shell over SSH. Then run `{command}`"
     );
-    Obstacle { text, is_certain: true }
+    LoginObstacle { text, is_certain: true }
 }
 
 /// The fields of root's line in /etc/passwd or /etc/shadow.
@@ -80,8 +82,9 @@ fn roots_entry(path: &str) -> Vec<String> {
     line.split(':').map(String::from).collect()
 }
 
-/// Only root may write to the file, and to each folder above it up to root's home (`safe_path` in misc.c).
-fn of_modes() -> Vec<Obstacle> {
+/// Checks that only root may write to `authorized_keys`, and to each folder above it up to root's home (`safe_path` in
+/// misc.c).
+fn of_modes() -> Vec<LoginObstacle> {
     let folder = disk::roots_ssh_folder();
     let home = folder.parent().and_then(|home| home.canonicalize().ok());
     let file = folder.join("authorized_keys");
@@ -97,7 +100,7 @@ fn of_modes() -> Vec<Obstacle> {
     found
 }
 
-fn of_mode(path: &Path, keys: &Path) -> Option<Obstacle> {
+fn of_mode(path: &Path, keys: &Path) -> Option<LoginObstacle> {
     let found = path.metadata().ok()?;
     if found.uid() == 0 && found.mode() & 0o022 == 0 {
         return None;
@@ -109,7 +112,10 @@ fn of_mode(path: &Path, keys: &Path) -> Option<Obstacle> {
          that you don't trust from {keys}, and then run `chown root {path}; chmod go-w {path}`"
     );
     // Debian's sshd lets a group write if root is its only member. `install` replaces the file with one of its own.
-    Some(Obstacle { text, is_certain: found.is_dir() && (found.uid() != 0 || found.mode() & 0o002 != 0) })
+    Some(LoginObstacle {
+        text,
+        is_certain: found.is_dir() && (found.uid() != 0 || found.mode() & 0o002 != 0),
+    })
 }
 
 const DAY_SECS: u64 = 24 * 3_600;

@@ -1,13 +1,13 @@
 //! One finding about root's SSH login.
 
 /// A reason why the copy cannot log in, with its remedy.
-pub struct Obstacle {
+pub struct LoginObstacle {
     pub text: String,
     /// False if the copy may work anyway, for example because of NAT, which this server cannot see.
     pub is_certain: bool,
 }
 
-impl Obstacle {
+impl LoginObstacle {
     pub fn possible(text: String) -> Self {
         Self { text, is_certain: false }
     }

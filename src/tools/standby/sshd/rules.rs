@@ -4,27 +4,27 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::patterns::{matches, matches_client};
-use super::server::{Connection, Settings};
+use super::server::{RootLogin, SshdSettings};
 use crate::tools::host::program;
 use crate::tools::host::users;
 use crate::tools::standby::disk;
 
-/// It lets root log in only with a key that has a fixed command.
+/// The line of sshd_config that lets root log in only with a key that has a fixed command.
 pub const ONLY_COMMANDS: &str = "PermitRootLogin forced-commands-only";
 
 /// One setting that refuses the login.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Refusal {
-    /// Such as "AllowUsers does not list root".
+pub struct RefusingSetting {
+    /// The reason in words, such as "AllowUsers does not list root".
     pub cause: String,
-    /// A line for sshd_config.
+    /// The line for sshd_config that overrides the setting.
     pub remedy: String,
     pub is_certain: bool,
     /// Set for `DenyUsers` and `DenyGroups`. A `Match` block replaces the global list, but adds to those of other blocks.
     pub is_denial: bool,
 }
 
-pub fn refusals(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
+pub fn refusals(settings: &SshdSettings, connection: &RootLogin) -> Vec<RefusingSetting> {
     let mut found = switches(settings);
     found.extend(of_users(settings, connection));
     found.extend(of_groups(settings));
@@ -39,7 +39,7 @@ pub fn refusals(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
     found
 }
 
-impl Refusal {
+impl RefusingSetting {
     fn new(cause: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { cause: cause.into(), remedy: remedy.into(), is_certain: true, is_denial: false }
     }
@@ -54,7 +54,7 @@ impl Refusal {
 }
 
 /// The settings that have one value which refuses the login.
-fn switches(settings: &Settings) -> Vec<Refusal> {
+fn switches(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     for (keyword, bad, remedy) in [
         ("PermitRootLogin", "no", ONLY_COMMANDS),
@@ -63,19 +63,20 @@ fn switches(settings: &Settings) -> Vec<Refusal> {
         ("MaxSessions", "0", "MaxSessions 10"),
     ] {
         if settings.get(&keyword.to_ascii_lowercase()) == Some(bad) {
-            found.push(Refusal::new(format!("{keyword} is \"{bad}\""), remedy));
+            found.push(RefusingSetting::new(format!("{keyword} is \"{bad}\""), remedy));
         }
     }
     found
 }
 
-/// An entry like `root@HOST` is never certain, because NAT may change the address that sshd sees.
-fn of_users(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
+/// Checks `DenyUsers` and `AllowUsers`. A refusal by an entry like `root@HOST` is never certain, because NAT may change the
+/// address that sshd sees.
+fn of_users(settings: &SshdSettings, connection: &RootLogin) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
 
     let denied = clients_of_root(settings, "denyusers");
     if denied.iter().any(|clients| matches_client(clients, &connection.host, connection.remote)) {
-        let refusal = Refusal::new("DenyUsers lists root", "DenyUsers none").denial();
+        let refusal = RefusingSetting::new("DenyUsers lists root", "DenyUsers none").denial();
         found.push(refusal.certain_if(denied.contains(&"*")));
     }
 
@@ -84,21 +85,22 @@ fn of_users(settings: &Settings, connection: &Connection) -> Vec<Refusal> {
         allowed.iter().any(|clients| matches_client(clients, &connection.host, connection.remote));
     if settings.get("allowusers").is_some() && !is_allowed {
         found.push(if allowed.is_empty() {
-            Refusal::new("AllowUsers does not list root", "AllowUsers root")
+            RefusingSetting::new("AllowUsers does not list root", "AllowUsers root")
         } else {
-            Refusal::new("AllowUsers lists root only for other hosts", "AllowUsers root").certain_if(false)
+            RefusingSetting::new("AllowUsers lists root only for other hosts", "AllowUsers root")
+                .certain_if(false)
         });
     }
     found
 }
 
 /// The host part of each entry that matches root. It is `*` for an entry without one.
-fn clients_of_root<'a>(settings: &'a Settings, keyword: &str) -> Vec<&'a str> {
+fn clients_of_root<'a>(settings: &'a SshdSettings, keyword: &str) -> Vec<&'a str> {
     let entries = settings.all(keyword).map(|entry| entry.rsplit_once('@').unwrap_or((entry, "*")));
     entries.filter(|(user, _)| matches(user, "root")).map(|(_, clients)| clients).collect()
 }
 
-fn of_groups(settings: &Settings) -> Vec<Refusal> {
+fn of_groups(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     if settings.get("denygroups").is_none() && settings.get("allowgroups").is_none() {
         return found;
@@ -107,32 +109,37 @@ fn of_groups(settings: &Settings) -> Vec<Refusal> {
     let Ok(groups) = program::run(program::command("id").args(["-Gn", "root"])) else { return found };
 
     if let Some(group) = listed_group(settings, "denygroups", &groups) {
-        found.push(Refusal::new(format!("DenyGroups lists the group {group}"), "DenyGroups none").denial());
+        found.push(
+            RefusingSetting::new(format!("DenyGroups lists the group {group}"), "DenyGroups none").denial(),
+        );
     }
     if settings.get("allowgroups").is_some() && listed_group(settings, "allowgroups", &groups).is_none() {
-        found.push(Refusal::new("AllowGroups lists none of root's groups", "AllowGroups *"));
+        found.push(RefusingSetting::new("AllowGroups lists none of root's groups", "AllowGroups *"));
     }
     found
 }
 
-fn listed_group<'a>(settings: &Settings, keyword: &str, groups: &'a str) -> Option<&'a str> {
+fn listed_group<'a>(settings: &SshdSettings, keyword: &str, groups: &'a str) -> Option<&'a str> {
     groups.split_whitespace().find(|group| settings.all(keyword).any(|pattern| matches(pattern, group)))
 }
 
-fn of_methods(settings: &Settings) -> Option<Refusal> {
+fn of_methods(settings: &SshdSettings) -> Option<RefusingSetting> {
     let mut lists = settings.get("authenticationmethods")?.split(' ');
     if lists.any(|list| list == "any" || list == "publickey") {
         return None;
     }
-    Some(Refusal::new("AuthenticationMethods does not accept a key alone", "AuthenticationMethods publickey"))
+    Some(RefusingSetting::new(
+        "AuthenticationMethods does not accept a key alone",
+        "AuthenticationMethods publickey",
+    ))
 }
 
-/// OpenSSH 8.5 has renamed the keyword.
-fn of_algorithms(settings: &Settings) -> Option<Refusal> {
+/// Checks that sshd accepts the key's algorithm. OpenSSH 8.5 has renamed the keyword, so both names are tried.
+fn of_algorithms(settings: &SshdSettings) -> Option<RefusingSetting> {
     for keyword in ["PubkeyAcceptedAlgorithms", "PubkeyAcceptedKeyTypes"] {
         let accepted = settings.get(&keyword.to_ascii_lowercase());
         if accepted.is_some_and(|list| !list.split(',').any(|pattern| matches(pattern, ALGORITHM))) {
-            return Some(Refusal::new(
+            return Some(RefusingSetting::new(
                 format!("{keyword} lacks {ALGORITHM}"),
                 format!("{keyword} {ALGORITHM}"),
             ));
@@ -141,7 +148,7 @@ fn of_algorithms(settings: &Settings) -> Option<Refusal> {
     None
 }
 
-fn of_key_files(settings: &Settings) -> Option<Refusal> {
+fn of_key_files(settings: &SshdSettings) -> Option<RefusingSetting> {
     let ours = disk::roots_ssh_folder().join("authorized_keys");
     let files = Vec::from_iter(settings.get("authorizedkeysfile")?.split(' ').map(key_file));
     if files.iter().any(|file| provides_key(file, &ours)) {
@@ -152,7 +159,7 @@ fn of_key_files(settings: &Settings) -> Option<Refusal> {
     let has_other_way = settings.unless_none("authorizedkeyscommand").is_some()
         || files.iter().any(|file| file.is_symlink() || file.to_string_lossy().contains(['*', '?', '[']));
     let cause = format!("AuthorizedKeysFile does not name {}", ours.display());
-    Some(Refusal::new(cause, "AuthorizedKeysFile .ssh/authorized_keys").certain_if(!has_other_way))
+    Some(RefusingSetting::new(cause, "AuthorizedKeysFile .ssh/authorized_keys").certain_if(!has_other_way))
 }
 
 /// An entry of `AuthorizedKeysFile`, with its tokens replaced for root.
@@ -179,16 +186,20 @@ fn real_path(path: &Path) -> PathBuf {
     }
 }
 
-/// The operator's command may start picored's, and a chroot may contain picored and the data.
-fn of_session(settings: &Settings) -> Vec<Refusal> {
+/// Checks `ForceCommand` and `ChrootDirectory`. These are rarely certain, because the operator's command may start picored's,
+/// and a chroot may contain picored and the data.
+fn of_session(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     if let Some(command) = settings.unless_none("forcecommand") {
-        let refusal = Refusal::new("ForceCommand replaces the command of the key", "ForceCommand none");
+        let refusal =
+            RefusingSetting::new("ForceCommand replaces the command of the key", "ForceCommand none");
         found.push(refusal.certain_if(command.starts_with("internal-sftp")));
     }
     if let Some(folder) = settings.unless_none("chrootdirectory").filter(|folder| *folder != "/") {
-        let refusal =
-            Refusal::new(format!("ChrootDirectory confines root to {folder}"), "ChrootDirectory none");
+        let refusal = RefusingSetting::new(
+            format!("ChrootDirectory confines root to {folder}"),
+            "ChrootDirectory none",
+        );
         found.push(refusal.certain_if(false));
     }
     found

@@ -17,7 +17,7 @@ pub struct Sshd {
 }
 
 /// A login as root, for sshd's `Match` blocks and host patterns.
-pub struct Connection {
+pub struct RootLogin {
     pub remote: IpAddr,
     /// The name of `remote`, or its address as text.
     pub host: String,
@@ -26,8 +26,8 @@ pub struct Connection {
 }
 
 /// The output of `sshd -T`.
-pub struct Settings {
-    /// Each keyword is in lower case. OpenSSH prints them in mixed case since 10.4.
+pub struct SshdSettings {
+    /// Each line's keyword and value. The keyword is put into lower case, because OpenSSH prints it in mixed case since 10.4.
     lines: Vec<(String, String)>,
     /// Set if a `Match` block tests more than the user. Behind NAT, other blocks may apply than picored expects.
     pub depends_on_connection: bool,
@@ -35,7 +35,7 @@ pub struct Settings {
 
 impl Sshd {
     /// Returns the sshd that listens at this address if there is one, and its settings outside of any `Match` block.
-    pub fn find(local: Option<IpAddr>, port: u16) -> Result<(Self, Settings), String> {
+    pub fn find(local: Option<IpAddr>, port: u16) -> Result<(Self, SshdSettings), String> {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
         let mut all = Vec::from_iter(processes.filter_map(|process| Self::of_process(&process.path())));
         if all.is_empty() {
@@ -54,7 +54,8 @@ impl Sshd {
         best
     }
 
-    /// picored runs the program of this process, so only one that root has started outside of any container counts.
+    /// Reads the sshd of a process from its folder in /proc. picored runs that program, so only one that root has started
+    /// outside of any container counts.
     fn of_process(folder: &Path) -> Option<Self> {
         let link = fs::read_link(folder.join("exe")).ok()?;
         let program = link.to_str()?.trim_end_matches(" (deleted)");
@@ -66,10 +67,10 @@ impl Sshd {
         Some(Self { program: program.into(), arguments, is_running: true })
     }
 
-    pub fn settings(&self, connection: Option<&Connection>) -> Result<Settings, String> {
+    pub fn settings(&self, connection: Option<&RootLogin>) -> Result<SshdSettings, String> {
         let mut sshd = program::command(&self.program);
         sshd.arg("-T");
-        if let Some(Connection { remote, host, local, port }) = connection {
+        if let Some(RootLogin { remote, host, local, port }) = connection {
             let local = local.map_or("0.0.0.0".into(), |local| local.to_string());
             // Only the debug log shows the `Match` lines, in whichever file they are.
             sshd.args(["-ddd", "-C"])
@@ -79,11 +80,11 @@ impl Sshd {
         let output =
             sshd.args(&self.arguments).output().map_err(|error| program::not_started(&sshd, &error))?;
         let printed = program::result(&sshd, &output)?;
-        Ok(Settings::parse(&printed, &String::from_utf8_lossy(&output.stderr)))
+        Ok(SshdSettings::parse(&printed, &String::from_utf8_lossy(&output.stderr)))
     }
 }
 
-impl Settings {
+impl SshdSettings {
     fn parse(printed: &str, debug_log: &str) -> Self {
         let pairs = printed.lines().filter_map(|line| line.split_once(' '));
         Self {
@@ -97,7 +98,7 @@ impl Settings {
         self.all(keyword).next()
     }
 
-    /// The same, and also `None` for the value "none".
+    /// Like [`Self::get`], but also returns `None` for the value "none".
     pub fn unless_none(&self, keyword: &str) -> Option<&str> {
         self.get(keyword).filter(|value| !value.eq_ignore_ascii_case("none"))
     }
@@ -111,7 +112,7 @@ impl Settings {
         self.all("listenaddress").filter_map(|value| value.split(' ').next()?.parse().ok())
     }
 
-    /// Only the port is compared if `local` is unknown.
+    /// Whether sshd listens at this address and port. Only the port is compared if `local` is unknown.
     pub fn listens_at(&self, local: Option<IpAddr>, port: u16) -> bool {
         self.sockets().filter(|socket| socket.port() == port).any(|socket| match local {
             Some(local) if socket.ip().is_unspecified() => socket.is_ipv4() == local.is_ipv4(),

@@ -12,7 +12,8 @@ use crate::tools::standby::database::applied::Applied;
 /// The global privileges that can also be granted for one database.
 const DATABASE_PRIVILEGES: &str = "'SELECT', 'INSERT', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'REFERENCES', 'INDEX', 'ALTER', \
     'CREATE TEMPORARY TABLES', 'LOCK TABLES', 'EXECUTE', 'CREATE VIEW', 'SHOW VIEW', 'CREATE ROUTINE', 'ALTER ROUTINE', 'EVENT', 'TRIGGER'";
-/// Each row has `USER@HOST`, a privilege, and what it is for. A right may outlive its table, and could not be granted again.
+/// Lists the rights in the database. Each row has `USER@HOST`, a privilege, and what it is for. Rights whose table is gone
+/// are left out, because they could not be granted again.
 const GRANTS: &str = "SELECT grantee, privilege_type, '*' FROM information_schema.schema_privileges WHERE DATABASE() LIKE table_schema
     UNION SELECT grantee, privilege_type, QUOTED(table_name) FROM information_schema.table_privileges
         JOIN information_schema.tables USING (table_schema, table_name) WHERE table_schema = DATABASE()
@@ -20,7 +21,7 @@ const GRANTS: &str = "SELECT grantee, privilege_type, '*' FROM information_schem
         JOIN information_schema.columns USING (table_schema, table_name, column_name) WHERE table_schema = DATABASE()";
 const ROUTINE_GRANTS: &str =
     "SELECT User, Host, Routine_type, Routine_name, Proc_priv FROM mysql.procs_priv WHERE Db = DATABASE()";
-/// Each row has a role's `USER@HOST`, and that of one of its members.
+/// Lists the members of all roles. Each row has a role's `USER@HOST`, and that of one of its members.
 const MARIADB_MEMBERS: &str = "SELECT CONCAT(Role, '@'), CONCAT(User, '@', Host) FROM mysql.roles_mapping";
 const MYSQL_MEMBERS: &str = "/*!80000 SELECT CONCAT(FROM_USER, '@', FROM_HOST), CONCAT(TO_USER, '@', TO_HOST) FROM mysql.role_edges */; DO 0";
 /// The accounts whose rights the views, triggers, routines and events run with.
@@ -32,10 +33,11 @@ const DEFINERS: &str = "SELECT definer FROM information_schema.views WHERE table
 #[derive(Default, Serialize, Deserialize)]
 pub struct Account {
     user: String,
-    /// Empty for a role of MariaDB.
+    /// The host that the account logs in from. It is empty for a role of MariaDB.
     host: String,
     /// The statement that creates it.
     creation: String,
+    /// Set if a view, trigger, routine or event of the database runs with this account's rights.
     is_definer: bool,
     /// Set if it has rights on the whole server.
     #[serde(skip)]
@@ -173,7 +175,9 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
         }));
     }
     for (key, right) in rights {
-        if let Some(account) = accounts.get_mut(&key).filter(|_| !right.starts_with("USAGE")) {
+        if let Some(account) = accounts.get_mut(&key)
+            && !right.starts_with("USAGE")
+        {
             account.has_own_grants = true;
             account.rights.insert(right);
         }
@@ -181,7 +185,14 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
     for row in definers {
         accounts.entry(row[0].clone()).and_modify(|account| account.is_definer = true);
     }
-    while members.iter().any(|row| inherit(&mut accounts, &row[0], &row[1])) {}
+    // A role can be a member of another role, so repeat until no account gains a right.
+    let mut has_gained = true;
+    while has_gained {
+        has_gained = false;
+        for row in members {
+            has_gained |= inherit(&mut accounts, &row[0], &row[1]);
+        }
+    }
     Ok(accounts)
 }
 
@@ -197,7 +208,7 @@ fn inherit(accounts: &mut Accounts, role: &str, member: &str) -> bool {
     has_gained
 }
 
-/// `USER@HOST` for `'USER'@'HOST'`.
+/// Turns `'USER'@'HOST'` into `USER@HOST`.
 fn key_of_grantee(grantee: &str) -> String {
     let inner = grantee.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(grantee);
     inner.replace("'@'", "@")
@@ -208,7 +219,7 @@ impl Account {
         format!("{}@{}", self.user, self.host)
     }
 
-    /// As a statement has it.
+    /// The account's name, quoted for a statement.
     fn name(&self) -> String {
         match &*self.host {
             "" => literal(&self.user),

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::client::{Client, Row, Version, identifier, literal};
 use super::schema::{self, Column, ColumnKind, Kind, Object, Table};
-use super::statements::{self, Program};
+use super::statements::{self, StoredProgram};
 use crate::tools::standby::database::applied::Fingerprints;
 use crate::tools::standby::state::BIRTHS_MAX;
 
-/// A view that refers to a missing table cannot be created anywhere. It has an error as its comment, but only if
-/// the query makes the server open it, as `create_time` does.
+/// The queries that list the database's defaults, tables, columns, views, routines, triggers and events.
+///
+/// A view that refers to a missing table cannot be created anywhere. It has an error as its comment, but only if the query
+/// makes the server open it, as `create_time` does.
 const LISTS: [&str; 7] = [
     "SELECT default_character_set_name, default_collation_name FROM information_schema.schemata WHERE schema_name = DATABASE()",
     "SELECT table_name, table_type, engine, table_comment = 'VIEW', create_time FROM information_schema.tables
@@ -22,7 +24,7 @@ const LISTS: [&str; 7] = [
         ORDER BY action_timing, event_manipulation, action_order",
     "SELECT event_name FROM information_schema.events WHERE event_schema = DATABASE() ORDER BY 1",
 ];
-/// The rows of these tables are in other tables, or on other servers.
+/// The engines whose tables keep their rows in other tables, or on other servers.
 const ENGINES_WITHOUT_ROWS: [&str; 6] = ["MRG_MYISAM", "FEDERATED", "SPIDER", "CONNECT", "OQGRAPH", "SPHINX"];
 const BYTE_TYPES: [&str; 17] = [
     "binary",
@@ -46,7 +48,7 @@ const BYTE_TYPES: [&str; 17] = [
 
 #[derive(Default)]
 pub struct Catalog {
-    /// In an order in which they can be created.
+    /// The objects of the schema, in an order in which they can be created.
     pub objects: Vec<Object>,
     pub tables: Vec<Table>,
     /// The next value of each table's `AUTO_INCREMENT`, unless that is 1.
@@ -58,7 +60,7 @@ pub struct Catalog {
 }
 
 /// An object whose definition the server is asked for.
-struct Listed {
+struct ListedObject {
     kind: Kind,
     name: String,
     /// The table of a trigger.
@@ -74,7 +76,9 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
     catalog.objects.extend(defaults.iter().map(|row| statements::defaults(&row[0], &row[1])));
 
     let mut columns_of: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
-    columns.iter().for_each(|column| columns_of.entry(&column[0]).or_default().push(column));
+    for column in columns {
+        columns_of.entry(&column[0]).or_default().push(column);
+    }
     let has_triggers = BTreeSet::from_iter(triggers.iter().map(|row| &*row[0]));
 
     for row in tables {
@@ -92,7 +96,7 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
             "SEQUENCE" => Kind::Sequence,
             _ => Kind::Table,
         };
-        listed.push(Listed { kind, name: name.clone(), table: None });
+        listed.push(ListedObject { kind, name: name.clone(), table: None });
 
         if kind == Kind::Table && !ENGINES_WITHOUT_ROWS.iter().any(|known| known.eq_ignore_ascii_case(engine))
         {
@@ -103,48 +107,41 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
             catalog.births.insert(name.clone(), created.clone());
         }
     }
-    listed.extend(
-        routines.iter().filter_map(|row| {
-            Some(Listed { kind: routine_kind(&row[0])?, name: row[1].clone(), table: None })
-        }),
-    );
-    listed.extend(triggers.iter().map(|row| Listed {
+    listed.extend(routines.iter().filter_map(|row| {
+        Some(ListedObject { kind: routine_kind(&row[0])?, name: row[1].clone(), table: None })
+    }));
+    listed.extend(triggers.iter().map(|row| ListedObject {
         kind: Kind::Triggers,
         name: row[1].clone(),
         table: Some(row[0].clone()),
     }));
-    listed.extend(events.iter().map(|row| Listed { kind: Kind::Event, name: row[0].clone(), table: None }));
+    listed.extend(events.iter().map(|row| ListedObject {
+        kind: Kind::Event,
+        name: row[0].clone(),
+        table: None,
+    }));
 
     catalog.add_definitions(client, &listed)?;
     let depths = view_depths(&client.database, views);
     catalog.objects.sort_by_key(|object| {
-        (object.kind, depths.get(&*object.name).filter(|_| object.kind == Kind::View).copied())
+        // A view comes after the views that it uses.
+        let depth = if object.kind == Kind::View { depths.get(&*object.name).copied() } else { None };
+        (object.kind, depth)
     });
     Ok(catalog)
 }
 
 impl Catalog {
-    fn add_definitions(&mut self, client: &Client, listed: &[Listed]) -> Result<(), String> {
-        let question = |object: &Listed| {
-            let show =
-                format!("SHOW CREATE {} {}", statements::keyword(object.kind), identifier(&object.name));
-            match object.kind {
-                Kind::Sequence => format!(
-                    "{show}; SELECT next_not_cached_value, cycle_count FROM {}",
-                    identifier(&object.name)
-                ),
-                _ => show,
-            }
-        };
-        let answers = client.query_each(&Vec::from_iter(listed.iter().map(question)))?;
+    fn add_definitions(&mut self, client: &Client, listed: &[ListedObject]) -> Result<(), String> {
+        let answers = client.query_each(&Vec::from_iter(listed.iter().map(show_definition)))?;
         let mut triggers: BTreeMap<&str, Vec<Object>> = BTreeMap::new();
 
-        for (Listed { kind, name, table }, answer) in listed.iter().zip(&answers) {
+        for (ListedObject { kind, name, table }, answer) in listed.iter().zip(&answers) {
             let rows =
                 Vec::from_iter(answer.iter().map(|row| Vec::from_iter(row.iter().map(String::as_str))));
             let program = |mode, zone, creation, collation| {
                 statements::program(
-                    Program { kind: *kind, name, mode, zone, creation, collation },
+                    StoredProgram { kind: *kind, name, mode, zone, creation, collation },
                     client.server.version,
                 )
             };
@@ -182,11 +179,24 @@ impl Catalog {
         let parts = statements::table(&client.database, name, creation, client.server.version);
         self.objects.push(parts.table);
         self.objects.extend(parts.constraints);
-        self.counters.extend(parts.counter.map(|value| (name.into(), value)));
+        if let Some(value) = parts.counter {
+            self.counters.insert(name.into(), value);
+        }
     }
 }
 
-/// Each of `columns` has the table, the name, the type, the extras and the expression that computes it.
+/// The query for an object's definition. For a sequence, it also asks for the next value.
+fn show_definition(object: &ListedObject) -> String {
+    let name = identifier(&object.name);
+    let show = format!("SHOW CREATE {} {name}", statements::keyword(object.kind));
+    match object.kind {
+        Kind::Sequence => format!("{show}; SELECT next_not_cached_value, cycle_count FROM {name}"),
+        _ => show,
+    }
+}
+
+/// Describes which of a table's values are dumped, and how they can be loaded. Each row in `columns` has the table, the
+/// column's name, its type, its extras and the expression that computes it.
 fn describe_table(name: &str, table_type: &str, engine: &str, columns: &[&Row], version: Version) -> Table {
     let is_period = |column: &&&Row| matches!(&*column[4], "ROW START" | "ROW END");
     let period = Vec::from_iter(columns.iter().filter(is_period));
@@ -243,7 +253,7 @@ fn view_depths<'a>(database: &str, views: &'a [Row]) -> BTreeMap<&'a str, usize>
     depths
 }
 
-/// The server reads all rows for it, and takes no lock that blocks a reader.
+/// The checksums of these tables. The server reads all rows for them, but takes no lock that blocks a reader.
 pub fn fingerprints<'a>(
     client: &Client,
     tables: impl Iterator<Item = &'a Table>,
@@ -254,7 +264,7 @@ pub fn fingerprints<'a>(
     Ok(pieces.into_iter().zip(sums.into_iter().filter_map(|mut row| row.pop())).collect())
 }
 
-/// It also works while the database is missing.
+/// The birth marks of the oldest tables. It also works while the database is missing.
 pub fn births(client: &Client) -> Result<Vec<String>, String> {
     let tables = format!(
         "information_schema.tables WHERE table_schema = {} AND table_type <> 'VIEW'",

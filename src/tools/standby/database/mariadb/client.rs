@@ -10,7 +10,8 @@ use crate::config::data::DatabaseName;
 use crate::tools::host::program::{self, Input};
 use crate::tools::standby::{crypto, docker};
 
-/// In binary mode, a dump cannot make the client run a shell command. The `--skip` options overrule `~/.my.cnf`.
+/// The options of the command-line client. In binary mode, a dump cannot make the client run a shell command. The `--skip`
+/// options overrule `~/.my.cnf`.
 const OPTIONS: [&str; 12] = [
     "--batch",
     "--quick",
@@ -25,25 +26,27 @@ const OPTIONS: [&str; 12] = [
     "--default-character-set=utf8mb4",
     "--max-allowed-packet=1G",
 ];
-/// Its first arguments are the names of the variables with the user and the password.
+/// The script that starts the client in a container. Its first two arguments are the names of the variables with the user and
+/// the password.
 const LOGIN_IN_CONTAINER: &str = r#"user=$(value "$1") password=$(value "$2"); shift 2
 client=$(command -v mariadb || command -v mysql) || { echo 'the container has no client' >&2; exit 127; }
 MYSQL_PWD=$password exec "$client" --user="${user:-root}" "$@""#;
 /// The variables of the official images, in the order in which they are tried. An unset one means root, or no password.
-const CONTAINER_LOGINS: [Login; 5] = [
-    Login { user: "PICORED_UNSET", password: "MARIADB_ROOT_PASSWORD" },
-    Login { user: "PICORED_UNSET", password: "MYSQL_ROOT_PASSWORD" },
-    Login { user: "PICORED_UNSET", password: "PICORED_UNSET" },
-    Login { user: "MARIADB_USER", password: "MARIADB_PASSWORD" },
-    Login { user: "MYSQL_USER", password: "MYSQL_PASSWORD" },
+const CONTAINER_LOGINS: [LoginVariables; 5] = [
+    LoginVariables { user: "PICORED_UNSET", password: "MARIADB_ROOT_PASSWORD" },
+    LoginVariables { user: "PICORED_UNSET", password: "MYSQL_ROOT_PASSWORD" },
+    LoginVariables { user: "PICORED_UNSET", password: "PICORED_UNSET" },
+    LoginVariables { user: "MARIADB_USER", password: "MARIADB_PASSWORD" },
+    LoginVariables { user: "MYSQL_USER", password: "MYSQL_PASSWORD" },
 ];
 const SERVER_FACTS: &str = "SELECT VERSION(), @@datadir, @@log_bin, @@read_only, @@max_allowed_packet,
     EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'SUPER');";
-/// With these settings, each value that a server has stored can be stored again, and means the same.
+/// The session's settings for a dump and a load. With them, each value that a server has stored can be stored again, and
+/// means the same.
 pub const DUMP_SETTINGS: &str = "SET NAMES utf8mb4;
 SET time_zone = '+00:00', foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION';
 ";
-/// The server's and the client's own defaults must not cut a result short.
+/// The settings that keep the server's and the client's own defaults from cutting a result short.
 const NO_LIMITS: &str = "SET sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1, \
     sql_quote_show_create = 1, autocommit = 1, net_write_timeout = 3600;\n";
 
@@ -56,16 +59,17 @@ pub struct Client {
 /// How the client gets to the server.
 #[derive(Clone)]
 enum Route {
-    /// As root, who needs no password or has one in `~/.my.cnf`.
+    /// On the host, as root, who needs no password or has one in `~/.my.cnf`.
     Host,
     Container {
         name: String,
-        login: Login,
+        login: LoginVariables,
     },
 }
 
+/// The names of a container's variables that have a user and its password.
 #[derive(Clone, Copy)]
-struct Login {
+struct LoginVariables {
     user: &'static str,
     password: &'static str,
 }
@@ -77,7 +81,7 @@ pub struct ServerFacts {
     pub has_binary_log: bool,
     pub is_read_only: bool,
     pub packet_bytes_max: u64,
-    /// Unset if picored could log in only as the site's user.
+    /// Set if picored's account has the privilege `SUPER`. The site's own user usually lacks it.
     pub is_admin: bool,
 }
 
@@ -88,7 +92,7 @@ pub struct Version {
     pub minor: u32,
 }
 
-/// The values of a row of a result. `NULL` is that word.
+/// The values of one row of a result. A null is the text `NULL`.
 pub type Row = Vec<String>;
 
 impl Client {
@@ -129,7 +133,7 @@ impl Client {
         Ok(client)
     }
 
-    /// The same server, and another database.
+    /// Connects to another database on the same server.
     pub fn for_database(&self, database: &str) -> Result<Self, String> {
         Self::by_route(database, self.route.clone())
     }
@@ -194,6 +198,7 @@ impl Client {
         if errors.is_empty() { self.check(output).map(|_| errors) } else { Ok(errors) }
     }
 
+    /// The statements that begin each session.
     fn session(&self) -> String {
         let version = self.server.version;
         let own = if version.is_mariadb {
@@ -259,7 +264,8 @@ pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// The client separates values with tabs, and writes `\0`, `\t`, `\n` and `\\` for those bytes.
+/// Splits a line that the client has printed. The client separates values with tabs, and writes `\0`, `\t`, `\n` and `\\` for
+/// those bytes.
 fn parse_row(line: &[u8]) -> Row {
     line.split(|byte| *byte == b'\t').map(unescape).collect()
 }
@@ -267,11 +273,15 @@ fn parse_row(line: &[u8]) -> Row {
 fn unescape(field: &[u8]) -> String {
     let (mut value, mut bytes) = (Vec::new(), field.iter().copied());
     while let Some(byte) = bytes.next() {
-        value.push(match (byte, (byte == b'\\').then(|| bytes.next()).flatten()) {
-            (_, Some(b'0')) => 0,
-            (_, Some(b't')) => b'\t',
-            (_, Some(b'n')) => b'\n',
-            (byte, _) => byte,
+        if byte != b'\\' {
+            value.push(byte);
+            continue;
+        }
+        value.push(match bytes.next() {
+            Some(b'0') => 0,
+            Some(b't') => b'\t',
+            Some(b'n') => b'\n',
+            _ => b'\\',
         });
     }
     String::from_utf8_lossy(&value).into()
@@ -281,7 +291,7 @@ fn is_on(value: &str) -> bool {
     !matches!(value, "0" | "OFF")
 }
 
-/// MariaDB had only MySQL's names before 10.4.
+/// The name of the client on the host. Before 10.4, MariaDB's client was only called `mysql`.
 fn host_program() -> &'static str {
     program::either("mariadb", "mysql")
 }

@@ -15,27 +15,28 @@ use crate::tools::standby::database::dump::Dump;
 use crate::tools::standby::database::interface::{Load, LoadReport};
 use crate::tools::standby::docker;
 
-/// A statement that waits for a table's lock holds up the readers behind it, so it waits only briefly.
+/// The setting that keeps the wait for a table's lock short, because a waiting statement holds up the readers behind it.
 const SHORT_WAIT: &str = "SET lock_wait_timeout = 2;\n";
 const LOCK_TIMEOUT: &str = "ERROR 1205";
-/// The most that the protocol allows.
+/// The highest `max_allowed_packet` that the protocol allows.
 const PACKET_BYTES_MAX: u64 = 1 << 30;
 /// Room for the words of an `INSERT` before its row.
 const STATEMENT_MARGIN: u64 = 256 << 10;
 
 /// What a load changes.
-struct Plan<'a> {
+struct LoadPlan<'a> {
     dump: &'a Dump,
     /// The tables that get new rows.
     refilled: Vec<&'a Table>,
     /// The tables that are built anew and swapped in. Unless it is empty, it has all of `refilled`.
     rebuilt: Vec<&'a Object>,
-    /// Our objects that go, or that are replaced.
+    /// This server's objects that are removed or replaced.
     stale: Vec<&'a Object>,
     /// The source's objects that are created, without the tables.
     missing: Vec<&'a Object>,
 }
 
+/// Makes the database's schema, rows and counters equal to the dump.
 pub fn run(
     client: &Client,
     schema: &Schema,
@@ -48,7 +49,7 @@ pub fn run(
         |table: &Table| !pieces.get(&*table.piece()).is_some_and(|piece| applied.has(piece, &fingerprints));
 
     let matches = applied.matches(&schema.objects, &own.objects);
-    let plan = Plan::new(dump, schema, &own, &matches, &differs);
+    let plan = LoadPlan::new(dump, schema, &own, &matches, &differs);
     let changes_schema = !(plan.rebuilt.is_empty()
         && plan.stale.is_empty()
         && plan.missing.is_empty()
@@ -86,8 +87,9 @@ pub fn run(
     Ok(LoadReport { has_changed: true, lacks: lacks.collect() })
 }
 
-impl<'a> Plan<'a> {
-    /// `matches` has, for each of our objects, the position of the same one in the source's schema.
+impl<'a> LoadPlan<'a> {
+    /// Plans a load. `matches` has, for each of our objects, the position of the same one in the source's schema. `differs`
+    /// says whether a table's rows here differ from the dump.
     fn new(
         dump: &'a Dump,
         schema: &'a Schema,
@@ -95,51 +97,51 @@ impl<'a> Plan<'a> {
         matches: &[Option<usize>],
         differs: &dyn Fn(&Table) -> bool,
     ) -> Self {
+        // The positions of the source's objects that this server has with the same definition.
         let alike = BTreeSet::from_iter(matches.iter().flatten().copied());
-        let unlike = schema
-            .objects
-            .iter()
-            .enumerate()
-            .filter(|(position, _)| !alike.contains(position))
-            .map(|(_, object)| object);
-        let redefined =
-            BTreeSet::from_iter(unlike.filter(|object| object.kind == Kind::Table).map(|table| &*table.name));
+        let mut redefined = BTreeSet::new();
+        for (position, object) in schema.objects.iter().enumerate() {
+            if object.kind == Kind::Table && !alike.contains(&position) {
+                redefined.insert(&*object.name);
+            }
+        }
         let refilled = Vec::from_iter(
             schema.tables.iter().filter(|table| redefined.contains(&*table.name) || differs(table)),
         );
 
-        let is_gone =
-            |(object, found): &(&Object, &Option<usize>)| object.kind == Kind::Table && found.is_none();
-        let mut swapped = BTreeSet::from_iter(
-            own.objects.iter().zip(matches).filter(is_gone).map(|(table, _)| &*table.name),
-        );
-        swapped.extend(redefined);
-        let is_plain_here =
-            |table: &&Table| own.tables.iter().any(|own| own.name == table.name && own.is_plain_innodb);
-        if !swapped.is_empty() || !refilled.iter().all(is_plain_here) {
+        // The names of the tables that the `RENAME` adds, replaces or removes.
+        let mut swapped = redefined;
+        for (object, found) in own.objects.iter().zip(matches) {
+            if object.kind == Kind::Table && found.is_none() {
+                swapped.insert(&*object.name);
+            }
+        }
+        let can_refill_in_place = refilled
+            .iter()
+            .all(|table| own.tables.iter().any(|own| own.name == table.name && own.is_plain_innodb));
+        if !swapped.is_empty() || !can_refill_in_place {
             swapped.extend(refilled.iter().map(|table| &*table.name));
         }
 
-        // Triggers would go away with the old table, and another table's foreign key would follow it.
-        let is_tied = |object: &Object| match object.kind {
-            Kind::Table | Kind::Triggers => swapped.contains(&*object.name),
-            Kind::Constraints => {
-                swapped.iter().any(|table| object.name == *table || object.sql.contains(&identifier(table)))
+        let mut plan = Self { dump, refilled, rebuilt: Vec::new(), stale: Vec::new(), missing: Vec::new() };
+        for (object, found) in own.objects.iter().zip(matches) {
+            if found.is_none() || is_affected_by_swap(object, &swapped) {
+                plan.stale.push(object);
             }
-            _ => false,
-        };
-        let stale =
-            own.objects.iter().zip(matches).filter(|(object, found)| found.is_none() || is_tied(object));
-        let due = schema
-            .objects
-            .iter()
-            .enumerate()
-            .filter(|(position, object)| !alike.contains(position) || is_tied(object));
-        let (rebuilt, missing) = due.map(|(_, object)| object).partition(|object| object.kind == Kind::Table);
-        Self { dump, refilled, rebuilt, stale: stale.map(|(object, _)| object).collect(), missing }
+        }
+        for (position, object) in schema.objects.iter().enumerate() {
+            if alike.contains(&position) && !is_affected_by_swap(object, &swapped) {
+                continue;
+            }
+            match object.kind {
+                Kind::Table => plan.rebuilt.push(object),
+                _ => plan.missing.push(object),
+            }
+        }
+        plan
     }
 
-    /// Replaces the rows in place, or fills the new tables. Readers notice nothing of the second.
+    /// Writes the script that replaces the rows in place, or fills the new tables. Readers do not see the new tables yet.
     fn write_rows(&self, cleanup: &str, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{SHORT_WAIT}{cleanup}")?;
         for sequence in
@@ -215,15 +217,29 @@ impl<'a> Plan<'a> {
         self.missing.iter().filter(|object| kinds.contains(&object.kind)).map(|object| &*object.sql).collect()
     }
 
+    /// Whether the load creates an object of the same kind and name as this one.
     fn is_replaced(&self, own: &Object) -> bool {
         self.missing.iter().any(|object| object.kind == own.kind && object.name == own.name)
+    }
+}
+
+/// Whether an object must be created again when the tables with these names are swapped.
+///
+/// Triggers would go away with the old table, and another table's foreign key would follow it.
+fn is_affected_by_swap(object: &Object, swapped: &BTreeSet<&str>) -> bool {
+    match object.kind {
+        Kind::Table | Kind::Triggers => swapped.contains(&*object.name),
+        Kind::Constraints => {
+            swapped.iter().any(|table| object.name == *table || object.sql.contains(&identifier(table)))
+        }
+        _ => false,
     }
 }
 
 /// Lifts the server's limit on the size of a statement during the work, if a row is over it.
 fn with_room_for_rows(
     client: &Client,
-    plan: &Plan<'_>,
+    plan: &LoadPlan<'_>,
     work: &dyn Fn() -> Result<(), String>,
 ) -> Result<(), String> {
     let limit = client.server.packet_bytes_max;

@@ -15,11 +15,12 @@ use super::applied::Fingerprints;
 use super::dump::{Dump, DumpWriter, WHOLE};
 use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
 use crate::config::data::DatabaseName;
-use crate::tools::standby::state::State;
+use crate::tools::standby::state::DataState;
 use client::{Client, identifier, literal};
 use schema::{Kind, NEW_PREFIX, Schema};
 
-/// Version 0.9 loads what precedes this line into another database, and what follows it in a new session.
+/// The line that divides a dump in one file. Version 0.9 loads what precedes it into another database, and what follows it in
+/// a new session.
 const END_OF_TABLES: &str = "-- picored: views, triggers and routines\n";
 const BINARY_LOG_ADVICE: &str = "each load would add to the binary log until the disk is full; start the database server with \
     --skip-log-bin, or give its container MYSQL_ROOT_PASSWORD";
@@ -33,7 +34,7 @@ impl MariaDb {
         Ok(Self { client: Client::connect(name)? })
     }
 
-    /// Only an administrator can keep a load out of the binary log.
+    /// Fails if each load would be written to the binary log. Only an administrator can keep a load out of it.
     fn refuse_binary_log(&self) -> Result<(), String> {
         let server = &self.client.server;
         if server.has_binary_log && !server.is_admin { Err(BINARY_LOG_ADVICE.into()) } else { Ok(()) }
@@ -59,8 +60,8 @@ impl Database for MariaDb {
         self.refuse_binary_log()
     }
 
-    fn describe(&self) -> Result<State, String> {
-        Ok(State { version: Some(self.client.server.version.name()), ..State::default() })
+    fn describe(&self) -> Result<DataState, String> {
+        Ok(DataState { version: Some(self.client.server.version.name()), ..DataState::default() })
     }
 
     fn births(&self) -> Result<Vec<String>, String> {
@@ -88,7 +89,7 @@ impl Database for MariaDb {
         dump.add_schema(&Schema { accounts, ..before })
     }
 
-    /// It loads the file into a database of its own, and dumps that.
+    /// Loads the file into a temporary database, and dumps that database.
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         let file = &dump.folder.join(WHOLE);
         let scratch = self.client.for_database(&format!("{NEW_PREFIX}{}", self.client.database))?;
@@ -148,7 +149,7 @@ impl Database for MariaDb {
         self.refuse_binary_log()?;
         self.create_if_missing()?;
         let schema: Schema = dump.schema()?;
-        let accounts = schema.accounts.as_deref().filter(|_| self.client.server.is_admin);
+        let accounts = if self.client.server.is_admin { schema.accounts.as_deref() } else { None };
 
         let mut lacks = match accounts {
             Some(accounts) => accounts::create_missing(&self.client, accounts)?,

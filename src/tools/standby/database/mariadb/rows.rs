@@ -10,9 +10,9 @@ use super::client::{Client, identifier};
 use super::schema::{ColumnKind, Table};
 use crate::tools::standby::database::dump::{Dump, DumpWriter};
 
-/// A statement ends before it would grow past this size. A larger row has a statement of its own.
+/// The size limit for the rows of one `INSERT`. A larger row has a statement of its own.
 const STATEMENT_BYTES_MAX: usize = 512 << 10;
-/// The line after a table's rows. Each row begins with a digit.
+/// The line after a table's rows. No row looks like it, because each begins with a digit.
 const END_OF_TABLE: &[u8] = b"end\n";
 
 /// Writes a piece for each table, with the rows of one moment.
@@ -27,7 +27,11 @@ pub fn export(client: &Client, tables: &[Table], dump: &mut DumpWriter<'_>) -> R
 
     let mut complete = 0;
     client.stream(&|out| out.write_all(script.as_bytes()), &mut |printed| {
-        while complete < tables.len() && read_table(printed, &tables[complete], dump)? {
+        for table in tables {
+            let is_complete = read_table(printed, table, dump)?;
+            if !is_complete {
+                break;
+            }
             complete += 1;
         }
         Ok(())
@@ -38,7 +42,9 @@ pub fn export(client: &Client, tables: &[Table], dump: &mut DumpWriter<'_>) -> R
     Ok(())
 }
 
-/// The client prints `NULL` for that word too. So the first value has a digit for each column, which is 1 for a real NULL.
+/// The query for a table's rows.
+///
+/// The client prints a null and the text `NULL` alike. So the first value has a digit for each column, which is 1 for a null.
 fn select(table: &Table) -> String {
     let (mut nulls, mut values) = (String::from("CONCAT('0'"), String::new());
     for column in &table.columns {
@@ -53,7 +59,7 @@ fn select(table: &Table) -> String {
     format!("SELECT {nulls}){values} FROM {}{history}", table.piece())
 }
 
-/// Returns false if the client's output ends first.
+/// Writes one table's piece from the client's output. Returns false if the output ends before the table does.
 fn read_table(printed: &mut dyn BufRead, table: &Table, dump: &mut DumpWriter<'_>) -> Result<bool, String> {
     let mut piece = dump.begin(&table.piece())?;
     let (mut line, mut row) = (Vec::new(), Vec::new());
@@ -73,7 +79,10 @@ fn read_table(printed: &mut dyn BufRead, table: &Table, dump: &mut DumpWriter<'_
     }
 }
 
-/// The client's escapes mean the same in a string constant. Returns `None` unless the line has a value for each column.
+/// Turns a line that the client has printed into a row for `INSERT`. Returns `None` unless the line has a value for each
+/// column.
+///
+/// The client's escapes stay, because they mean the same in a string constant.
 fn write_row(table: &Table, line: &[u8], row: &mut Vec<u8>) -> Option<()> {
     let mut values = line.split(|byte| *byte == b'\t');
     let nulls = values.next()?;
@@ -92,12 +101,14 @@ fn write_row(table: &Table, line: &[u8], row: &mut Vec<u8>) -> Option<()> {
         row.extend(if column.kind == ColumnKind::Bytes { &b"_binary'"[..] } else { b"'" });
         for part in value.split_inclusive(|byte| *byte == b'\'') {
             row.extend(part);
-            row.extend(part.last().filter(|last| **last == b'\''));
+            if part.ends_with(b"'") {
+                row.push(b'\''); // A quote is doubled inside a string.
+            }
         }
         row.push(b'\'');
     }
     row.extend(b")\n");
-    values.next().is_none().then_some(())
+    if values.next().is_none() { Some(()) } else { None }
 }
 
 /// Writes the statements that put the rows of a table's piece into the table `target`.

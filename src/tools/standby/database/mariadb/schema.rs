@@ -6,19 +6,20 @@ use super::accounts::Account;
 use super::client::{Version, identifier};
 use crate::tools::standby::database::applied::Definition;
 
-/// A load fills new tables under names with the first of these, and gives the tables that they replace names with the second.
+/// The start of the temporary names under which a load fills new tables.
 pub const NEW_PREFIX: &str = "picored_new_";
+/// The start of the temporary names that a load gives the tables which it replaces.
 pub const OLD_PREFIX: &str = "picored_old_";
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Schema {
     pub version: Version,
-    /// In an order in which they can be created.
+    /// The objects of the schema, in an order in which they can be created.
     pub objects: Vec<Object>,
     /// The tables whose rows are in the dump. The name of a table's piece is its quoted name.
     pub tables: Vec<Table>,
-    /// `None` if the source may not read its accounts.
+    /// The accounts that the database needs. `None` if the source may not read its accounts.
     pub accounts: Option<Vec<Account>>,
 }
 
@@ -30,9 +31,11 @@ pub struct Object {
     pub name: String,
     /// For a table, all that follows its name in `CREATE TABLE`. For the others, statements that create or replace them.
     pub sql: String,
+    /// The statements that remove the object. It is empty for a table and for the defaults.
     pub removal: String,
 }
 
+/// The kind of an [`Object`]. Objects are created in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
     /// The database's character set.
@@ -98,11 +101,13 @@ impl Object {
 }
 
 impl Table {
+    /// The name of the table's piece, which is also its quoted name in a statement.
     pub fn piece(&self) -> String {
         identifier(&self.name)
     }
 }
 
+/// Whether a table has one of the temporary names of a load, and so was left by one that was killed.
 pub fn is_leftover(table: &str) -> bool {
     table.starts_with(NEW_PREFIX) || table.starts_with(OLD_PREFIX)
 }

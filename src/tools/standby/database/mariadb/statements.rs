@@ -14,7 +14,7 @@ pub struct TableParts {
 }
 
 /// A routine, a trigger or an event. It keeps the settings of the session that has created it.
-pub struct Program<'a> {
+pub struct StoredProgram<'a> {
     pub kind: Kind,
     pub name: &'a str,
     /// The value of `sql_mode`.
@@ -50,7 +50,8 @@ pub fn defaults(character_set: &str, collation: &str) -> Object {
     Object { kind: Kind::Defaults, name: String::new(), sql, removal: String::new() }
 }
 
-/// The server prints each column, key and constraint on a line of its own, and the options on the line that ends them.
+/// Splits the output of `SHOW CREATE TABLE`. The server prints each column, key and constraint on a line of its own, and the
+/// options on the line that ends them.
 pub fn table(database: &str, name: &str, creation: &str, version: Version) -> TableParts {
     let quoted = identifier(name);
     let body = creation.split_once(&quoted).map_or(creation, |(_, body)| body.trim_start());
@@ -81,7 +82,8 @@ pub fn table(database: &str, name: &str, creation: &str, version: Version) -> Ta
     }
 }
 
-/// Each item is like ``CONSTRAINT `name` FOREIGN KEY (…) REFERENCES …``, or has `CHECK`.
+/// Makes one object of a table's constraints. Each item is like ``CONSTRAINT `name` FOREIGN KEY (…) REFERENCES …``, or has
+/// `CHECK`.
 fn constraints_of(table: &str, items: &[&str]) -> Object {
     let (mut sql, mut removal, quoted) = (String::new(), String::new(), identifier(table));
     for item in items.iter().map(|item| item.trim_start()) {
@@ -96,7 +98,8 @@ fn constraints_of(table: &str, items: &[&str]) -> Object {
     Object { kind: Kind::Constraints, name: table.into(), sql, removal }
 }
 
-/// Its next value is a part of its definition, so that a standby's follows in either direction.
+/// Makes the object for a sequence. Its next value is a part of its definition, so that a standby's sequence follows it both
+/// up and down.
 pub fn sequence(name: &str, creation: &str, next: &str, round: &str) -> Object {
     let sql = format!("{};\nDO SETVAL({}, {next}, 0, {round});\n", or_replace(creation), identifier(name));
     Object { kind: Kind::Sequence, name: name.into(), sql, removal: removal(Kind::Sequence, name) }
@@ -111,9 +114,10 @@ pub fn view(name: &str, creation: &str, collation: &str) -> Object {
     Object { kind: Kind::View, name: name.into(), sql, removal: removal(Kind::View, name) }
 }
 
-/// MariaDB replaces it in one step. MySQL cannot.
+/// Makes the object for a routine, a trigger or an event. MariaDB replaces an old one in one step, and MySQL must drop it
+/// first.
 pub fn program(
-    Program { kind, name, mode, zone, creation, collation }: Program<'_>,
+    StoredProgram { kind, name, mode, zone, creation, collation }: StoredProgram<'_>,
     version: Version,
 ) -> Object {
     let removal = removal(kind, name);
@@ -133,7 +137,7 @@ pub fn program(
     Object { kind, name: name.into(), sql, removal }
 }
 
-/// A table's triggers are one object, because they fire in the order of their creation.
+/// Joins a table's triggers into one object, because they fire in the order of their creation.
 pub fn triggers(table: &str, triggers: &[Object]) -> Object {
     Object {
         kind: Kind::Triggers,

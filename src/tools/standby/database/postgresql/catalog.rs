@@ -12,7 +12,8 @@ use crate::tools::host::program;
 use crate::tools::standby::database::applied::Fingerprints;
 use crate::tools::standby::state::BIRTHS_MAX;
 
-/// A tablespace is one server's business, and so is a subscription, which would compete with the primary's for its slot.
+/// The options of each run of pg_dump. Tablespaces belong to one server. So do subscriptions, which would compete with the
+/// primary's for their slots.
 pub const DUMP_OPTIONS: [&str; 3] = ["--no-password", "--no-tablespaces", "--no-subscriptions"];
 
 /// The tables and materialized views that have rows of their own, each with its name as pg_dump writes it.
@@ -20,7 +21,8 @@ const RELATIONS: &str = "SELECT c.oid::bigint AS oid, format('%I.%I', nspname, r
         relpersistence = 'u' AS is_unlogged, pg_total_relation_size(c.oid) AS bytes
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'm') AND relispopulated AND nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY c.oid";
-/// Any insertion, update or deletion changes the number of rows, or the sum of the transactions that have written them.
+/// The SQL expression for a table's fingerprint. Any insertion, update or deletion changes the number of rows, or the sum of
+/// the transactions that have written them.
 const FINGERPRINT: &str = "count(*) || ' ' || COALESCE(sum(xmin::text::bigint), 0)";
 /// The sequences that only count up, each with the table that it numbers.
 const COUNTERS: &str = "SELECT seqrelid::regclass::text AS name, GREATEST(pg_sequence_last_value(seqrelid), 0) AS value,
@@ -72,7 +74,7 @@ pub struct ServerSettings {
     pub encoding: String,
     pub data_folder: String,
     pub is_read_only: bool,
-    /// It differs after each `initdb`.
+    /// The ID of the database cluster, which differs after each `initdb`.
     pub system_id: String,
 }
 
@@ -122,7 +124,8 @@ pub fn fingerprints<'a>(
     Ok(prints)
 }
 
-/// The entries of this server's schema, with their dependencies. Only an archive has those.
+/// The entries of this server's schema, with their dependencies. It goes through an archive, because plain SQL lacks the
+/// dependencies.
 pub fn entries(client: &Client, encoding: &str) -> Result<Vec<Entry>, String> {
     let mut pg_dump = client.tool("pg_dump");
     pg_dump.args(DUMP_OPTIONS).args([
@@ -149,6 +152,7 @@ pub fn entries(client: &Client, encoding: &str) -> Result<Vec<Entry>, String> {
     Ok(entries)
 }
 
+/// The entry that sets the database's own owner, rights and settings.
 pub fn database_entry(client: &Client) -> Result<Entry, String> {
     let statements = client.query(&DATABASE_STATEMENTS.replace("SETTING", SETTING))?;
     let sql = format!("{RESET_DATABASE}{statements}");

@@ -11,9 +11,9 @@ use crate::tools::host::program::{self, Input};
 use crate::tools::host::users;
 use crate::tools::standby::docker;
 
-/// The official image names its superuser in these variables.
+/// The script that runs a tool in a container as the superuser, whom the official image names in its variables.
 const LOGIN_IN_CONTAINER: &str = r#"user=$(value POSTGRES_USER); PGUSER=${user:-postgres} PGPASSWORD=$(value POSTGRES_PASSWORD) exec "$@""#;
-/// The database's owner chooses its settings, so each session sets those that matter.
+/// The statements that begin each session. The database's owner chooses its settings, so these override the ones that matter.
 const SESSION: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET client_min_messages = error; \
     SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET ROLE NONE;\n";
 
@@ -24,8 +24,8 @@ pub struct Client {
     host_user: Option<users::User>,
 }
 
-/// A script that PostgreSQL has refused.
-pub struct Refusal {
+/// The error of a script that psql has run.
+pub struct ScriptError {
     /// The SQLSTATE. `None` if the connection has failed.
     pub code: Option<String>,
     pub text: String,
@@ -42,6 +42,7 @@ impl Client {
         Ok(Self { database: name.into(), container: container.map(Into::into), host_user })
     }
 
+    /// Builds the command for one of PostgreSQL's programs, such as `psql`, in the container or on the host.
     pub fn tool(&self, name: &str) -> Command {
         let mut command = match &self.container {
             Some(container) => docker::script(container, LOGIN_IN_CONTAINER),
@@ -71,11 +72,11 @@ impl Client {
     }
 
     /// Runs a script up to its first error.
-    pub fn run(&self, script: Input<'_>) -> Result<String, Refusal> {
+    pub fn run(&self, script: Input<'_>) -> Result<String, ScriptError> {
         self.run_in(&self.database, script)
     }
 
-    fn run_in(&self, database: &str, script: Input<'_>) -> Result<String, Refusal> {
+    fn run_in(&self, database: &str, script: Input<'_>) -> Result<String, ScriptError> {
         let mut psql = self.tool("psql");
         psql.args(["--no-psqlrc", "--no-password", "--quiet", "--tuples-only", "--no-align"]);
         psql.args(["--set=ON_ERROR_STOP=1", "--set=VERBOSITY=verbose", "--dbname", database]);
@@ -84,28 +85,31 @@ impl Client {
             program::feed(&mut psql, &|out| out.write_all(SESSION.as_bytes()).and_then(|()| script(out)));
         match output {
             Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into()),
-            Ok(output) => Err(Refusal::of(&output)),
-            Err(text) => Err(Refusal { code: None, text }),
+            Ok(output) => Err(ScriptError::of(&output)),
+            Err(text) => Err(ScriptError { code: None, text }),
         }
     }
 }
 
-impl Refusal {
-    /// An error looks like `ERROR:  42P01: relation "a" does not exist`, in the server's language.
+impl ScriptError {
+    /// Reads the error from psql's output. It looks like `ERROR:  42P01: relation "a" does not exist`, in the server's
+    /// language.
     fn of(output: &Output) -> Self {
-        let is_code = |word: &str| {
-            word.len() == 5
-                && word.contains(|c: char| c.is_ascii_digit())
-                && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
-        };
         let said = String::from_utf8_lossy(&output.stderr);
         let mut errors = said.lines().filter_map(|line| line.split_once(":  ")?.1.split_once(": "));
 
-        match errors.find(|(code, _)| is_code(code)) {
+        match errors.find(|(code, _)| is_sqlstate(code)) {
             Some((code, text)) => Self { code: Some(code.into()), text: format!("PostgreSQL: {text}") },
             None => Self { code: None, text: program::failure("psql", output) },
         }
     }
+}
+
+/// Whether a word looks like one of PostgreSQL's error codes, such as `42P01`.
+fn is_sqlstate(word: &str) -> bool {
+    word.len() == 5
+        && word.contains(|c: char| c.is_ascii_digit())
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
 /// A string constant, for a session with `standard_conforming_strings`.

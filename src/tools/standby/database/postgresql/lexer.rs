@@ -1,6 +1,6 @@
 //! Follows the quotes in the SQL that pg_dump writes, so that the text of a function or a comment is never taken for its structure.
 
-/// Where the text so far has ended.
+/// The kind of quotes, if any, that the text read so far ends in.
 #[derive(Clone, Default, PartialEq)]
 pub enum Quoting {
     #[default]

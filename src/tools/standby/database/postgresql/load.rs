@@ -7,9 +7,10 @@ use std::path::PathBuf;
 use std::thread;
 
 use super::catalog::{self, Relation};
-use super::client::{Client, Refusal, literal};
+use super::client::{Client, ScriptError, literal};
 use super::migration::{self, Extent, Migration};
 use super::schema::{Filling, LARGE_OBJECTS, SEQUENCES, Schema};
+use crate::tools::standby::database::applied::{Applied, Fingerprints};
 use crate::tools::standby::database::dump::{Dump, Piece};
 use crate::tools::standby::database::interface::Load;
 use crate::tools::standby::docker;
@@ -24,12 +25,14 @@ SET client_min_messages = error;
 SET statement_timeout = 0;
 SET row_security = off;
 ";
-/// As a replica, the session fires no trigger and checks no foreign key. A reader looks for a deadlock after a second, so with
-/// these timeouts it is always the load that gives way.
+/// The settings of a load's session. As a replica, it fires no trigger and checks no foreign key. A reader looks for a
+/// deadlock after a second, so with these timeouts it is always the load that is aborted.
 const LOAD_SETTINGS: &str = "SET session_replication_role = replica; SET default_transaction_read_only = off; \
     SET deadlock_timeout = '20ms'; SET lock_timeout = '900ms';\n";
-/// Switches off what would get in the way even of a replica, and deletes the old rows. The statements that switch it on again
-/// go into a setting. A publication forbids deletions from a table without a key, and an extension keeps its own rows.
+/// The block that deletes the old rows of `TABLES`. An extension keeps its own rows.
+///
+/// It first switches off the triggers that fire even for a replica, and the publications that would forbid deletions from a
+/// table without a key. It stores the statements that switch them on again in a setting, for [`RESUME`].
 const EMPTY_TABLES: &str = "DECLARE tables regclass[] := ARRAY[TABLES]::regclass[]; item record; resume text := ''; BEGIN
     FOR item IN SELECT tgrelid::regclass AS name, tgname, tgenabled FROM pg_trigger WHERE tgrelid = ANY (tables) AND tgenabled IN ('A', 'R') LOOP
         EXECUTE format('ALTER TABLE %s DISABLE TRIGGER %I', item.name, item.tgname);
@@ -49,7 +52,7 @@ const EMPTY_TABLES: &str = "DECLARE tables regclass[] := ARRAY[TABLES]::regclass
     END LOOP;
 END";
 const RESUME: &str = "DO $$ BEGIN EXECUTE current_setting('picored.resume'); END $$;\n";
-/// A view that has a unique index can be refreshed while others read it.
+/// The block that refreshes the materialized view `NAME`. A view that has a unique index is refreshed while others read it.
 const REFRESH: &str = "BEGIN REFRESH MATERIALIZED VIEW CONCURRENTLY NAME;
     EXCEPTION WHEN object_not_in_prerequisite_state OR feature_not_supported THEN REFRESH MATERIALIZED VIEW NAME; END";
 const REMOVE_LARGE_OBJECTS: &str = "SELECT count(lo_unlink(oid)) FROM pg_largeobject_metadata;\n";
@@ -58,17 +61,18 @@ const ATTEMPTS_MAX: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// What one transaction does.
-struct Work<'a> {
+struct LoadTransaction<'a> {
     dump: &'a Dump,
     schema: &'a Schema,
     migration: Migration,
     /// The pieces to load.
     pieces: Vec<&'a Piece>,
-    /// Unset for an empty database, which nobody can be reading. One transaction can lock only some thousands of objects.
+    /// Set if the load runs as one transaction. That of an empty database does not, because nobody can be reading it, and one
+    /// transaction can lock only some thousands of objects.
     is_atomic: bool,
 }
 
-/// Returns whether anything had to be changed.
+/// Makes the database's schema and rows equal to the dump. Returns whether anything had to be changed.
 pub fn run(
     client: &Client,
     schema: &Schema,
@@ -83,29 +87,20 @@ pub fn run(
     }
 
     let matches = applied.matches(&schema.entries, &own);
-    let plan = |migration: Migration| {
-        let is_dropped = |relation: &&Relation| migration.dropped_relations.contains(&relation.oid);
-        let dropped =
-            BTreeSet::from_iter(relations.iter().filter(is_dropped).map(|relation| &*relation.name));
-        let is_due = |piece: &&Piece| {
-            piece.name == SEQUENCES || dropped.contains(&*piece.name) || !applied.has(piece, &fingerprints)
-        };
-        Work {
-            dump,
-            schema,
-            pieces: dump.index.data().filter(is_due).collect(),
-            migration,
-            is_atomic: !relations.is_empty(),
-        }
+    let migration = if has_schema {
+        Migration::default()
+    } else {
+        migration::plan(&schema.entries, &own, &matches, Extent::Differences)
     };
-    let migrate = |extent| migration::plan(&schema.entries, &own, &matches, extent);
+    let pieces = pieces_to_load(dump, applied, &fingerprints, &relations, &migration);
 
-    let mut work = plan(if has_schema { Migration::default() } else { migrate(Extent::Differences) });
+    let mut work = LoadTransaction { dump, schema, migration, pieces, is_atomic: !relations.is_empty() };
     make_room(&data_folder(client)?, work.bytes_needed(&relations))?;
     let mut result = work.commit(client);
-    let must_rebuild = work.is_atomic && result.as_ref().is_err_and(is_about_the_plan);
+    let must_rebuild = work.is_atomic && result.as_ref().is_err_and(could_other_plan_succeed);
     if must_rebuild {
-        work = plan(migrate(Extent::AllTables));
+        work.migration = migration::plan(&schema.entries, &own, &matches, Extent::AllTables);
+        work.pieces = pieces_to_load(dump, applied, &fingerprints, &relations, &work.migration);
         make_room(&data_folder(client)?, work.bytes_needed(&relations))?;
         result = work.commit(client);
     }
@@ -127,9 +122,27 @@ pub fn run(
     Ok(true)
 }
 
-impl Work<'_> {
+/// The pieces that a load must write: the sequences, the tables that differ here, and those that the migration drops.
+fn pieces_to_load<'a>(
+    dump: &'a Dump,
+    applied: &Applied,
+    fingerprints: &Fingerprints,
+    relations: &[Relation],
+    migration: &Migration,
+) -> Vec<&'a Piece> {
+    let dropped = relations.iter().filter(|relation| migration.dropped_relations.contains(&relation.oid));
+    let dropped = BTreeSet::from_iter(dropped.map(|relation| &*relation.name));
+    dump.index
+        .data()
+        .filter(|piece| {
+            piece.name == SEQUENCES || dropped.contains(&*piece.name) || !applied.has(piece, fingerprints)
+        })
+        .collect()
+}
+
+impl LoadTransaction<'_> {
     /// Runs the transaction, and repeats it while it fails only for want of a lock.
-    fn commit(&self, client: &Client) -> Result<(), Refusal> {
+    fn commit(&self, client: &Client) -> Result<(), ScriptError> {
         let mut attempts = 1;
         loop {
             match client.run(&|out| self.write(out)) {
@@ -142,7 +155,7 @@ impl Work<'_> {
         }
     }
 
-    /// If the script breaks off, it lacks its `COMMIT`, and nothing changes.
+    /// Writes the script of the load. If the script breaks off, it lacks its `COMMIT`, and nothing changes.
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let (begin, commit) = if self.is_atomic { ("BEGIN;\n", "COMMIT;\n") } else { ("", "") };
         write!(out, "{DUMP_SETTINGS}{LOAD_SETTINGS}{begin}{}", self.migration.before_rows)?;
@@ -171,7 +184,8 @@ impl Work<'_> {
         names.filter(|name| matches!(self.schema.fillings.get(*name), Some(Filling::Copy(_))))
     }
 
-    /// The new rows with their indexes, and the same again for the WAL. The old rows stay until the end.
+    /// Estimates the disk space for the load: the new rows with their indexes, and more for the WAL. The old rows stay until
+    /// the end.
     fn bytes_needed(&self, relations: &[Relation]) -> u64 {
         let size_here = |piece: &Piece| {
             relations.iter().find(|relation| relation.name == piece.name).map_or(0, |found| found.bytes)
@@ -227,18 +241,19 @@ fn data_folder(client: &Client) -> Result<PathBuf, String> {
     }
 }
 
-/// The codes are those of PostgreSQL's appendix A.
-fn is_about_locks(refusal: &Refusal) -> bool {
+/// Whether the error is a lock's timeout or a deadlock. The codes are those of PostgreSQL's appendix A.
+fn is_about_locks(refusal: &ScriptError) -> bool {
     matches!(refusal.code.as_deref(), Some("55P03" | "40P01"))
 }
 
-/// Whether other statements could succeed. They cannot if the connection, a resource or the system has failed.
-fn is_about_the_plan(refusal: &Refusal) -> bool {
+/// Whether other statements could succeed after this error. They cannot if a lock, the connection, a resource or the system
+/// has failed.
+fn could_other_plan_succeed(refusal: &ScriptError) -> bool {
     let is_external = |code: &String| ["08", "53", "57", "58"].iter().any(|class| code.starts_with(class));
     !is_about_locks(refusal) && refusal.code.as_ref().is_some_and(|code| !is_external(code))
 }
 
-fn with_remedy(refusal: Refusal) -> String {
+fn with_remedy(refusal: ScriptError) -> String {
     let remedy = match refusal.code.as_deref() {
         _ if is_about_locks(&refusal) => "; a program here keeps a transaction open",
         Some("53200") => "; raise max_locks_per_transaction here, and restart PostgreSQL",

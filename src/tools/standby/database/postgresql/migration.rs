@@ -45,10 +45,12 @@ const RELATIONS: u32 = 1259;
 pub enum Extent {
     /// What differs, and what depends on that.
     Differences,
-    /// All but the extensions and types that are alike. It is the way out if PostgreSQL refuses the other.
+    /// Everything except the schemas, extensions, types and collations that are alike. It is the fallback if PostgreSQL
+    /// refuses `Differences`.
     AllTables,
 }
 
+/// The statements that change the schema, to be run before and after the rows are loaded.
 #[derive(Default)]
 pub struct Migration {
     pub before_rows: String,
@@ -59,17 +61,18 @@ pub struct Migration {
 
 /// How an entry is taken back.
 #[derive(Clone, Copy, PartialEq)]
-enum Removal {
+enum RemovalMethod {
+    /// Its object is dropped.
     Drop,
-    /// By statements that say the opposite.
+    /// Statements that say the opposite are run, such as a `REVOKE` for a `GRANT`.
     Undo,
-    /// Only together with the objects that it belongs to.
+    /// It can only be dropped together with the objects that it belongs to.
     WithOwner,
-    /// Its successor can be applied on top of it.
+    /// It stays, and the source's entry is applied on top of it.
     Overwrite,
 }
 
-/// `matches` has, for each of our `own` entries, the position of the same one in `source`.
+/// Plans the migration. `matches` has, for each of our `own` entries, the position of the same one in `source`.
 pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: Extent) -> Migration {
     let namespaces =
         BTreeSet::from_iter(source.iter().filter(|entry| entry.kind == "SCHEMA").map(|entry| &*entry.name));
@@ -78,7 +81,7 @@ pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: 
 
     let mut migration = Migration::default();
     for (position, entry) in own.iter().enumerate().rev().filter(|(position, _)| is_stale[*position]) {
-        if matches!(removals[position], Removal::Undo | Removal::Overwrite) {
+        if matches!(removals[position], RemovalMethod::Undo | RemovalMethod::Overwrite) {
             migration.before_rows += &undo(entry);
         } else if entry.origin.catalog == RELATIONS {
             migration.dropped_relations.insert(entry.origin.oid);
@@ -96,7 +99,8 @@ pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: 
     migration
 }
 
-/// The statements of an entry. A schema may be there already.
+/// The statements that create an entry's object. `CREATE SCHEMA` gets `IF NOT EXISTS`, because the schema may be there
+/// already.
 pub fn creation(entry: &Entry) -> String {
     match entry.sql.strip_prefix("CREATE SCHEMA ") {
         Some(rest) if entry.kind == "SCHEMA" => format!("CREATE SCHEMA IF NOT EXISTS {rest}"),
@@ -104,45 +108,48 @@ pub fn creation(entry: &Entry) -> String {
     }
 }
 
-fn removal(entry: &Entry, wanted_namespaces: &BTreeSet<&str>) -> Removal {
+fn removal(entry: &Entry, wanted_namespaces: &BTreeSet<&str>) -> RemovalMethod {
     match &*entry.kind {
-        "ACL" | "DEFAULT ACL" | "COMMENT" | "SECURITY LABEL" => Removal::Undo,
-        DATABASE => Removal::Overwrite,
-        "SCHEMA" if entry.name == "public" || wanted_namespaces.contains(&*entry.name) => Removal::Overwrite,
-        "PUBLICATION TABLE" | "PUBLICATION TABLES IN SCHEMA" => Removal::WithOwner,
-        // That of an identity column.
-        "SEQUENCE" if entry.sql.starts_with("ALTER") => Removal::WithOwner,
+        "ACL" | "DEFAULT ACL" | "COMMENT" | "SECURITY LABEL" => RemovalMethod::Undo,
+        DATABASE => RemovalMethod::Overwrite,
+        "SCHEMA" if entry.name == "public" || wanted_namespaces.contains(&*entry.name) => {
+            RemovalMethod::Overwrite
+        }
+        "PUBLICATION TABLE" | "PUBLICATION TABLES IN SCHEMA" => RemovalMethod::WithOwner,
+        // The sequence of an identity column.
+        "SEQUENCE" if entry.sql.starts_with("ALTER") => RemovalMethod::WithOwner,
         // The query of a view that pg_dump has to create in two steps.
-        "RULE" if entry.name.ends_with("_RETURN") => Removal::WithOwner,
-        _ if entry.origin.catalog == 0 => Removal::WithOwner,
-        _ => Removal::Drop,
+        "RULE" if entry.name.ends_with("_RETURN") => RemovalMethod::WithOwner,
+        _ if entry.origin.catalog == 0 => RemovalMethod::WithOwner,
+        _ => RemovalMethod::Drop,
     }
 }
 
 /// For each entry, whether it must be taken back.
-fn find_stale(own: &[Entry], matches: &[Option<usize>], removals: &[Removal], extent: Extent) -> Vec<bool> {
+fn find_stale(
+    own: &[Entry],
+    matches: &[Option<usize>],
+    removals: &[RemovalMethod],
+    extent: Extent,
+) -> Vec<bool> {
     let positions = BTreeMap::from_iter(own.iter().map(|entry| entry.origin.number).zip(0..));
-    // For each entry, those that must go if it goes.
+    // For each entry, the positions of the entries that must be removed with it.
     let mut followers = vec![Vec::new(); own.len()];
     for (position, entry) in own.iter().enumerate() {
         for &needed in entry.origin.dependencies.iter().filter_map(|number| positions.get(number)) {
-            if removals[needed] != Removal::Overwrite {
+            if removals[needed] != RemovalMethod::Overwrite {
                 followers[needed].push(position);
             }
-            if removals[position] == Removal::WithOwner && is_owner(&own[needed], entry) {
+            if removals[position] == RemovalMethod::WithOwner && is_owner(&own[needed], entry) {
                 followers[position].push(needed);
             }
         }
     }
 
-    let differs = |position: &usize| {
-        let kind = &*own[*position].kind;
-        // Revoking a table's right also revokes those of its columns, and default rights would reach the new tables.
-        let is_always_redone = matches!(kind, "ACL" | "DEFAULT ACL");
-        let is_foundation = matches!(kind, "SCHEMA" | "EXTENSION" | "TYPE" | "DOMAIN" | "COLLATION");
-        matches[*position].is_none() || is_always_redone || (extent == Extent::AllTables && !is_foundation)
-    };
-    let mut pending = Vec::from_iter((0..own.len()).filter(differs));
+    let mut pending =
+        Vec::from_iter((0..own.len()).filter(|&position| {
+            matches[position].is_none() || is_redone_even_if_alike(&own[position], extent)
+        }));
     let mut is_stale = vec![false; own.len()];
     while let Some(position) = pending.pop() {
         if !is_stale[position] {
@@ -151,6 +158,16 @@ fn find_stale(own: &[Entry], matches: &[Option<usize>], removals: &[Removal], ex
         }
     }
     is_stale
+}
+
+/// Whether an entry is taken back and applied again although the source has the same one.
+fn is_redone_even_if_alike(entry: &Entry, extent: Extent) -> bool {
+    match &*entry.kind {
+        // Revoking a table's right also revokes those of its columns, and default rights would reach the new tables.
+        "ACL" | "DEFAULT ACL" => true,
+        "SCHEMA" | "EXTENSION" | "TYPE" | "DOMAIN" | "COLLATION" => false,
+        _ => extent == Extent::AllTables,
+    }
 }
 
 /// Whether `part` belongs to `needed`, which it depends on.
@@ -162,8 +179,10 @@ fn is_owner(needed: &Entry, part: &Entry) -> bool {
     }
 }
 
-fn drop_objects(own: &[Entry], removals: &[Removal], is_stale: &[bool]) -> String {
-    let mut objects = Vec::from_iter((0..own.len()).filter(|position| removals[*position] == Removal::Drop));
+/// The statement that drops the stale objects, and fails if that takes any other object along.
+fn drop_objects(own: &[Entry], removals: &[RemovalMethod], is_stale: &[bool]) -> String {
+    let mut objects =
+        Vec::from_iter((0..own.len()).filter(|position| removals[*position] == RemovalMethod::Drop));
     // The stale ones come first, and those that others depend on before those others.
     objects.sort_by_key(|position| !is_stale[*position]);
 

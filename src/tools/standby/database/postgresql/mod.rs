@@ -18,9 +18,9 @@ use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
 use crate::config::data::DatabaseName;
 use crate::tools::host::program;
 use crate::tools::standby::disk;
-use crate::tools::standby::state::State;
+use crate::tools::standby::state::DataState;
 use client::{Client, literal};
-use reader::Contents;
+use reader::DumpContents;
 use schema::{Entry, Filling, Schema};
 
 pub struct PostgreSql {
@@ -35,17 +35,17 @@ impl PostgreSql {
         Ok(Self { client: Client::new(name)? })
     }
 
-    /// Fails if the server does not answer.
+    /// Whether the database exists. It fails if the server does not answer.
     fn exists(&self) -> Result<bool, String> {
         let select = format!("SELECT 1 FROM pg_database WHERE datname = {};", literal(&self.client.database));
         Ok(self.client.query("").is_ok() || !self.client.query_in("template1", &select)?.is_empty())
     }
 
-    fn run_pg_dump(&self, encoding: &str, dump: &mut DumpWriter<'_>) -> Result<Contents, String> {
+    fn run_pg_dump(&self, encoding: &str, dump: &mut DumpWriter<'_>) -> Result<DumpContents, String> {
         let mut pg_dump = self.client.tool("pg_dump");
         pg_dump.args(catalog::DUMP_OPTIONS).args(["--encoding", encoding, &self.client.database]);
 
-        let mut contents = Contents::default();
+        let mut contents = DumpContents::default();
         let output = program::stream(&mut pg_dump, &|_| Ok(()), &mut |text| {
             contents = reader::read_dump(text, dump)?;
             Ok(())
@@ -69,9 +69,9 @@ impl Database for PostgreSql {
         catalog::settings(&self.client).map(drop)
     }
 
-    fn describe(&self) -> Result<State, String> {
+    fn describe(&self) -> Result<DataState, String> {
         let version = format!("PostgreSQL {}", catalog::settings(&self.client)?.major_version);
-        Ok(State { version: Some(version), ..State::default() })
+        Ok(DataState { version: Some(version), ..DataState::default() })
     }
 
     fn births(&self) -> Result<Vec<String>, String> {
@@ -176,8 +176,13 @@ impl Database for PostgreSql {
     }
 }
 
-/// `stamps` has a text for each materialized view, which changes when that is refreshed.
-fn add_schema(contents: Contents, stamps: &Fingerprints, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+/// Adds the schema to the dump, and a piece for each materialized view. `stamps` has a text for each such view, which changes
+/// when the view is refreshed.
+fn add_schema(
+    contents: DumpContents,
+    stamps: &Fingerprints,
+    dump: &mut DumpWriter<'_>,
+) -> Result<(), String> {
     let mut schema = contents.schema;
     for view in contents.views_to_refresh {
         dump.add_text(&view, stamps.get(&view).map_or("", String::as_str))?;

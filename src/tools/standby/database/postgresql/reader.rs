@@ -3,17 +3,17 @@
 use std::io::{BufRead, Read};
 
 use super::lexer::{self, Quoting};
-use super::schema::{DATABASE, Entry, Filling, LARGE_OBJECTS, Origin, SEQUENCES, Schema};
+use super::schema::{DATABASE, Entry, Filling, LARGE_OBJECTS, SEQUENCES, Schema, TocDetails};
 use crate::tools::standby::database::dump::{DumpWriter, PieceWriter};
 
-/// A longer row is read in parts.
+/// The most bytes of a row that are read at once. A longer row is read in parts.
 const ROW_PART_MAX: u64 = 64 << 10;
 const LAST_COMMENT: &str = "PostgreSQL database dump complete";
 const ACCESS_METHOD: &str = "SET default_table_access_method = ";
 
 /// What a text of pg_dump has, besides the pieces that were written.
 #[derive(Default)]
-pub struct Contents {
+pub struct DumpContents {
     pub schema: Schema,
     /// The materialized views that have rows, in the order in which to refresh them.
     pub views_to_refresh: Vec<String>,
@@ -21,45 +21,45 @@ pub struct Contents {
     pub is_complete: bool,
 }
 
-struct Reader<'a, 'w> {
+struct DumpReader<'a, 'w> {
     input: &'a mut dyn BufRead,
-    /// `None` for a text that has only a schema.
-    output: Option<Output<'a, 'w>>,
-    contents: Contents,
+    /// Where the data is written. `None` for a text that has only a schema.
+    output: Option<PieceOutput<'a, 'w>>,
+    contents: DumpContents,
     /// The entry whose header came last. `None` before the first.
     entry: Option<Entry>,
     /// What the comments so far have said about the next entry.
-    origin: Origin,
+    origin: TocDetails,
     /// The statement that chooses the access method of the next tables, unless that is the usual one.
     access_method: Option<String>,
     has_seen_rows: bool,
 }
 
-struct Output<'a, 'w> {
+struct PieceOutput<'a, 'w> {
     dump: &'a mut DumpWriter<'w>,
     sequences: PieceWriter<'w>,
     large_objects: PieceWriter<'w>,
 }
 
 /// Reads a text that has no data.
-pub fn read_schema(input: &mut dyn BufRead) -> Result<Contents, String> {
-    Reader::new(input, None).read()
+pub fn read_schema(input: &mut dyn BufRead) -> Result<DumpContents, String> {
+    DumpReader::new(input, None).read()
 }
 
 /// Reads a whole dump, and writes its data as pieces.
-pub fn read_dump(input: &mut dyn BufRead, dump: &mut DumpWriter<'_>) -> Result<Contents, String> {
+pub fn read_dump(input: &mut dyn BufRead, dump: &mut DumpWriter<'_>) -> Result<DumpContents, String> {
     let output =
-        Output { sequences: dump.begin(SEQUENCES)?, large_objects: dump.begin(LARGE_OBJECTS)?, dump };
-    Reader::new(input, Some(output)).read()
+        PieceOutput { sequences: dump.begin(SEQUENCES)?, large_objects: dump.begin(LARGE_OBJECTS)?, dump };
+    DumpReader::new(input, Some(output)).read()
 }
 
-impl<'a, 'w> Reader<'a, 'w> {
-    fn new(input: &'a mut dyn BufRead, output: Option<Output<'a, 'w>>) -> Self {
+impl<'a, 'w> DumpReader<'a, 'w> {
+    fn new(input: &'a mut dyn BufRead, output: Option<PieceOutput<'a, 'w>>) -> Self {
         let (contents, origin) = Default::default();
         Self { input, output, contents, entry: None, origin, access_method: None, has_seen_rows: false }
     }
 
-    fn read(mut self) -> Result<Contents, String> {
+    fn read(mut self) -> Result<DumpContents, String> {
         while let Some(line) = self.line()? {
             if let Some(comment) = line.strip_prefix("--") {
                 self.take_comment(comment.trim_start().trim_end_matches('\n'));
@@ -70,7 +70,7 @@ impl<'a, 'w> Reader<'a, 'w> {
         }
         self.end_entry();
 
-        if let Some(Output { dump, sequences, large_objects }) = self.output {
+        if let Some(PieceOutput { dump, sequences, large_objects }) = self.output {
             dump.end(sequences)?;
             dump.end(large_objects)?;
             for name in [SEQUENCES, LARGE_OBJECTS] {
@@ -111,7 +111,7 @@ impl<'a, 'w> Reader<'a, 'w> {
 
         if comment.starts_with("TOC entry ") {
             let [number, catalog, oid] = Vec::from_iter(words())[..] else { return };
-            self.origin = Origin { number, catalog, oid, dependencies: Vec::new() };
+            self.origin = TocDetails { number, catalog, oid, dependencies: Vec::new() };
         } else if comment.starts_with("Dependencies:") {
             self.origin.dependencies = words().collect();
         } else if let Some(entry) = parse_header(comment) {
@@ -198,7 +198,7 @@ impl<'a, 'w> Reader<'a, 'w> {
     }
 }
 
-/// A header looks like `Name: posts; Type: TABLE; Schema: public; Owner: site`.
+/// Reads the comment before an entry, which looks like `Name: posts; Type: TABLE; Schema: public; Owner: site`.
 fn parse_header(comment: &str) -> Option<Entry> {
     let rest = comment.trim_start_matches("Data for ").strip_prefix("Name: ")?;
     let (name, rest) = rest.rsplit_once("; Type: ")?;
@@ -215,7 +215,8 @@ fn is_about_large_objects(entry: &Entry) -> bool {
     }
 }
 
-/// pg_dump forbids psql's own commands between these two. They have a random word, and older versions of psql lack them.
+/// Whether a line is `\restrict` or `\unrestrict`, between which pg_dump forbids psql's own commands. Such lines are left
+/// out, because they have a random word, and older versions of psql do not know them.
 fn is_restriction(line: &str) -> bool {
     line.starts_with("\\restrict") || line.starts_with("\\unrestrict")
 }

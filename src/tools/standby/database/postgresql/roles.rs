@@ -45,12 +45,12 @@ const OWN_ROLES: &str = "SELECT rolname AS name, POWERS AS powers, VITAL AS sett
 #[derive(Serialize, Deserialize)]
 pub struct Role {
     name: String,
-    /// Such as `SUPERUSER`, or empty.
+    /// The role's attributes from [`POWERS`], such as `SUPERUSER`, or empty.
     powers: String,
-    /// By the names in [`VITAL`], such as `search_path TO 'shop'`.
+    /// The role's settings from [`VITAL`] by their names, such as `search_path TO 'shop'`.
     #[serde(default)]
     settings: BTreeMap<String, String>,
-    /// The statements that create it without those powers.
+    /// The statements that create the role without its `powers`.
     creation: String,
     /// The roles that it is a member of, quoted where necessary.
     member_of: Vec<String>,
@@ -78,9 +78,13 @@ pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result
         let (here, name) = (own.get(&*role.name), identifier(&role.name));
         match here {
             None => creations += &role.creation,
-            Some(here) => lacks.extend(other_setting(role, here).map(|change| {
-                format!("the role {name} has other settings here; in psql, run `ALTER ROLE {name} {change}`")
-            })),
+            Some(here) => {
+                if let Some(change) = other_setting(role, here) {
+                    lacks.push(format!(
+                        "the role {name} has other settings here; in psql, run `ALTER ROLE {name} {change}`"
+                    ));
+                }
+            }
         }
         if !role.powers.is_empty()
             && here.is_none_or(|here| here.powers != role.powers && here.powers != "SUPERUSER")

@@ -21,11 +21,11 @@ pub struct Schema {
     pub client_encoding: String,
     /// The encoding of the database. `None` if version 0.9 has made the dump.
     pub server_encoding: Option<String>,
-    /// In an order in which they can be created.
+    /// The entries of the schema, in an order in which they can be created.
     pub entries: Vec<Entry>,
-    /// How each piece is loaded, by its name. That of a table or a view is qualified, and quoted where necessary.
+    /// How each piece is loaded, by its name. The name of a table or a view is qualified, and quoted where necessary.
     pub fillings: BTreeMap<String, Filling>,
-    /// `None` if version 0.9 has made the dump.
+    /// The roles that the database needs. `None` if version 0.9 has made the dump.
     pub roles: Option<Vec<Role>>,
 }
 
@@ -33,21 +33,21 @@ pub struct Schema {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Entry {
-    /// In pg_dump's words, such as `TABLE` or `FK CONSTRAINT`.
+    /// The kind of the object in pg_dump's words, such as `TABLE` or `FK CONSTRAINT`.
     pub kind: String,
     pub namespace: String,
     pub name: String,
     pub sql: String,
     /// Set for an entry that comes after the rows, such as an index.
     pub follows_rows: bool,
-    /// Only the entries of this server's own schema have it.
+    /// The entry's number, dependencies and OIDs. They are known only for this server's own schema.
     #[serde(skip)]
-    pub origin: Origin,
+    pub origin: TocDetails,
 }
 
 /// What `pg_restore --verbose` tells about an entry.
 #[derive(Clone, Default)]
-pub struct Origin {
+pub struct TocDetails {
     /// The number in the table of contents.
     pub number: u32,
     /// The numbers of the entries that it depends on.
@@ -57,6 +57,7 @@ pub struct Origin {
     pub oid: u32,
 }
 
+/// How a piece is loaded.
 #[derive(Serialize, Deserialize)]
 pub enum Filling {
     /// The piece has the rows for this `COPY` statement.
