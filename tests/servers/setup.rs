@@ -35,6 +35,8 @@ macro_rules! situations {
 situations! {
     a_server_joins, "fra1=203.0.113.10" =>
         another_home_page_is_refused, a_blocked_web_port_is_not_published, the_newcomer_gets_the_last_release;
+    the_web_servers_get_the_line, "fra1=203.0.113.10,par1=198.51.100.7" =>
+        the_hand_over_works_once_all_have_it;
     a_server_leaves, NODES =>
         a_name_that_leaves_with_it_loses_its_address, it_joins_the_retired_ones_of_the_file;
     a_server_changes, "fra1=203.0.113.10" =>
@@ -94,6 +96,21 @@ fn a_blocked_web_port_is_not_published(operator: &Operator) {
 
 fn the_newcomer_gets_the_last_release(operator: &Operator) {
     assert_eq!(status(operator.net.at("par1"))["release"], 3);
+}
+
+fn the_hand_over_works_once_all_have_it(operator: &Operator) {
+    let said = operator.succeeds();
+    assert!(said.contains("add picored's line") && !said.contains("The hand-over works"));
+
+    for server in ["fra1", "par1"].map(|name| operator.net.at(name)) {
+        server
+            .run("sed -i 's|listen 443 ssl;|& include /etc/picored-web/nginx.conf;|' /etc/nginx/nginx.conf");
+        server.reload("nginx");
+    }
+    assert!(operator.succeeds().contains("The hand-over works: "));
+    for server in ["fra1", "par1"].map(|name| operator.net.at(name)) {
+        assert_eq!(status(server)["apps"][0]["hand_over"], "on");
+    }
 }
 
 /// Its web server still answers, so its address has stayed in DNS.

@@ -14,6 +14,7 @@ mod copy_lists;
 mod daemon;
 pub mod doctor;
 mod facts;
+mod hand_over;
 pub mod init;
 pub mod install;
 pub mod last_run;

@@ -9,13 +9,14 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::plan::{self, admission, members};
-use super::{apply, survey, verify, visits};
+use super::{apply, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
 use crate::tools::web::includes::Files;
+use crate::tools::web::report::{self, HandOverReport};
 
 pub const SETUP: &str = "__setup";
 /// It changes with each release in which a step or its JSON changes.
-const PROTOCOL: &str = "1\n";
+const PROTOCOL: &str = "2\n";
 
 objects! {
     /// The arguments of [`survey::take`].
@@ -52,6 +53,9 @@ pub fn run(step: &str) -> Result<String, String> {
         "verify-membership" => serve(|expected| Ok(verify::membership(&expected))),
         "verify-handlers" => serve(|expected| Ok(verify::handlers(&expected))),
         "verify-dns" => serve(|expected| Ok(verify::dns(&expected))),
+
+        "web-test" => serve(|request| Ok(hand_over::test(request))),
+        "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report::for_deploy(&reports))),
         _ => Err(format!("there is no step {step}")),
     }
 }

@@ -8,5 +8,6 @@ mod names;
 pub mod place;
 pub mod render;
 pub mod renewals;
+pub mod report;
 mod request;
 pub mod servers;

@@ -16,7 +16,7 @@ from ..ssh.shell import MARK
 from ..wanted import CONFIG, Files, settings
 
 # As in src/tools/setup/phases.rs.
-PROTOCOL = b"1"
+PROTOCOL = b"2"
 
 
 @dataclass

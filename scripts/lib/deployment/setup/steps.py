@@ -334,7 +334,7 @@ class Deployment:
             if faults := self.report(server, "test-alerts"):
                 raise Failure(f"failover works, but on {server.name} {'; '.join(faults)}")
         self.wait("failover works, but the status page is missing", self.page_faults)
-        tested = hand_over.test_all(self.servers, self.relay.sites)
+        about_hand_over = hand_over.test_all(self.servers, self.relay.sites)
         say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
         for text in answers:
             say(text)
@@ -343,7 +343,8 @@ class Deployment:
         for text in [it for it in advice_in(first.objects("records", CONFIG)) if it not in given] + self.omissions():
             say(f"Note: {text}")
         self.warn_of_broken_sites()
-        hand_over.report(tested, self.relay.sites)
+        for text in about_hand_over:
+            say(text)
 
     def verify(self, server: Server, what: str) -> Any:
         members, broken_apps = [one.name for one in self.servers], sorted(self.down[server.name])

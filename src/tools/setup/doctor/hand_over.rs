@@ -8,9 +8,9 @@ use crate::config::Config;
 use crate::safety::hand_over::Protection;
 use crate::text::alike;
 use crate::tools::web::facts::plan::Plan;
-use crate::tools::web::hand_over::proof::Tester;
 use crate::tools::web::hand_over::standby::Writes;
 use crate::tools::web::hand_over::survey::survey;
+use crate::tools::web::report::proofs;
 use crate::tools::web::servers::WebServers;
 
 pub fn test(report: &mut Report, path: &Path, config: &Config) {
@@ -19,10 +19,8 @@ pub fn test(report: &mut Report, path: &Path, config: &Config) {
     unprepared_standbys(report, config, plan.as_ref());
     let Some(plan) = plan else { return };
 
-    let mut tester = Tester::new(&plan);
     let (mut lacking, mut lacks_pools) = (Vec::new(), false);
-    for site in &plan.sites {
-        let proof = tester.test(site);
+    for (site, proof) in proofs(&plan) {
         report.begin(Test::HandOver, &site.app);
 
         match proof.protection {

@@ -341,7 +341,7 @@ impl<'a> Install<'a> {
             result = result.and(admitted);
             outcome::show_status();
         }
-        self.web.report(&mut self.server.shell, !next.absent.is_empty());
+        self.web.report(!next.absent.is_empty());
         if [&next.absent, &next.behind, &next.unsure].iter().any(|names| !names.is_empty()) {
             self.show_next_servers(&next);
         }

@@ -1,10 +1,8 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
 
 use serde::Deserialize;
 
@@ -12,26 +10,21 @@ use super::shell::{Shell, command_line};
 use super::terminal::{self, say};
 use crate::config::Config;
 use crate::encoding::json;
-use crate::safety::hand_over::Protection;
 use crate::tools::setup::facts::CONFIG;
+use crate::tools::setup::hand_over::{self, HandOverTest};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::learned::Renewals;
-use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::facts::survey::Survey;
-use crate::tools::web::hand_over::proof::Tester;
 use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::includes::{self, Files};
-use crate::tools::web::marks;
 use crate::tools::web::render::relay;
 use crate::tools::web::renewals;
+use crate::tools::web::report::{LineAdvice, warning};
 use crate::tools::web::servers::WebServers;
 
 /// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
-const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
-const FAULTS_SHOWN_MAX: usize = 6;
-const FLAWS_HEADING: &str =
-    "not every visitor of a failed application would be handed over. See hand-over.md.";
 
 pub struct WebUpdate {
     sites: Option<Survey>,
@@ -147,78 +140,23 @@ impl WebUpdate {
         self.renewals.is_needed && !self.renewals.renewals.is_empty()
     }
 
-    /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while
-    /// another server `is_awaited`, so they are not reported then.
-    pub fn report(&self, shell: &mut Shell, is_awaited: bool) {
+    /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while this
+    /// server `awaits_peer`, so they are not reported then.
+    pub fn report(&self, awaits_peer: bool) {
         let Some(Survey { plan, lines, preparations, .. }) = &self.sites else { return };
         if !self.reloads.is_empty() {
             std::thread::sleep(RELOAD_TIME);
         }
 
-        wait_for_standby_marks(plan);
-        let mut tester = Tester::new(plan);
-        let proofs = Vec::from_iter(plan.sites.iter().map(|site| tester.test(site)));
-        let (off, in_use): (Vec<_>, Vec<_>) =
-            proofs.iter().partition(|proof| proof.protection == Protection::Off);
-
-        // The operator is told now, so a line that he has removed is no alarm. The reload starts the daemon's own test.
-        let mut forget = vec!["forget_hand_over", plan.marks.to_str().unwrap_or_default()];
-        forget.extend(off.iter().map(|proof| &*proof.app));
-        let _ = shell.run(&format!("{}; ask reload", command_line(&forget)));
-
-        let faults = Vec::from_iter(in_use.iter().flat_map(|proof| proof.faults.clone()));
-        if faults.is_empty() && !in_use.is_empty() {
-            say("The hand-over works: a test request was served by another server.");
-        } else if !is_awaited {
-            warn(FLAWS_HEADING, &faults);
-        } else if !plan.is_waived {
-            warn(FLAWS_HEADING, &self.flaws(plan));
+        let advice = LineAdvice { lines: lines.clone(), preparations: preparations.clone() };
+        let report =
+            hand_over::test(HandOverTest { node: plan.node.clone(), advice, must_reload: true, awaits_peer });
+        for line in report.for_install(plan, awaits_peer) {
+            say(&line);
         }
-
-        for notice in BTreeSet::from_iter(proofs.iter().filter_map(|proof| proof.about_writes.as_ref())) {
-            say(notice);
-        }
-
-        let lacks_line = proofs.iter().any(|proof| proof.lacks_line) && !lines.is_empty();
-        if !preparations.is_empty() {
-            say("");
-            self.show_preparations();
-        }
-        if lacks_line {
-            say(
-                "\nTo renew certificates over HTTP, and to hand visitors over when an application fails, add picored's line:",
-            );
-            say(&lines.join("\n"));
-            for edit in self.web_servers().edits(plan) {
-                say(&format!("\n{}", edit.diff.trim_end()));
-            }
-            say("Reload the web server. Once all servers have the line, run `picored install` on each.");
-        } else if self.renews() && !is_awaited {
+        if self.renews() && !report.asks_for_line() && !awaits_peer {
             report_relay();
         }
-    }
-
-    /// The faults that this server's own configuration shows, without another server.
-    fn flaws(&self, plan: &Plan) -> Vec<String> {
-        let (web_servers, mut faults) = (self.web_servers(), Vec::new());
-        for name in plan.sites.iter().flat_map(|site| &site.names) {
-            let flaws = web_servers.flaws(plan, name, false);
-            faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
-        }
-        faults
-    }
-}
-
-/// A daemon that has just started sets its marks only once it has settled.
-fn wait_for_standby_marks(plan: &Plan) {
-    let is_ready = |site: &Site| {
-        site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
-            || marks::is_read_only(plan, site)
-            || marks::is_primary(plan, site)
-    };
-    let deadline = Instant::now() + SETTLE_TIME_MAX;
-    while !plan.sites.iter().all(is_ready) && Instant::now() < deadline {
-        std::thread::sleep(RELOAD_TIME / 4);
     }
 }
 
@@ -233,20 +171,10 @@ fn report_relay() {
     };
     let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
 
-    warn(
-        "certificates may fail to renew. See certificates.md for what each server needs at port 80.",
-        &faults,
-    );
-    if faults.is_empty() {
-        say("Certificates can renew: every server passes the CA's request on to this one.");
-    }
-}
-
-fn warn(heading: &str, faults: &[String]) {
-    if !faults.is_empty() {
-        say(&format!(
-            "\nWARNING: {heading}\n  {}",
-            faults[..faults.len().min(FAULTS_SHOWN_MAX)].join("\n  ")
-        ));
+    let heading =
+        "certificates may fail to renew. See certificates.md for what each server needs at port 80.";
+    match warning(heading, &faults) {
+        Some(warning) => say(&warning),
+        None => say("Certificates can renew: every server passes the CA's request on to this one."),
     }
 }
