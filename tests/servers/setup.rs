@@ -42,6 +42,8 @@ situations! {
     a_server_changes, "fra1=203.0.113.10" =>
         a_new_webhook_is_tested, a_failure_puts_the_program_back, a_daemon_in_the_foreground_is_refused,
         a_package_is_kept;
+    a_site_is_broken, "fra1=203.0.113.10" =>
+        it_holds_up_no_other_change;
     dns_ignores_the_handler, "fra1=203.0.113.10" =>
         dns_that_does_not_follow_is_named;
 }
@@ -210,6 +212,17 @@ fn a_package_is_kept(operator: &Operator) {
 
     fra1.run("cd /usr/local/bin; cp picored other; echo >>other; mv other picored");
     operator.fails("installed as a package");
+}
+
+fn it_holds_up_no_other_change(operator: &Operator) {
+    let fra1 = operator.net.at("fra1");
+    fra1.run("sed -i '/listen 443/s|return 200 |return 500 |' /etc/nginx/nginx.conf");
+    fra1.reload("nginx");
+    wait_for("the check to fail", || (status(fra1)["apps"][0]["state"] == "down").then_some(()));
+
+    operator.edit(|file| file["safety"]["retired"] = json!(["osa1"]));
+    assert!(operator.succeeds().contains("500"));
+    assert!(fra1.run("cat /etc/picored.json").contains("osa1"));
 }
 
 /// Only the exit codes differ, which both have released.

@@ -9,6 +9,7 @@
 
 mod advice;
 mod apply;
+mod broken;
 pub mod check_config;
 mod copy_lists;
 mod daemon;

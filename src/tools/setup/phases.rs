@@ -8,8 +8,9 @@ use std::io;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
+use super::broken::{self, CheckResults, ServerBefore};
 use super::plan::{self, admission, members};
-use super::{apply, hand_over, survey, verify, visits};
+use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
 use crate::tools::web::includes::Files;
 use crate::tools::web::report::{self, HandOverReport};
@@ -31,9 +32,11 @@ pub fn run(step: &str) -> Result<String, String> {
         "" => Ok(PROTOCOL.into()),
         "survey" => serve(|Survey { lines, files }| Ok(survey::take(&lines, &files))),
         "visit" => serve(|apps| visits::make(&apps)),
+        "check-results" => serve(|_: IgnoredAny| Ok(CheckResults::of(daemon::status().as_ref()))),
 
         "former" => serve(|request| members::former(&request)),
         "plan" => serve(|request| plan::make(&request)),
+        "broken" => serve(|servers: Vec<ServerBefore>| Ok(broken::find(&servers))),
         "judge" => serve(|trial| Ok(admission::judge(trial))),
 
         "note" => serve(|work| apply::note(&work)),

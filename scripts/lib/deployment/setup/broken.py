@@ -1,4 +1,4 @@
-"""Which sites were broken before the deploy. They block no other change, and deploy does not wait for them."""
+"""Tells the operator which sites are down anyway. src/tools/setup/broken.rs decides which of them a deploy excuses."""
 
 from __future__ import annotations
 
@@ -13,35 +13,16 @@ NEXT_CHECK_SECS = 15
 
 @dataclass
 class Broken:
-    # `picored status -v` with the old file, by server. It is empty where no daemon answers.
+    """The results of the checks after a release."""
+
+    # `picored status -v`, by server. It is empty where no daemon answers.
     statuses: dict[str, Any]
-    # The servers that this deploy retires.
     leaving: set[str]
-
-    def on(self, server: str) -> set[str]:
-        """The apps whose checks may fail there. A new server is excused only from those that work nowhere."""
-        failing = {name: self.apps(name, passed=False) for name in self.statuses}
-        working = {name: self.apps(name, passed=True) - failing[name] for name in self.statuses}
-        works_on_leaving = {app for name in self.leaving for app in working[name]}
-        works_on_staying = {app for name in set(working) - self.leaving for app in working[name]}
-
-        if self.statuses[server]:
-            # A deploy that retires a site's last working server does break that site.
-            return failing[server] - (works_on_leaving - works_on_staying)
-        return {app for apps in failing.values() for app in apps} - works_on_leaving - works_on_staying
 
     def apps(self, server: str, passed: bool) -> set[str]:
         """The apps that have a check with this last result."""
         apps = self.statuses[server].get("apps", [])
         return {app["name"] for app in apps if any(check["last_passed"] is passed for check in app["checks"])}
-
-    def unnoticed(self, reports: dict[str, list[Line]]) -> list[str]:
-        """The failed tests of apps that pass with the old file. The daemon's next check may still fail too."""
-        found = []
-        for server, lines in reports.items():
-            passing = self.apps(server, passed=True) - self.apps(server, passed=False)
-            found += sorted(checks_with("fail", lines) & passing)
-        return found
 
 
 def checks_with(verdict: str, lines: list[Line]) -> set[str]:

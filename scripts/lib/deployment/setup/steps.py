@@ -117,7 +117,7 @@ class Deployment:
 
         # A site may have broken so recently that its daemon has not noticed.
         if any(broken.checks_with("fail", lines) for lines in reports.values()):
-            wait_for_none(broken.NEXT_CHECK_SECS, lambda: self.health().unnoticed(reports))
+            wait_for_none(broken.NEXT_CHECK_SECS, lambda: self.unnoticed_failures(reports))
             if (now := self.broken_apps()) != before:
                 before = now
                 reports = preflight.examine(self.servers, silent, known, before)
@@ -130,13 +130,25 @@ class Deployment:
         known = {name for survey in self.surveys.values() for name in survey.members()}
         return sorted(self.cluster.skipped & set(self.cluster.wanted.files) - known)
 
-    def health(self) -> broken.Broken:
-        statuses = at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers + self.leaving)
-        return broken.Broken(dict(statuses), {server.name for server in self.leaving})
+    def find_broken(self, reports: dict[str, list[preflight.Line]]) -> Any:
+        """`BrokenApps` in src/tools/setup/broken.rs, by server."""
+
+        def before(server: Server) -> Any:
+            return {
+                "name": server.name,
+                "is_leaving": server in self.leaving,
+                "checks": phases.run(server, "check-results", None),
+                "findings": [asdict(line) for line in reports.get(server.name, [])],
+            }
+
+        return phases.run(self.servers[0], "broken", at_once(before, self.servers + self.leaving))
 
     def broken_apps(self) -> dict[str, set[str]]:
-        health = self.health()
-        return {server.name: health.on(server.name) for server in self.servers}
+        found = self.find_broken({})
+        return {server.name: set(found[server.name]["excused"]) for server in self.servers}
+
+    def unnoticed_failures(self, reports: dict[str, list[preflight.Line]]) -> list[str]:
+        return [app for apps in self.find_broken(reports).values() for app in apps["unnoticed"]]
 
     def prepare(self, server: Server) -> tuple[str, list[preflight.Line]]:
         survey, work, files = self.surveys[server.name], self.work[server.name], self.plan.files[server.name]
@@ -200,7 +212,7 @@ class Deployment:
         return advice
 
     def warn_of_broken_sites(self) -> None:
-        statuses = self.health().statuses
+        statuses = dict(at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers))
         down = {name: apps | broken.old_copies(statuses[name]) for name, apps in self.down.items()}
         for text in broken.warnings(down):
             say(text)

@@ -9,6 +9,7 @@ use super::shell::Shell;
 use super::sources::Sources;
 use crate::check::https;
 use crate::driver::disk::files::{self, DNS_PROGRAM};
+use crate::tools::setup::broken::{self, CheckResults, ServerBefore};
 use crate::tools::setup::facts::{CONFIG, Facts, UNPACKED};
 use crate::tools::setup::survey;
 use crate::tools::web::includes::Files;
@@ -66,9 +67,9 @@ impl Server {
 
     /// The apps that the running daemon finds broken already. They hold up no change.
     pub fn broken_apps(&self) -> Vec<String> {
-        let apps = self.facts.status.iter().flat_map(|status| &status.apps);
-        let broken = apps.filter(|app| app.checks.iter().any(|check| check.last_passed == Some(false)));
-        broken.map(|app| app.name.clone()).collect()
+        let checks = CheckResults::of(self.facts.status.as_ref());
+        let own = ServerBefore { checks, ..ServerBefore::default() };
+        Vec::from_iter(broken::excused(&own, core::slice::from_ref(&own)))
     }
 
     pub fn stage(&mut self, files: &Files) -> Result<(), String> {
