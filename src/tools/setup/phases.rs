@@ -37,6 +37,7 @@ pub fn run(step: &str) -> Result<String, String> {
         "former" => serve(|request| members::former(&request)),
         "plan" => serve(|request| plan::make(&request)),
         "broken" => serve(|servers: Vec<ServerBefore>| Ok(broken::find(&servers))),
+        "excuse" => serve(|examination| Ok(admission::excuse(examination))),
         "judge" => serve(|trial| Ok(admission::judge(trial))),
 
         "note" => serve(|work| apply::note(&work)),

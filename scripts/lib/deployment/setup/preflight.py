@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from .. import Failure, say
@@ -11,6 +11,7 @@ from ..package import Archive
 from ..ssh.cluster import at_once
 from ..ssh.server import Server
 from ..wanted import CONFIG, Files, parsed
+from . import phases
 
 INSTALLED = "/etc/picored/"
 # As in deploy-here.
@@ -58,24 +59,20 @@ class Circumstances:
 def examine(
     servers: list[Server], silent: dict[str, bytes], known: Circumstances, broken: dict[str, set[str]]
 ) -> dict[str, list[Line]]:
-    """Each server's `broken` apps need not answer."""
-    excused = {*known.excused, *silent}
+    """Each server's `broken` apps need not answer. src/tools/setup/plan/admission.rs excuses what else is expected."""
 
-    def report(server: Server) -> tuple[str, list[Line]]:
-        lines = read(*server.attempt("doctor", known.prefix, "\n".join(known.absent), *sorted(broken[server.name])))
-        lines = [line for line in lines if line.test not in ("port", "verify") or line.name not in excused]
-        if server.name in silent and all(line.verdict != "fail" for line in lines):
-            lines.append(Line("fail", silent[server.name].decode(errors="replace").strip(), "port"))
-        # The plan says which supervisor a server without one gets.
-        return server.name, [line for line in lines if (line.test, line.verdict) != ("supervisor", "note")]
+    def examined(server: Server) -> Any:
+        apps = sorted(broken[server.name])
+        lines = read(*server.attempt("doctor", known.prefix, "\n".join(known.absent), *apps))
+        return {
+            "name": server.name,
+            "findings": [asdict(line) for line in lines],
+            "broken_apps": apps,
+            "listen_error": silent[server.name].decode(errors="replace").strip() if server.name in silent else None,
+        }
 
-    reports = dict(at_once(report, servers))
-    # A site that fails on its own server says nothing about the way there.
-    failing = {name for name, lines in reports.items() if broken[name] or has_failed(lines, "check")}
-    return {
-        name: [line for line in lines if line.test != "verify" or line.name not in failing]
-        for name, lines in reports.items()
-    }
+    judged = phases.run(servers[0], "excuse", {"servers": at_once(examined, servers), "absent": sorted(known.excused)})
+    return {one["name"]: [Line(**line) for line in one["findings"]] for one in judged}
 
 
 def has_failed(lines: list[Line], test: str) -> bool:

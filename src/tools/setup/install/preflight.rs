@@ -6,28 +6,23 @@ use crate::encoding::json;
 use crate::tools::setup::daemon;
 use crate::tools::setup::doctor::{Finding, Test, Verdict};
 use crate::tools::setup::facts::{UNPACKED, is_running};
+use crate::tools::setup::plan::admission::{self, Examination, Examined};
 
 /// What `doctor --json` has said.
 pub struct Findings(pub Vec<Finding>);
 
 impl Findings {
-    pub fn of_doctor(server: &mut Server) -> Result<Self, String> {
+    pub fn of_doctor(server: &mut Server, node: &str) -> Result<Self, String> {
         server.shell.run("listen; stop_listening")?;
 
-        let broken = server.broken_apps();
-        let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken.iter().map(String::as_str)));
-        let Self(mut findings) = Self::read(server.shell.call(&call))?;
+        let broken_apps = server.broken_apps();
+        let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken_apps.iter().map(String::as_str)));
+        let Self(findings) = Self::read(server.shell.call(&call))?;
 
-        for dead in daemon::peers().iter().filter(|peer| !is_running(peer)) {
-            findings.retain(|finding| {
-                !matches!(finding.test.known(), Some(Test::Port | Test::Verify)) || finding.name != dead.name
-            });
-        }
-        // The plan says which supervisor a server without one gets.
-        if server.facts.supervisor.is_empty() {
-            findings.retain(|finding| finding.test != Test::Supervisor);
-        }
-        Ok(Self(findings))
+        let own = Examined { name: node.into(), findings, broken_apps, listen_error: None };
+        let dead = daemon::peers().into_iter().filter(|peer| !is_running(peer));
+        let examination = Examination { servers: vec![own], absent: dead.map(|peer| peer.name).collect() };
+        Ok(Self(admission::excuse(examination).remove(0).findings))
     }
 
     /// A dry run, or a test message from a handler for alerts.

@@ -120,7 +120,7 @@ impl<'a> Install<'a> {
         if !self.work.page_folder.is_empty() {
             self.server.shell.call(&["test_page_folder", &self.work.page_folder])?;
         }
-        let mut findings = Findings::of_doctor(&mut self.server)?;
+        let mut findings = Findings::of_doctor(&mut self.server, &self.work.name)?;
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
         }

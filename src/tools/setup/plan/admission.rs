@@ -1,4 +1,5 @@
-//! Judges whether a server may be published for the first time: a peer reaches its web port, and it shows the live site.
+//! Judges what `doctor` has found: which findings are excused, and whether a server may be published for the first time.
+//! For that, a peer must reach its web port, and it must show the live site.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +20,24 @@ const TRY_IT: &str =
     "Before you go live, fetch the site from this address on your own machine, with `curl --resolve`.";
 
 objects! {
+    /// What `doctor` has found on the servers, and what it cannot know. `install` has only its own server.
+    pub struct Examination {
+        pub servers: Vec<Examined>,
+        /// The other servers whose ports and sites need not answer, such as dead or skipped ones.
+        pub absent: Vec<String>,
+    }
+
+    /// One server of an [`Examination`].
+    #[derive(Serialize)]
+    pub struct Examined {
+        pub name: String,
+        pub findings: Vec<Finding>,
+        /// The apps that were broken there before.
+        pub broken_apps: Vec<String>,
+        /// Why it could not open its gossip port for the others' tests.
+        pub listen_error: Option<String>,
+    }
+
     pub struct Trial {
         pub servers: Vec<Tested>,
         /// `--any-page`
@@ -48,6 +67,41 @@ objects! {
         pub awaits_copy: bool,
         /// The other servers that visitors get now, with their pages.
         pub live: Vec<(String, HomePage)>,
+    }
+}
+
+/// Returns the servers without the findings that are expected, or that only repeat another server's fault.
+pub fn excuse(Examination { mut servers, mut absent }: Examination) -> Vec<Examined> {
+    let silent = servers.iter().filter(|server| server.listen_error.is_some());
+    absent.extend(silent.map(|server| server.name.clone()));
+    let failing = servers.iter().filter(|server| has_failing_site(server));
+    let failing = Vec::from_iter(failing.map(|server| server.name.clone()));
+
+    for server in &mut servers {
+        server.findings.retain(|finding| !is_excused(finding, &absent, &failing));
+        if let Some(error) = &server.listen_error
+            && server.findings.iter().all(|finding| finding.verdict != Verdict::Fail)
+        {
+            server.findings.push(Finding::new(Verdict::Fail, Test::Port, "", error, ""));
+        }
+    }
+    servers
+}
+
+fn has_failing_site(server: &Examined) -> bool {
+    !server.broken_apps.is_empty()
+        || server.findings.iter().any(|one| one.test == Test::Check && one.verdict == Verdict::Fail)
+}
+
+/// `absent` and `failing` are names of servers.
+fn is_excused(finding: &Finding, absent: &[String], failing: &[String]) -> bool {
+    match finding.test.known() {
+        Some(Test::Port) => absent.contains(&finding.name),
+        // A site that fails on its own server says nothing about the way there.
+        Some(Test::Verify) => absent.contains(&finding.name) || failing.contains(&finding.name),
+        // The plan says which supervisor a server without one gets.
+        Some(Test::Supervisor) => finding.verdict == Verdict::Note,
+        _ => false,
     }
 }
 
