@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::event::{EventQueue, Findings};
+use super::event::{EventQueue, OutageFindings};
 use super::fence::Fence;
 use super::inputs::config::{Config, Mode, Place};
 use super::inputs::tag::Tag;
@@ -12,10 +12,10 @@ use super::job::Job;
 use super::peers::fetch::SharedRecord;
 use super::peers::peer_runs::PeerRuns;
 use super::records::replica::Replica;
-use super::runs::child::Child;
+use super::runs::child::HandlerProcess;
 use super::runs::context::{HandlerContext, Outbox, Pass};
 use super::runs::output::{HandlerStatus, Phase, RunId};
-use super::runs::pace::Load;
+use super::runs::pace::ProgramLoad;
 use super::runs::retest::Retest;
 use super::runs::run::Run;
 use super::runs::run_state::RunState;
@@ -35,20 +35,21 @@ const ALERT_DELAY_MAX: Duration = Duration::from_secs(60);
 
 pub struct Handler {
     pub config: Config,
-    pub work: Work,
-    pub child: Option<Box<Child>>,
-    /// Only a handler with the setting `retest` needs one.
+    pub work: ModeState,
+    pub child: Option<Box<HandlerProcess>>,
+    /// The state of the dry runs, if the handler has the setting `retest`.
     pub retest: Option<Box<Retest>>,
     peer_runs: PeerRuns,
     /// Set while the safety rules keep this node from running the handler.
     blocked: Option<Blocked>,
     /// The job that is asked first next time, so that none starves.
     next_job: usize,
-    /// When its last run started.
+    /// When the handler's last run started.
     pub last_start: Option<Instant>,
 }
 
-pub enum Work {
+/// The part of a handler's state that depends on its mode.
+pub enum ModeState {
     Jobs(Vec<Job>),
     Events(Box<EventQueue>),
     Serf(Box<SerfQueue>),
@@ -63,20 +64,31 @@ struct Blocked {
 
 /// Whether picored is shutting down.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Lifecycle {
+pub enum ShutdownState {
     Running,
     Leaving,
     Stopping,
 }
 
+/// What every handler is told in one pass, about the other handlers and this node.
+pub struct DeliveryContext<'a> {
+    pub shutdown: ShutdownState,
+    /// Handlers that a reload has removed or replaced, and whose runs have not ended.
+    pub retired: &'a [Handler],
+    /// A peer that has not been asked for its records yet.
+    pub unasked_peer: Option<&'a Rc<str>>,
+    /// The new events for `serf` handlers.
+    pub member_events: &'a Flushed,
+}
+
 impl Handler {
-    /// [`Handler::reconfigure`] adds the jobs.
+    /// Creates a handler without jobs. [`Handler::reconfigure`] adds them.
     pub fn new(me: &Rc<str>, config: &Config, now: Instant) -> Self {
         let work = match config.mode {
-            Mode::Sync | Mode::Picored1 => Work::Jobs(Vec::new()),
-            Mode::Event => Work::Events(Box::new(EventQueue::new(me, config, now))),
-            Mode::Serf => Work::Serf(Box::new(SerfQueue::new(config))),
-            Mode::Fence => Work::Fence(Box::new(Fence::new(config, now))),
+            Mode::Sync | Mode::Picored1 => ModeState::Jobs(Vec::new()),
+            Mode::Event => ModeState::Events(Box::new(EventQueue::new(me, config, now))),
+            Mode::Serf => ModeState::Serf(Box::new(SerfQueue::new(config))),
+            Mode::Fence => ModeState::Fence(Box::new(Fence::new(config, now))),
         };
         let blocked = Some(Blocked { since: now, hand_over_at: now });
         Self {
@@ -95,11 +107,11 @@ impl Handler {
     pub fn read_tags(&mut self, pass: &mut Pass<'_>) {
         self.peer_runs.read_tags(pass, &self.config);
         match &mut self.work {
-            Work::Jobs(jobs) => {
+            ModeState::Jobs(jobs) => {
                 jobs.iter_mut().for_each(|job| job.read_tags(pass, &self.config, &self.peer_runs))
             }
-            Work::Events(queue) => queue.read_tags(pass),
-            Work::Serf(_) | Work::Fence(_) => {}
+            ModeState::Events(queue) => queue.read_tags(pass),
+            ModeState::Serf(_) | ModeState::Fence(_) => {}
         }
     }
 
@@ -113,65 +125,73 @@ impl Handler {
         for job in self.work.jobs_mut().iter_mut().filter(|job| job.app == *app && is_plausible(&job.replica))
         {
             job.merge(now, &self.config, record, out);
-            said.iter().for_each(|said| job.handle_said(said));
+            if let Some(said) = said {
+                job.handle_said(said);
+            }
         }
-        if let Work::Events(queue) = &mut self.work
+        if let ModeState::Events(queue) = &mut self.work
             && is_plausible(&queue.replica)
         {
             queue.merge(record, words);
         }
     }
 
-    /// Its part of the answer to a peer's request for records.
+    /// This handler's part of the answer to a peer's request for records.
     pub fn records(&self) -> Vec<SharedRecord> {
-        let shared = |app: &str, replica: &Replica| SharedRecord {
+        if let ModeState::Events(queue) = &self.work {
+            return vec![SharedRecord { words: queue.log.saved(), ..self.shared_record("", &queue.replica) }];
+        }
+        let jobs = self.work.jobs().iter();
+        jobs.map(|job| SharedRecord {
+            said: job.said().cloned(),
+            ..self.shared_record(&job.app, &job.replica)
+        })
+        .collect()
+    }
+
+    /// The fields that the records of jobs and of `event` handlers have in common.
+    fn shared_record(&self, app: &str, replica: &Replica) -> SharedRecord {
+        SharedRecord {
             handler: self.config.name.clone(),
             kind: self.config.kind().into(),
             app: app.into(),
             record: replica.record.clone(),
             ..SharedRecord::default()
-        };
-        let of_job = |job: &Job| SharedRecord { said: job.said().cloned(), ..shared(&job.app, &job.replica) };
-        match &self.work {
-            Work::Events(queue) => {
-                vec![SharedRecord { words: queue.log.saved(), ..shared("", &queue.replica) }]
-            }
-            work => work.jobs().iter().map(of_job).collect(),
         }
     }
 
-    /// A peer still has these tags of this node.
+    /// Takes an outdated copy of this node's tags that a peer has. It may show a run that this node has forgotten.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
-        let tag = |state: &RunState| Tags::of(meta).get(Name::Handler(&state.key)).and_then(Tag::parse);
         for job in self.work.jobs_mut() {
-            if let Some(tag) = tag(&job.state) {
+            if let Some(tag) = tag_in(meta, &job.state.key) {
                 job.replica.handle_tag(now, &job.replica.me.clone(), tag);
             }
         }
-        if let Work::Events(queue) = &mut self.work
-            && let Some(tag) = tag(&queue.state)
+        if let ModeState::Events(queue) = &mut self.work
+            && let Some(tag) = tag_in(meta, &queue.state.key)
         {
             queue.handle_own_tag(now, unix_now, &self.config, tag);
         }
     }
 
-    /// Starts a run if one is ready. `replaced` is the child of a handler that had this name before a reload.
+    /// Starts a run if one is ready. Only `event` handlers get a `findings`.
     pub fn update(
         &mut self,
         pass: &mut Pass<'_>,
-        lifecycle: Lifecycle,
-        replaced: Option<&Child>,
-        unasked_peer: Option<&Rc<str>>,
-        members: &Flushed,
-        findings: Option<Findings<'_>>,
+        delivery: &DeliveryContext<'_>,
+        findings: Option<OutageFindings<'_>>,
     ) {
+        let DeliveryContext { shutdown, retired, unasked_peer, member_events } = *delivery;
         let blocked = self.update_blocked(pass);
-        let child = self.child.as_deref().or(replaced);
-        let stuck = child.is_some_and(Child::is_stuck);
-        let removes_itself = lifecycle == Lifecycle::Leaving && self.has_dropped_site(pass.world);
-        let ends = !self.starts_runs(lifecycle) && !removes_itself;
+
+        // The handler that had this name before a reload may still be running.
+        let replaced = retired.iter().find(|old| old.config.name == self.config.name);
+        let child = self.child.as_deref().or(replaced.and_then(|old| old.child.as_deref()));
+        let stuck = child.is_some_and(HandlerProcess::is_stuck);
+        let removes_itself = shutdown == ShutdownState::Leaving && self.has_dropped_site(pass.world);
+        let ends = !self.starts_runs(shutdown) && !removes_itself;
         // A node that only stops will be back soon, so it stays the runner.
-        let leaves = ends && lifecycle == Lifecycle::Leaving;
+        let leaves = ends && shutdown == ShutdownState::Leaving;
         let mut other_runs = self.peer_runs.waits();
         for (state, _) in self.tags() {
             other_runs.push(state.orphan());
@@ -187,23 +207,25 @@ impl Handler {
             alert_waited_too_long: is_alert
                 && blocked.is_some_and(|it| pass.has_reached(it.since + ALERT_DELAY_MAX)),
         };
-        let is_ending = lifecycle != Lifecycle::Running;
+        let is_ending = shutdown != ShutdownState::Running;
         let started = match &mut self.work {
-            Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, pass, &mut context),
-            Work::Events(queue) => queue.update(pass, &context, findings).map(|run| (&queue.state, run)),
-            Work::Serf(queue) => queue.update(pass, &context, members).map(|run| (&queue.state, run)),
-            Work::Fence(fence) => fence.update(pass, &context, is_ending).map(|run| (&fence.state, run)),
+            ModeState::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, pass, &mut context),
+            ModeState::Events(queue) => queue.update(pass, &context, findings).map(|run| (&queue.state, run)),
+            ModeState::Serf(queue) => {
+                queue.update(pass, &context, member_events).map(|run| (&queue.state, run))
+            }
+            ModeState::Fence(fence) => fence.update(pass, &context, is_ending).map(|run| (&fence.state, run)),
         };
         let Some((state, run)) = started else { return };
         let app = state.app.clone();
         self.cancel_retest(pass.out);
         self.last_start = Some(pass.now);
-        self.child = Some(Box::new(Child::start(pass.now, pass.out, &self.config, app, run)));
+        self.child = Some(Box::new(HandlerProcess::start(pass.now, pass.out, &self.config, app, run)));
     }
 
     /// Whether this node is published for a site that others have dropped from their files, so they cannot remove it.
     fn has_dropped_site(&self, world: &World<'_>) -> bool {
-        let Work::Jobs(jobs) = &self.work else { return false };
+        let ModeState::Jobs(jobs) = &self.work else { return false };
         jobs.iter().any(|job| {
             let instances = world.app(&job.app).map_or(&[][..], |app| &app.instances);
             instances.iter().any(|instance| instance.has_dropped())
@@ -212,12 +234,15 @@ impl Handler {
     }
 
     fn update_blocked(&mut self, pass: &Pass<'_>) -> Option<Blocked> {
-        let new = Blocked { since: pass.now, hand_over_at: pass.now + HAND_OVER_AFTER };
-        self.blocked = pass.world.allows(self.config.place).is_err().then(|| self.blocked.unwrap_or(new));
+        if pass.world.allows(self.config.place).is_ok() {
+            self.blocked = None;
+        } else if self.blocked.is_none() {
+            self.blocked = Some(Blocked { since: pass.now, hand_over_at: pass.now + HAND_OVER_AFTER });
+        }
         self.blocked
     }
 
-    /// Does nothing unless `id` is this handler's run or dry run.
+    /// Takes the result of a child. Does nothing unless `id` is this handler's run or dry run.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: &Exit, output: &[u8], out: &mut Outbox) {
         if let Some(retest) = &mut self.retest {
             retest.handle_exit(now, &self.config, id, exit, output, out);
@@ -226,7 +251,7 @@ impl Handler {
         let (result, last) = child.handle_exit(now, exit, output);
         let last = Box::new(last);
         match &mut self.work {
-            Work::Jobs(jobs) => {
+            ModeState::Jobs(jobs) => {
                 // A reload may have removed the job.
                 let Some(job) = jobs.iter_mut().find(|job| child.app.as_ref() == Some(&job.app)) else {
                     return;
@@ -234,15 +259,15 @@ impl Handler {
                 job.state.last = Some(last);
                 job.handle_exit(now, &self.config, result, out);
             }
-            Work::Events(queue) => {
+            ModeState::Events(queue) => {
                 queue.state.last = Some(last);
                 queue.handle_exit(now, &self.config, result, out);
             }
-            Work::Fence(fence) => {
+            ModeState::Fence(fence) => {
                 fence.state.last = Some(last);
                 fence.handle_exit(now, &self.config, result, out);
             }
-            Work::Serf(queue) => {
+            ModeState::Serf(queue) => {
                 queue.state.last = Some(last);
                 queue.handle_exit(now, &self.config, result, out);
             }
@@ -251,13 +276,15 @@ impl Handler {
 
     /// Ends a dry run at once, because a real run is starting. It is repeated later.
     pub fn cancel_retest(&mut self, out: &mut Outbox) {
-        self.retest.iter_mut().for_each(|retest| retest.cancel(out));
+        if let Some(retest) = &mut self.retest {
+            retest.cancel(out);
+        }
     }
 
     /// Applies a reloaded configuration of the same [`Config::kind`]. A handler that had given up may try again.
     pub fn reconfigure(&mut self, me: &Rc<str>, config: &Config, now: Instant) {
         match &mut self.work {
-            Work::Jobs(jobs) => {
+            ModeState::Jobs(jobs) => {
                 let mut old = core::mem::replace(jobs, Vec::with_capacity(config.apps.len()));
                 for app in &config.apps {
                     let kept = old.iter().position(|job| job.app == *app).map(|index| old.remove(index));
@@ -265,20 +292,21 @@ impl Handler {
                 }
                 jobs.iter_mut().for_each(|job| job.state.retry.resume());
             }
-            Work::Events(queue) => queue.reconfigure(config),
-            Work::Fence(fence) => fence.state.retry.resume(),
-            Work::Serf(_) => {}
+            ModeState::Events(queue) => queue.reconfigure(config),
+            ModeState::Fence(fence) => fence.state.retry.resume(),
+            ModeState::Serf(_) => {}
         }
         self.config = config.clone();
     }
 
-    /// Like a Serf agent, a leaving node still reports its own leave to its `serf` handlers. A fence still opens.
-    pub fn starts_runs(&self, lifecycle: Lifecycle) -> bool {
-        match lifecycle {
+    /// Whether the handler may still start runs. Like a Serf agent, a leaving node still reports its own leave to its
+    /// `serf` handlers. A fence can always run, to let visitors in again.
+    pub fn starts_runs(&self, shutdown: ShutdownState) -> bool {
+        match shutdown {
             _ if self.config.mode == Mode::Fence => true,
-            Lifecycle::Running => true,
-            Lifecycle::Leaving => self.config.mode == Mode::Serf && !self.config.place.is_one(),
-            Lifecycle::Stopping => false,
+            ShutdownState::Running => true,
+            ShutdownState::Leaving => self.config.mode == Mode::Serf && !self.config.place.is_one(),
+            ShutdownState::Stopping => false,
         }
     }
 
@@ -287,9 +315,9 @@ impl Handler {
         self.child.as_ref().is_some_and(|child| !child.is_stuck())
     }
 
-    pub fn load(&self) -> Load {
+    pub fn load(&self) -> ProgramLoad {
         let jobs = self.work.jobs();
-        Load {
+        ProgramLoad {
             running: usize::from(self.is_running() || self.retest.iter().any(|it| it.child.is_some())),
             jobs: jobs.len(),
             own_jobs: jobs.iter().filter(|job| job.runs_here()).count(),
@@ -302,19 +330,19 @@ impl Handler {
 
     pub fn tags(&self) -> Vec<(&RunState, Tag)> {
         match &self.work {
-            Work::Jobs(jobs) => jobs.iter().map(|job| (&job.state, job.tag())).collect(),
-            Work::Events(queue) => vec![(&queue.state, queue.tag())],
-            Work::Serf(queue) => vec![(&queue.state, queue.tag())],
-            Work::Fence(_) => Vec::new(),
+            ModeState::Jobs(jobs) => jobs.iter().map(|job| (&job.state, job.tag())).collect(),
+            ModeState::Events(queue) => vec![(&queue.state, queue.tag())],
+            ModeState::Serf(queue) => vec![(&queue.state, queue.tag())],
+            ModeState::Fence(_) => Vec::new(),
         }
     }
 
     pub fn status(&self, world: &World<'_>) -> Vec<HandlerStatus<'_>> {
         let mut list = match &self.work {
-            Work::Jobs(jobs) => jobs.iter().map(|job| job.status(&self.config, world)).collect(),
-            Work::Events(queue) => vec![queue.status(&self.config, world)],
-            Work::Serf(queue) => vec![queue.status(&self.config, world)],
-            Work::Fence(fence) => vec![fence.status(&self.config, world)],
+            ModeState::Jobs(jobs) => jobs.iter().map(|job| job.status(&self.config, world)).collect(),
+            ModeState::Events(queue) => vec![queue.status(&self.config, world)],
+            ModeState::Serf(queue) => vec![queue.status(&self.config, world)],
+            ModeState::Fence(fence) => vec![fence.status(&self.config, world)],
         };
         for status in list.iter_mut().filter(|status| status.phase == Phase::Running && !self.is_running()) {
             status.phase = Phase::Stuck;
@@ -332,7 +360,7 @@ impl Handler {
             kind: self.config.kind().into(),
             jobs: self.work.jobs().iter().map(Job::saved).collect(),
             retest: self.config.retest.map(|_| last_retest()),
-            queue: if let Work::Events(queue) = &self.work { Some(queue.saved()) } else { None },
+            queue: if let ModeState::Events(queue) = &self.work { Some(queue.saved()) } else { None },
         }
     }
 
@@ -345,13 +373,13 @@ impl Handler {
                 job.restore(now, unix_now, &self.config, saved);
             }
         }
-        if let (Work::Events(queue), Some(saved)) = (&mut self.work, saved.queue) {
+        if let (ModeState::Events(queue), Some(saved)) = (&mut self.work, saved.queue) {
             queue.restore(now, unix_now, &self.config, saved);
         }
     }
 }
 
-impl Work {
+impl ModeState {
     pub fn jobs(&self) -> &[Job] {
         if let Self::Jobs(jobs) = self { jobs } else { &[] }
     }
@@ -368,6 +396,11 @@ impl Work {
     pub fn jobs_mut(&mut self) -> &mut [Job] {
         if let Self::Jobs(jobs) = self { jobs } else { &mut [] }
     }
+}
+
+/// The handler's tag with this key, from a member's encoded tags.
+fn tag_in(meta: &[u8], key: &str) -> Option<Tag> {
+    Tags::of(meta).get(Name::Handler(key)).and_then(Tag::parse)
 }
 
 /// Updates every job, beginning with `next`. Returns the state and the run of the first one that is ready.

@@ -32,8 +32,8 @@ use crate::rng::Rng;
 use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
 pub use event::MAINT_ASSUMED;
-use event::{Audience, Audiences, Causes, Findings, Publication};
-use handler::{Handler, Lifecycle, Work};
+use event::{Audience, Audiences, Causes, OutageFindings, Publication};
+use handler::{DeliveryContext, Handler, ModeState, ShutdownState};
 pub use inputs::config::{Config, Mode, Place, Where};
 pub use inputs::event_kind::{EventKind, MemberEvent, Role};
 pub use inputs::occurrence::Occurrence;
@@ -63,11 +63,11 @@ pub struct Delivery {
     /// Collects member events if there are `serf` handlers.
     members: Option<Coalescer>,
     outages: Audiences,
-    /// Events that are no part of an outage, until the next pass.
+    /// Events that are not part of an outage. They wait here for the next pass.
     news: Vec<Occurrence>,
-    /// One child asks the name servers for all jobs.
+    /// Whether a child is asking the name servers. One child does that for all jobs.
     is_auditing: bool,
-    lifecycle: Lifecycle,
+    shutdown: ShutdownState,
     out: Outbox,
 }
 
@@ -83,7 +83,7 @@ impl Delivery {
             outages: Audiences::default(),
             news: Vec::new(),
             is_auditing: false,
-            lifecycle: Lifecycle::Running,
+            shutdown: ShutdownState::Running,
             out: Outbox { actions: VecDeque::new(), deadline: None, rng, next_id: 1, pace: Pace::default() },
         };
         delivery.reconfigure(configs, now);
@@ -94,8 +94,8 @@ impl Delivery {
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: Saved) {
         self.outages.restore(&saved.outages, saved.grouped_outages.as_deref());
         for saved in saved.handlers {
-            let is_same = |it: &Config| it.name == saved.name && ["", it.kind()].contains(&&*saved.kind);
-            if let Some(handler) = self.handlers.iter_mut().find(|handler| is_same(&handler.config)) {
+            if let Some(handler) = self.handlers.iter_mut().find(|handler| saved.belongs_to(&handler.config))
+            {
                 handler.restore(now, unix_now, saved);
             }
         }
@@ -114,7 +114,8 @@ impl Delivery {
         self.share_published_sets();
     }
 
-    /// Sites on the same servers have equal published sets, so one copy serves them all. The decisions then use it too.
+    /// Lets neighbouring jobs with equal published sets share one allocation, as sites on the same servers can. The
+    /// decisions then share it too.
     fn share_published_sets(&mut self) {
         let mut previous = None;
         for job in self.handlers.iter_mut().flat_map(|handler| handler.work.jobs_mut()) {
@@ -131,7 +132,7 @@ impl Delivery {
         self.out.pace.count(self.handlers.iter().chain(&self.retired).map(|it| (&it.config, it.load())));
         self.update_handlers(now, world);
         self.start_retests(now, world);
-        if !self.is_auditing && self.lifecycle == Lifecycle::Running {
+        if !self.is_auditing && self.shutdown == ShutdownState::Running {
             self.start_audit(now, world);
         }
     }
@@ -160,34 +161,39 @@ impl Delivery {
                 child.enforce_timeout(&mut pass, &handler.config);
             }
         }
-        let update = |handler: &mut Handler, pass: &mut Pass<'_>, findings: Option<Findings<'_>>| {
-            let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
-            let replaced = replaced.and_then(|old| old.child.as_deref());
-            handler.update(pass, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members, findings);
+        let context = DeliveryContext {
+            shutdown: self.shutdown,
+            retired: &self.retired,
+            unasked_peer: self.fetcher.unasked_peer(),
+            member_events: &members,
         };
+
         // The `event` handlers come last, because they report on the others.
-        let (mut of_events, mut others): (Vec<&mut Handler>, Vec<&mut Handler>) =
+        let (mut event_handlers, mut others): (Vec<&mut Handler>, Vec<&mut Handler>) =
             self.handlers.iter_mut().partition(|handler| handler.config.mode == Mode::Event);
         // The handler that has not run for longest is asked first, so that the Pace rule starves none.
         let mut order: Vec<usize> = (0..others.len()).collect();
         order.sort_by_key(|&index| others[index].last_start);
-        order.into_iter().for_each(|index| update(others[index], &mut pass, None));
+        for index in order {
+            others[index].update(&mut pass, &context, None);
+        }
+
         let news = core::mem::take(&mut self.news);
-        if of_events.is_empty() {
+        if event_handlers.is_empty() {
             return;
         }
         let jobs: Vec<_> = others.iter().flat_map(|handler| handler.jobs()).collect();
         let publication = Publication { world, jobs: &jobs };
         if world.is_past_settle {
-            review_handlers(&mut self.outages, &jobs, &of_events);
+            review_handlers(&mut self.outages, &jobs, &event_handlers);
         }
 
         for outages in self.outages.iter_mut() {
             let events = world.is_past_settle.then(|| outages.review(&mut pass, publication, &news));
-            let findings = events.as_deref().map(|events| Findings { outages, events, publication });
-            for handler in &mut of_events {
+            let findings = events.as_deref().map(|events| OutageFindings { outages, events, publication });
+            for handler in &mut event_handlers {
                 if Audience::of(&handler.config) == outages.audience {
-                    update(handler, &mut pass, findings);
+                    handler.update(&mut pass, &context, findings);
                 }
             }
         }
@@ -213,7 +219,7 @@ impl Delivery {
         }
     }
 
-    /// The output of [`Action::Audit`], which is empty if that has failed.
+    /// Takes the output of [`Action::Audit`], which is empty if the child has failed.
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.is_auditing = false;
 
@@ -236,21 +242,26 @@ impl Delivery {
     /// A push/pull that this node started has succeeded.
     pub fn handle_sync(&mut self, peer: SocketAddr) {
         for handler in &mut self.handlers {
-            if let Work::Fence(fence) = &mut handler.work {
+            if let ModeState::Fence(fence) = &mut handler.work {
                 fence.handle_sync(peer);
             }
         }
     }
 
-    /// The machine has booted since the state file was written, so what a `sync` handler made here may be gone. A
-    /// shared handler writes elsewhere, unless this node `is_alone`.
+    /// Notes that the machine has booted since the state file was written, so whatever a `sync` handler set up on it
+    /// may be gone. A shared handler writes elsewhere, unless this node `is_alone`.
     pub fn handle_reboot(&mut self, is_alone: bool) {
-        let is_local = |config: &Config| config.mode == Mode::Sync && (is_alone || !config.place.is_one());
-        let local = self.handlers.iter_mut().filter(|handler| is_local(&handler.config));
-        local.flat_map(|handler| handler.work.jobs_mut()).for_each(|job| job.replica.record.doubt(&[]));
+        for Handler { config, work, .. } in &mut self.handlers {
+            let writes_here = config.mode == Mode::Sync && (is_alone || !config.place.is_one());
+            if writes_here {
+                for job in work.jobs_mut() {
+                    job.replica.record.doubt(&[]);
+                }
+            }
+        }
     }
 
-    /// A peer has other tags of this node than the current ones, perhaps those of the previous process.
+    /// Takes an outdated copy of this node's tags that a peer has. They may be those of the previous process.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
         shared(&mut self.handlers).for_each(|handler| handler.handle_own_tags(now, unix_now, meta));
     }
@@ -286,7 +297,9 @@ impl Delivery {
             adds_a_queue |= kept.is_none() && config.mode == Mode::Event;
             let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, now));
             handler.reconfigure(&self.me, config, now);
-            self.handlers.last().into_iter().for_each(|previous| handler.config.share_env(&previous.config));
+            if let Some(previous) = self.handlers.last() {
+                handler.config.share_env(&previous.config);
+            }
             self.handlers.push(handler);
         }
         old.iter_mut().for_each(|handler| handler.cancel_retest(&mut self.out));
@@ -296,7 +309,11 @@ impl Delivery {
         }
         self.outages.reconfigure(configs);
         let has_serf = configs.iter().any(|config| config.mode == Mode::Serf);
-        self.members = has_serf.then(|| self.members.take().unwrap_or_default());
+        if has_serf {
+            self.members.get_or_insert_default();
+        } else {
+            self.members = None;
+        }
     }
 
     /// `picored sync` for one handler, or for all.
@@ -305,14 +322,14 @@ impl Delivery {
         named.flat_map(|handler| handler.work.jobs_mut()).for_each(|job| job.sync(now, force));
     }
 
-    /// Starts no more runs, except to open a door.
+    /// Starts no more runs, except that a `fence` handler still lets visitors in again.
     pub fn stop(&mut self) {
-        self.lifecycle = Lifecycle::Stopping;
+        self.shutdown = ShutdownState::Stopping;
     }
 
     /// Hands all jobs over to other nodes.
     pub fn leave(&mut self) {
-        self.lifecycle = Lifecycle::Leaving;
+        self.shutdown = ShutdownState::Leaving;
     }
 
     // Output and queries.
@@ -356,7 +373,7 @@ impl Delivery {
     /// Whether this node would run an `event` handler for `node-failed` if all suspects failed.
     pub fn would_report_failure(&self, world: &World<'_>) -> bool {
         self.handlers.iter().any(|Handler { config, work, .. }| {
-            matches!(work, Work::Events(queue) if queue.state.would_run(config, world, queue.tag()))
+            matches!(work, ModeState::Events(queue) if queue.state.would_run(config, world, queue.tag()))
         })
     }
 
@@ -365,7 +382,7 @@ impl Delivery {
         self.handlers.iter().filter_map(|handler| handler.retest.as_ref()?.changed_unix).max()
     }
 
-    /// The name and the words of each handler whose dry runs fail here.
+    /// The name and the error message of each handler whose dry runs fail here.
     pub fn failed_retests(&self) -> impl Iterator<Item = (&str, &str)> {
         self.handlers
             .iter()
@@ -382,9 +399,10 @@ impl Delivery {
         self.jobs().filter_map(|(config, job)| Some((&*config.name, job.audit.unmanaged.as_deref()?)))
     }
 
-    /// The name of the handler that keeps this server's door closed.
+    /// The name of the handler in mode `fence` that makes this server refuse visitors.
     pub fn closed_door(&self) -> Option<&str> {
-        let is_closed = |handler: &&Handler| matches!(&handler.work, Work::Fence(fence) if fence.is_closed());
+        let is_closed =
+            |handler: &&Handler| matches!(&handler.work, ModeState::Fence(fence) if fence.is_closed());
         self.handlers.iter().find(is_closed).map(|handler| &*handler.config.name)
     }
 
@@ -409,9 +427,9 @@ impl Delivery {
     pub fn has_leave_events(&self) -> bool {
         let is_collecting = self.members.as_ref().is_some_and(|members| members.deadline().is_some());
         let has_events =
-            |it: &Handler| matches!(&it.work, Work::Serf(queue) if is_collecting || !queue.is_empty());
-        self.lifecycle == Lifecycle::Leaving
-            && self.handlers.iter().any(|handler| handler.starts_runs(self.lifecycle) && has_events(handler))
+            |it: &Handler| matches!(&it.work, ModeState::Serf(queue) if is_collecting || !queue.is_empty());
+        self.shutdown == ShutdownState::Leaving
+            && self.handlers.iter().any(|handler| handler.starts_runs(self.shutdown) && has_events(handler))
     }
 
     /// This node's `h.*` tags.
@@ -421,7 +439,7 @@ impl Delivery {
         tags.map(|(state, tag)| Name::Handler(&state.key).with(&tag.to_string())).collect()
     }
 
-    /// The longest that these tags can get, to check that they fit into the metadata.
+    /// The `h.*` tags at their greatest length, to check that they fit into the metadata.
     pub fn tags_max(configs: &[Config]) -> Vec<Entry> {
         let longest = Tag { state: Availability::Running, number: NUMBER_MAX, hash: Hash::Of(u32::MAX) };
         let mut tags = Vec::new();
@@ -459,25 +477,22 @@ impl Serialize for Delivery {
     }
 }
 
-/// Raises or ends the alarm `handler-failing`. A reload or a restart resets the failures, so it ends only when the work is
-/// done.
-fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], channels: &[&mut Handler]) {
-    let (mut causes, mut is_done) = (Causes::default(), jobs.iter().all(|(_, job)| job.is_done()));
-    let mut add = |config: &Config, of_app: &str, state: &RunState| {
-        if causes.key.split(' ').all(|name| *name != *config.name) {
-            causes
-                .add(&config.name, format!("{}{of_app} keeps failing: {}", config.name, state.last_failure));
-        }
-    };
+/// Raises or ends the alarm `handler-failing`. It only ends once the work is done, because a reload or a restart resets
+/// the count of failures.
+fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], event_handlers: &[&mut Handler]) {
+    let mut causes = Causes::default();
+    let mut is_done = jobs.iter().all(|(_, job)| job.is_done());
+
     for (config, job) in jobs.iter().filter(|(_, job)| job.keeps_failing()) {
-        add(config, &format!(" for {}", job.app), &job.state);
+        add_failure(&mut causes, config, &format!(" for {}", job.app), &job.state);
     }
-    // Only another channel can tell of a broken one.
-    for handler in if channels.len() > 1 { channels } else { &[] } {
-        let Work::Events(queue) = &handler.work else { continue };
+    // A broken `event` handler can only be reported by another one.
+    let reportable = if event_handlers.len() > 1 { event_handlers } else { &[] };
+    for handler in reportable {
+        let ModeState::Events(queue) = &handler.work else { continue };
         is_done &= !queue.has_failed_events();
         if queue.state.retry.gave_up || queue.state.retry.is_failing() {
-            add(&handler.config, "", &queue.state);
+            add_failure(&mut causes, &handler.config, "", &queue.state);
         }
     }
     for (config, job) in jobs.iter().filter(|(_, job)| !job.keeps_failing()) {
@@ -488,11 +503,21 @@ fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], channels: 
     if !causes.key.is_empty() {
         outages.set_own(EventKind::HandlerFailing, None, &causes.text(), &causes.key);
     } else if is_done {
-        // Unmanaged records can stay for weeks. Their own key leaves a handler's failure news in that time.
+        // Unmanaged records can stay for weeks. They have their own key, so that a handler that fails meanwhile still
+        // raises a new alarm.
         match jobs.iter().find_map(|(_, job)| job.audit.unmanaged.as_deref()) {
             Some(records) => outages.set_own(EventKind::HandlerFailing, None, records, UNMANAGED),
             None => outages.set_own(EventKind::HandlerRecovered, None, "", ""),
         }
+    }
+}
+
+/// Adds a handler's failure to `causes`, unless they already have one of that handler. `for_app` is empty, or a phrase
+/// such as ` for web`.
+fn add_failure(causes: &mut Causes, config: &Config, for_app: &str, state: &RunState) {
+    let is_listed = causes.key.split(' ').any(|name| *name == *config.name);
+    if !is_listed {
+        causes.add(&config.name, format!("{}{for_app} keeps failing: {}", config.name, state.last_failure));
     }
 }
 

@@ -1,23 +1,23 @@
 //! `picored test-handler`: builds the run that a handler would get now, marked as a test.
 //!
-//! It takes the place of the handler's one run, but no job or queue hears of its result.
+//! The handler starts no other run during a test, but the result changes no job or queue.
 
 use serde_json::Value;
 
-use super::event::{self, Findings, Publication};
-use super::handler::{Handler, Lifecycle};
+use super::event::{self, OutageFindings, Publication};
+use super::handler::{Handler, ShutdownState};
 use super::inputs::config::{Config, Mode, Place};
 use super::inputs::event_kind::{EventKind, MemberEvent};
 use super::inputs::occurrence::{Occurrence, Outage};
 use super::inputs::world::{AppDecision, World};
 use super::records::record::Record;
-use super::runs::child::Child;
+use super::runs::child::HandlerProcess;
 use super::runs::context::Pass;
 use super::runs::output::RunId;
 use super::runs::pace::Purpose;
 use super::runs::retry::RunResult;
 use super::runs::run::{Run, RunInput, nodes};
-use super::serf::coalesce::{Batch, Line};
+use super::serf::coalesce::{MemberBatch, MemberLine};
 use super::{Delivery, fence, serf};
 use crate::check::attempt::Exit;
 use crate::encoding::json;
@@ -37,14 +37,15 @@ const TEST_WHY: &str = "this is a test";
 pub struct TestRequest<'a> {
     pub handler: &'a str,
     pub event: Option<EventKind>,
-    /// Default: the handler's first one.
+    /// The app to test. The default is the handler's first one.
     pub app: Option<&'a str>,
-    /// The node concerned; default: this one. It is a member.
+    /// The member that the event is about. The default is this node.
     pub node: Option<&'a str>,
     /// `--send`: the run is real, and delivers a test message.
     pub sends: bool,
 }
 
+/// The result of `test-handler`.
 pub struct TestEnd {
     pub started: Instant,
     pub ok: bool,
@@ -61,7 +62,11 @@ impl Delivery {
             return None;
         }
         handler.cancel_retest(&mut self.out);
-        Some(handler.child.insert(Box::new(Child::start(now, &mut self.out, &handler.config, None, run))).id)
+
+        let child = HandlerProcess::start(now, &mut self.out, &handler.config, None, run);
+        let id = child.id;
+        handler.child = Some(Box::new(child));
+        Some(id)
     }
 
     /// Starts the dry runs of `retest` that are due. They wait for a handler that is idle, and for addresses to publish.
@@ -71,13 +76,15 @@ impl Delivery {
 
         for index in 0..self.handlers.len() {
             let handler = &mut self.handlers[index];
-            if self.lifecycle != Lifecycle::Running {
+            if self.shutdown != ShutdownState::Running {
                 handler.cancel_retest(&mut self.out);
                 continue;
             }
             let Handler { retest, config, child, .. } = handler;
             if config.retest.is_none() {
-                retest.take().iter_mut().for_each(|retest| retest.cancel(&mut self.out));
+                if let Some(mut retest) = retest.take() {
+                    retest.cancel(&mut self.out);
+                }
                 continue;
             }
             let due = retest.get_or_insert_default().poll(
@@ -118,7 +125,7 @@ impl Delivery {
         Some(TestEnd { started: child.started, ok, output: child.masked(output), consequence })
     }
 
-    /// The error is a message for the operator.
+    /// Builds the run for a test, without starting it. The error is a message for the operator.
     pub fn test_run(&self, now: Instant, world: &World<'_>, test: TestRequest<'_>) -> Result<Run, String> {
         let Some(config) = self.configs().find(|config| *config.name == *test.handler) else {
             return Err(unknown("handler", test.handler, self.configs().map(|config| &*config.name)));
@@ -139,16 +146,16 @@ impl Delivery {
             serf_run(config, world, world.member(node), test.event)
         } else if config.mode == Mode::Fence {
             app_of(config, test.app)?;
-            fence::Call::TEST.run(config, now, world)
+            fence::FenceCall::TEST.run(config, now, world)
         } else {
             let app = app_of(config, test.app)?.and_then(|name| world.app(name));
             let about = occurrence(test.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
             let outage = Outage { why: TEST_WHY.into(), since: world.unix_now, ..Outage::default() };
-            let about = Occurrence { outage: about.is_alarm().then_some(outage), ..about };
+            let about = Occurrence { outage: if about.is_alarm() { Some(outage) } else { None }, ..about };
             let mut run = self.app_run(now, world, config, app, about.clone());
             if config.mode == Mode::Event {
                 let publication = Publication { world, jobs: &Vec::from_iter(self.jobs()) };
-                let findings = Findings { outages: &self.outages.main, events: &[], publication };
+                let findings = OutageFindings { outages: &self.outages.main, events: &[], publication };
                 run.env.extend(event::test_variables(config, findings, about));
             }
             run
@@ -178,7 +185,7 @@ impl Delivery {
             publish: &desired,
             guard: decision.map_or("", |decision| decision.guard()),
             change: record.zip(change.as_ref()),
-            about: (config.mode != Mode::Sync).then_some(about),
+            about: if config.mode == Mode::Sync { None } else { Some(about) },
             ..RunInput::new(config, now, world, app, "manual")
         };
         input.run()
@@ -196,7 +203,7 @@ pub fn without_daemon(
     sends: bool,
 ) -> Run {
     in_world_of(node, cluster, app, set, &|now, world| {
-        let app = (!app.is_empty()).then_some(app);
+        let app = if app.is_empty() { None } else { Some(app) };
         let test = TestRequest { handler: &config.name, event: None, app, node: None, sends };
         let delivery = Delivery::new(node.into(), core::slice::from_ref(config), 0, now);
         delivery.test_run(now, world, test).expect("the handler and its app exist")
@@ -222,14 +229,7 @@ fn in_world_of(
     build: &dyn Fn(Instant, &World<'_>) -> Run,
 ) -> Run {
     let now = Instant::ZERO;
-    let member = |name: &&str| {
-        let addrs: Vec<_> = set.iter().filter(|it| *it.node == **name).map(|it| it.addr).collect();
-        let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
-        let mut member = Member::new(name, (addrs[0], 0).into(), now);
-        member.meta = tags::encode(&[Name::App(app).with("up"), publish]).into();
-        member
-    };
-    let members: Vec<Member> = nodes(set).iter().map(member).collect();
+    let members: Vec<Member> = nodes(set).iter().map(|name| healthy_member(name, app, set, now)).collect();
     let overall = Decision { desired: Some(set.into()), ..Decision::default() };
     let instances = Instance::all(app, members.iter());
     let apps = [AppDecision { name: app.into(), instances, overall, ..AppDecision::default() }];
@@ -251,6 +251,16 @@ fn in_world_of(
     build(now, &world)
 }
 
+/// Makes up a member that announces `app` as up, with its addresses from `set`.
+fn healthy_member(name: &str, app: &str, set: &[Address], now: Instant) -> Member {
+    let addrs: Vec<_> =
+        set.iter().filter(|address| *address.node == *name).map(|address| address.addr).collect();
+    let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
+    let mut member = Member::new(name, (addrs[0], 0).into(), now);
+    member.meta = tags::encode(&[Name::App(app).with("up"), publish]).into();
+    member
+}
+
 /// Whether a run that ended like this succeeded, and what the daemon would do next.
 fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool, &'static str) {
     let result = RunResult::of(exit, timed_out);
@@ -270,7 +280,7 @@ fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool,
     (result == RunResult::Success, text)
 }
 
-/// `no handler dnss; handlers: dns, mail`
+/// The error for an unknown name, such as `no handler dnss; configured handlers: dns, mail`.
 pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>) -> String {
     let name: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
     let known: Vec<&str> = known.collect();
@@ -278,6 +288,7 @@ pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>)
     format!("no {what} {name}; configured {what}s: {known}")
 }
 
+/// The app that the test names, or else the handler's first one. The error says that the handler has no such app.
 fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>, String> {
     let mut known = config.apps.iter().map(|app| &**app);
     let Some(name) = test else { return Ok(known.next()) };
@@ -297,8 +308,8 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
 
 fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: Option<EventKind>) -> Run {
     let event = event.map_or(MemberEvent::Update, EventKind::for_serf);
-    let line = |member: &Member| Line { node: (&*member.name).into(), text: serf::line(member) };
-    serf::run(config, world, &Batch { event, members: member.map(line).into_iter().collect() }, 1)
+    let line = |member: &Member| MemberLine { node: (&*member.name).into(), text: serf::line(member) };
+    serf::run(config, world, &MemberBatch { event, members: member.map(line).into_iter().collect() }, 1)
 }
 
 /// Marks the environment and the standard input as a test.

@@ -17,10 +17,11 @@ use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
 
-/// After HTTP 429 that names no time.
+/// How long to wait at a rate limit if the provider does not say.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(3);
-/// For each message of the provider, and for their number.
+/// The longest message from the provider that is shown in full.
 const REASON_MAX: usize = 200;
+/// How many of the provider's messages are shown.
 const REASONS_MAX: usize = 8;
 
 pub struct Api<'a> {
@@ -32,9 +33,9 @@ pub struct Api<'a> {
 }
 
 /// A reply with a status of 2xx.
-pub struct Answer {
+pub struct ApiAnswer {
     pub reply: Reply,
-    /// `GET /zones`, for messages.
+    /// The request as messages name it, such as `GET /zones`.
     request: String,
     title: &'static str,
 }
@@ -55,11 +56,11 @@ impl<'a> Api<'a> {
     }
 
     /// A request without a body.
-    pub fn ask(&self, method: Method, path: &str) -> Result<Answer> {
+    pub fn ask(&self, method: Method, path: &str) -> Result<ApiAnswer> {
         self.request(method, path, None)
     }
 
-    pub fn send(&self, method: Method, path: &str, body: &impl Serialize) -> Result<Answer> {
+    pub fn send(&self, method: Method, path: &str, body: &impl Serialize) -> Result<ApiAnswer> {
         let body = serde_json::to_string(body).expect("strings and numbers");
         self.request(method, path, Some(&body))
     }
@@ -90,8 +91,9 @@ impl<'a> Api<'a> {
         result
     }
 
-    /// Many zones can reach a rate limit in every run, so repeating the whole run would never end well.
-    fn request(&self, method: Method, path: &str, body: Option<&str>) -> Result<Answer> {
+    /// Sends a request, and repeats it after HTTP 429 while there is time. With many zones, every run may reach the
+    /// limit, so repeating the whole run would never succeed.
+    fn request(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
         loop {
             match self.request_once(method, path, body) {
                 Err(Error { status: Some(429), retry_after: Some(wait), .. })
@@ -104,7 +106,7 @@ impl<'a> Api<'a> {
         }
     }
 
-    fn request_once(&self, method: Method, path: &str, body: Option<&str>) -> Result<Answer> {
+    fn request_once(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
         let name = format!("{} {}", method.as_str(), path.split('?').next().unwrap_or(path));
         let timeout = self.time_left();
         if timeout.is_zero() {
@@ -116,11 +118,13 @@ impl<'a> Api<'a> {
         let credentials = format!("{prefix}{}", self.settings.token);
         let mut headers =
             vec![(header, credentials.as_str()), ("Accept", "application/json"), ("User-Agent", "picored")];
-        headers.extend(body.map(|_| ("Content-Type", "application/json")));
+        if body.is_some() {
+            headers.push(("Content-Type", "application/json"));
+        }
         let request = Request { method, path, headers, body, timeout };
         let reply = self.client.send(&request).map_err(|fault| self.explain(fault, &name))?;
 
-        let answer = Answer { reply, request: name, title: self.profile.title };
+        let answer = ApiAnswer { reply, request: name, title: self.profile.title };
         if !(200..300).contains(&answer.reply.status) {
             let error = self.refusal(&answer);
             self.account.handle_refusal(method, &error);
@@ -132,14 +136,17 @@ impl<'a> Api<'a> {
         Ok(answer)
     }
 
-    /// Classifies an answer that says no.
-    pub fn refusal(&self, answer: &Answer) -> Error {
-        let Answer { reply, request, title } = answer;
+    /// Turns an answer that refuses the request into an error.
+    pub fn refusal(&self, answer: &ApiAnswer) -> Error {
+        let ApiAnswer { reply, request, title } = answer;
         let reasons = self.reasons(reply);
         // A gateway puts the header on its own errors too, although the next request would work.
-        let told_wait = reply.retry_after().filter(|_| matches!(reply.status, 400 | 403 | 429));
+        let told_wait = if matches!(reply.status, 400 | 403 | 429) { reply.retry_after() } else { None };
         let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
-        let retry_after = told_wait.or((kind == Kind::OutOfTime).then_some(RETRY_AFTER_DEFAULT));
+        let retry_after = match told_wait {
+            None if kind == Kind::OutOfTime => Some(RETRY_AFTER_DEFAULT),
+            told_wait => told_wait,
+        };
 
         let source = format!("HTTP {} from {title} for {request}", reply.status);
         let cause = if !reasons.is_empty() {
@@ -210,8 +217,8 @@ impl<'a> Api<'a> {
     }
 }
 
-impl Answer {
-    /// A missing list is an error, so that it is never mistaken for an empty one.
+impl ApiAnswer {
+    /// Parses the JSON body. A missing list is an error, so that it is never mistaken for an empty one.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T> {
         serde_json::from_slice(&self.reply.body).map_err(|error| {
             let flaw = if error.is_data() {
@@ -228,7 +235,8 @@ impl Answer {
     }
 }
 
-/// The status alone does not tell: a rate limit or a bad token may come as 400, and a full zone as 403.
+/// Classifies a refusal. The status alone is not enough: a rate limit or a bad token may come as 400, and a full zone
+/// as 403.
 fn kind_of(status: u16, reasons: &str, has_retry_after: bool) -> Kind {
     let reasons = reasons.to_ascii_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|word| reasons.contains(word));

@@ -15,7 +15,7 @@ impl Environment {
         Self(pairs.iter().map(|&(name, value)| (name.into(), value.into())).collect())
     }
 
-    /// An empty variable counts as unset.
+    /// The value of a variable. An empty variable counts as unset.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.even_if_empty(name).filter(|value| !value.is_empty())
     }

@@ -7,13 +7,14 @@ pub type Result<T> = core::result::Result<T, Error>;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Error {
     pub kind: Kind,
-    /// It begins with the cause, in the provider's words if there are any. An alert may show only the beginning.
+    /// The message. It begins with the cause, in the provider's words if possible, because an alert may show only the
+    /// beginning.
     pub message: String,
     /// Sentences about what to check. They are guesses, so they are printed after all causes.
     pub advice: Vec<&'static str>,
     /// The HTTP status, if the API has answered with an error.
     pub status: Option<u16>,
-    /// The messages and codes in that answer.
+    /// The messages and codes in the API's answer.
     pub reasons: Vec<String>,
     /// No request should be sent before this time has passed.
     pub retry_after: Option<Duration>,
@@ -56,7 +57,7 @@ impl Error {
         self
     }
 
-    /// As in sysexits.h, except for 1.
+    /// The handler's exit code. All but 1 are from sysexits.h.
     pub fn exit_code(&self) -> u8 {
         match self.kind {
             Kind::Refused | Kind::Unauthorized => 1,
@@ -83,7 +84,7 @@ impl Error {
         self.reasons.iter().any(|known| known == reason)
     }
 
-    /// `" (A, B)"`, or nothing.
+    /// The reasons in brackets, as in `" (A, B)"`. It is empty if there are none.
     pub fn reasons_text(&self) -> String {
         if self.reasons.is_empty() { String::new() } else { format!(" ({})", self.reasons.join(", ")) }
     }

@@ -1,6 +1,7 @@
 //! Compares the wanted addresses with what the zone's name servers answer, which costs no request at the provider.
 //!
-//! They may lag behind the API. So their answer settles only a resync, and only if the API has no room for it.
+//! They may lag behind the API. So their answer is only trusted for a resync, and only if there are no requests left
+//! for it.
 
 use core::net::IpAddr;
 
@@ -14,16 +15,17 @@ use crate::dns::records::{Family, Record, normal};
 use crate::dns::report::Report;
 use crate::dns::settings::Settings;
 
+/// How the name servers' answers compare with the wanted addresses.
 #[derive(Default)]
 pub struct Survey {
     /// The names of `DNS_NAME` that are not known to be right.
     pub open: Vec<String>,
-    /// Of those that are known to be wrong.
+    /// The records of the names that are known to be wrong.
     records: Vec<Record>,
     plan: Plan,
 }
 
-enum Finding {
+enum NameAnswer {
     /// The name that has the addresses, and its records.
     Records(String, Vec<Record>),
     /// A CNAME of another name in `DNS_NAME`.
@@ -38,9 +40,9 @@ impl Survey {
 
         for name in &settings.names {
             match ask(&mut client, profile, settings, wanted, name) {
-                Finding::Records(owner, records) => survey.compare(name, owner, records, wanted),
-                Finding::Follows => {}
-                Finding::Unknown => survey.open.push(name.into()),
+                NameAnswer::Records(owner, records) => survey.compare(name, owner, records, wanted),
+                NameAnswer::Follows => {}
+                NameAnswer::Unknown => survey.open.push(name.into()),
             }
         }
         survey
@@ -76,18 +78,24 @@ impl Survey {
     }
 }
 
-fn ask(client: &mut Client, profile: &Profile, settings: &Settings, wanted: &Wanted, name: &str) -> Finding {
+fn ask(
+    client: &mut Client,
+    profile: &Profile,
+    settings: &Settings,
+    wanted: &Wanted,
+    name: &str,
+) -> NameAnswer {
     let kinds =
         Kinds { a: wanted.families.contains(&Family::A), aaaa: wanted.families.contains(&Family::Aaaa) };
-    let Some(answer) = client.public_records(name, kinds) else { return Finding::Unknown };
+    let Some(answer) = client.public_records(name, kinds) else { return NameAnswer::Unknown };
 
     if let Some(target) = answer.alias.as_deref().map(normal) {
         return if settings.names.contains(&target) {
-            Finding::Follows
+            NameAnswer::Follows
         } else if settings.follows(name, &target) {
             ask(client, profile, settings, wanted, &target)
         } else {
-            Finding::Unknown
+            NameAnswer::Unknown
         };
     }
 
@@ -95,9 +103,9 @@ fn ask(client: &mut Client, profile: &Profile, settings: &Settings, wanted: &Wan
     addresses.sort();
     let has_ours = addresses.iter().any(|address| wanted.addresses.contains(address));
     if profile.has_proxy && answer.ttl == PROXY_TTL && !has_ours {
-        return Finding::Unknown;
+        return NameAnswer::Unknown;
     }
 
     let record = |&address| Record::of_address(name, address, answer.ttl.try_into().ok());
-    Finding::Records(name.into(), addresses.iter().map(record).collect())
+    NameAnswer::Records(name.into(), addresses.iter().map(record).collect())
 }

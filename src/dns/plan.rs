@@ -8,9 +8,10 @@ use core::ops::RangeInclusive;
 use crate::dns::error::{Error, Kind, Result};
 use crate::dns::records::{Data, Family, Record, Set, ancestors, words};
 
+/// The records that each name should have.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    /// Sorted. It is empty only with `DNS_ALLOW_EMPTY`.
+    /// The addresses, sorted. The list is empty only with `DNS_ALLOW_EMPTY`.
     pub addresses: Vec<IpAddr>,
     /// The types that are managed.
     pub families: Vec<Family>,
@@ -21,7 +22,7 @@ pub struct Wanted {
 #[derive(Clone, Debug)]
 pub struct Ttl {
     pub secs: u32,
-    /// A record that has one of these keeps it.
+    /// The TTLs that an existing record may keep.
     pub kept: RangeInclusive<u32>,
 }
 
@@ -38,7 +39,7 @@ pub struct Change {
     pub set: Set,
     pub current: Vec<Record>,
     wanted: Vec<IpAddr>,
-    /// `None` if the records' TTL can stay.
+    /// The TTL to set. `None` if the records' TTL can stay.
     new_ttl: Option<u32>,
 }
 
@@ -50,13 +51,13 @@ pub enum Obstacle {
 
 /// One write.
 pub trait Step {
-    /// An address is removed only from a name that has a wanted one by now.
+    /// Whether the write is safe now. An address may only be removed from a name that already has a wanted one.
     fn is_allowed(&self, records: &[Record], wanted: &Wanted) -> bool;
     /// Makes the same change in our copy of the records.
     fn apply(&self, records: &mut Vec<Record>);
 }
 
-/// For the APIs that write one record at a time.
+/// One write, for the APIs that write one record at a time.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RecordStep {
     Add { name: String, address: IpAddr, ttl: u32 },
@@ -64,7 +65,7 @@ pub enum RecordStep {
     SetTtl(Record, u32),
 }
 
-/// For the APIs that write all records of a name and type at once.
+/// One write, for the APIs that write all records of a name and type at once.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SetStep {
     Create {
@@ -81,7 +82,8 @@ pub enum SetStep {
     Delete(Set),
 }
 
-/// `records` must include those of the names between each name and the zone.
+/// Compares the `records` of `names` with what is wanted. `records` must include those of the names between each name
+/// and the zone.
 pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &Wanted) -> Result<Plan> {
     let mut plan = Plan::default();
 
@@ -118,7 +120,8 @@ pub fn alias_of<'a>(name: &str, records: &'a [Record]) -> Option<&'a str> {
     })
 }
 
-/// A server behind a NAT knows only its private address. If the name has a private one already, the operator wants that.
+/// Refuses to replace public addresses with only private ones, which is all that a server behind a NAT knows. If the
+/// name already has a private address, the operator evidently wants that.
 fn refuse_private(change: &Change, wanted: &Wanted) -> Result<()> {
     let remaining = if change.wanted.is_empty() { &wanted.addresses } else { &change.wanted };
     let current = change.current_addresses();
@@ -136,7 +139,8 @@ fn refuse_private(change: &Change, wanted: &Wanted) -> Result<()> {
     Ok(())
 }
 
-/// A test on one machine publishes loopback addresses on purpose.
+/// Whether the address is private. Loopback addresses do not count, because a test on one machine publishes them on
+/// purpose.
 fn is_private(address: IpAddr) -> bool {
     crate::view::is_private(address) && !address.is_loopback()
 }
@@ -173,7 +177,7 @@ impl Change {
         let has_wrong_ttl = !is_proxied && !current.iter().all(|record| wanted.ttl.keeps(record));
         Self {
             wanted: wanted.of_family(set.family),
-            new_ttl: has_wrong_ttl.then_some(wanted.ttl.secs),
+            new_ttl: if has_wrong_ttl { Some(wanted.ttl.secs) } else { None },
             set,
             current,
         }
@@ -198,7 +202,7 @@ impl Change {
 }
 
 impl Plan {
-    /// All additions, then all removals, then the TTLs.
+    /// The writes for single records: all additions, then all removals, then the TTLs.
     pub fn record_steps(&self, ttl: &Ttl) -> Vec<RecordStep> {
         let (mut additions, mut removals, mut ttls) = (Vec::new(), Vec::new(), Vec::new());
 
@@ -217,7 +221,7 @@ impl Plan {
         [additions, removals, ttls].concat()
     }
 
-    /// The deletions come last.
+    /// The writes for whole sets. The deletions come last.
     pub fn set_steps(&self, ttl: &Ttl) -> Vec<SetStep> {
         let mut steps = Vec::new();
 

@@ -5,13 +5,13 @@ use core::ops::RangeInclusive;
 use crate::dns::error::Error;
 use crate::dns::records::Zone;
 
-/// RFC 2181, 8.
+/// The highest TTL (RFC 2181, 8).
 pub const TTL_MAX: u32 = i32::MAX as u32;
 
 pub struct Profile {
     /// The handler's name.
     pub name: &'static str,
-    /// For messages.
+    /// The provider's name in messages.
     pub title: &'static str,
     /// Reads the messages and codes in the body of an error.
     pub reasons: fn(&[u8]) -> serde_json::Result<Vec<String>>,
@@ -33,7 +33,7 @@ pub struct Profile {
     pub timeout_secs: u32,
     pub lookup: Lookup,
     pub zones_at_once: usize,
-    /// A write that is refused for a rate limit then says nothing about other zones.
+    /// Whether each zone has its own limit of writes. If so, a refused write says nothing about other zones.
     pub limits_writes_by_zone: bool,
     /// The name servers may answer with a proxy's addresses.
     pub has_proxy: bool,
@@ -44,7 +44,7 @@ pub struct Profile {
 pub enum ExistingTtl {
     Replaced,
     Kept,
-    /// A lower one is kept if `DNS_TTL` is not set.
+    /// A lower TTL is kept if `DNS_TTL` is not set.
     KeptBelowDefault,
 }
 
@@ -53,7 +53,7 @@ pub enum ExistingTtl {
 pub enum Lookup {
     ByList,
     ByName,
-    /// By name if the list does not settle it.
+    /// From the list of zones, or else by name.
     Both,
 }
 
@@ -62,7 +62,7 @@ impl Profile {
         Error::refused(format!("{} knows no zone {zone}", self.title)).with_advice(self.zone_advice)
     }
 
-    /// For a request about a zone's records.
+    /// Turns HTTP 404 for a zone's records into an error about an unknown zone.
     pub fn explain_404(&self, zone: &Zone, error: Error) -> Error {
         if !error.is_not_found() {
             return error;

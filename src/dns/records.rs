@@ -5,11 +5,12 @@ use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Names are in lower case and have no dot at the end, here and everywhere else in this program.
+/// A zone at the provider. Names are in lower case and have no dot at the end, here and everywhere else in this
+/// program.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Zone {
     pub name: String,
-    /// What stands for the zone in a URL.
+    /// The zone's identifier in the API's URLs.
     pub id: String,
     /// Why the zone cannot be written.
     pub flaw: Option<String>,
@@ -32,27 +33,27 @@ pub struct Set {
 pub struct Record {
     pub name: String,
     pub data: Data,
-    /// `None`: the zone's default.
+    /// The TTL in seconds. `None` means the zone's default.
     pub ttl: Option<u32>,
-    /// What stands for the record in a URL, if the API has chosen that.
+    /// The record's identifier in the API's URLs. It is empty if the API has given none.
     pub id: String,
-    /// At Cloudflare.
+    /// Whether Cloudflare proxies the record.
     pub is_proxied: bool,
-    /// At Hetzner.
+    /// The record's comment at Hetzner.
     pub comment: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Data {
-    /// `None` if the API's text is no address.
+    /// An A or AAAA record. The address is `None` if the API's text is not a valid one.
     Address(Family, Option<IpAddr>),
-    /// The target as the API gives it, which may be relative to the zone.
+    /// A CNAME, with its target as the API gives it, which may be relative to the zone.
     Alias(String),
     NameServer,
 }
 
 impl Zone {
-    /// For the APIs that take the name itself in a URL.
+    /// A zone for the APIs that take the name itself in a URL.
     pub fn named(name: &str) -> Self {
         let name = normal(name);
         Self { id: name.clone(), name, flaw: None }
@@ -112,7 +113,7 @@ impl Record {
         Self::new(name, Data::Address(Family::of(address), Some(address)), ttl)
     }
 
-    /// Returns `None` for a type that does not matter here, such as TXT.
+    /// Reads a record. Returns `None` for a type that does not matter here, such as TXT.
     pub fn parse(name: &str, kind: &str, value: &str, ttl: Option<u32>) -> Option<Self> {
         let data = match kind {
             "CNAME" => Data::Alias(value.to_ascii_lowercase()),
@@ -140,6 +141,7 @@ impl Record {
     }
 }
 
+/// The name in lower case, without a dot at the end.
 pub fn normal(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
@@ -148,11 +150,12 @@ pub fn is_inside(name: &str, zone: &str) -> bool {
     name.strip_suffix(zone).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
-/// `www.example.com`, `example.com` and `com`.
+/// The name and all names above it, such as `www.example.com`, `example.com` and `com`.
 pub fn ancestors(name: &str) -> impl Iterator<Item = &str> {
     core::iter::successors(Some(name), |name| Some(name.split_once('.')?.1))
 }
 
+/// Joins the items with spaces.
 pub fn words(items: impl IntoIterator<Item = impl fmt::Display>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(" ")
 }

@@ -15,29 +15,31 @@ use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::records::{Record, normal, words};
 
-/// A longer line of changes says each change once, for all names that have it.
+/// The longest line that lists the changes name by name. Beyond that, names with the same change are grouped.
 const CHANGES_MAX: usize = 1_000;
-/// picored keeps only the end of a longer output. Of such a message, the beginning and the end are printed.
+/// The longest message that is printed in full, because picored keeps only the end of a long output. A longer message
+/// is cut to its beginning and its end.
 const MESSAGE_MAX: usize = 3_000;
 const HEAD: usize = 1_500;
 const TAIL: usize = 1_000;
-/// A shorter token could match an ordinary word.
+/// The shortest token that is hidden in messages. A shorter one could match an ordinary word.
 const SECRET_MIN: usize = 12;
 
-/// The zones' threads write to it, so that a signal finds all changes that have been made.
+/// Collects the changes and prints the result. The zones' threads update it after each write, so that it is complete
+/// even if a signal ends the run.
 pub struct Report {
     handler: &'static str,
     token: String,
     is_dry_run: bool,
-    /// The daemon reads [`RETRY_AFTER`]. Versions up to 0.4 do not.
+    /// Whether the daemon understands [`RETRY_AFTER`]. Versions up to 0.4 do not.
     can_postpone: bool,
-    /// Those of `DNS_NAME`, in its order.
+    /// The names of `DNS_NAME`, in its order.
     names: Vec<String>,
-    /// By name.
+    /// The description of each name's changes.
     changes: Mutex<BTreeMap<String, String>>,
 }
 
-/// How a run has ended well.
+/// The result of a successful run.
 pub enum Outcome {
     Compared,
     /// The account had no requests to spare.
@@ -68,7 +70,7 @@ impl Report {
         let _ = writeln!(io::stdout(), "{}", self.one_line(text));
     }
 
-    /// Takes the records as they were at first, and as they are now.
+    /// Notes how the records of `name` have changed since they were first read.
     pub fn handle_records(&self, name: &str, before: &[Record], after: &[Record]) {
         let text = difference(name, before, after, self.is_dry_run);
         lock(&self.changes).insert(name.into(), text);
@@ -128,7 +130,8 @@ impl Report {
         Vec::from_iter(grouped(&changes).map(|(names, text)| format!("{names}: {text}"))).join("; ")
     }
 
-    /// Some servers and proxies echo the request, with the token.
+    /// Makes one line of limited length. It hides a text with the token, because some servers and proxies echo the
+    /// request.
     pub fn one_line(&self, text: &str) -> String {
         if self.token.len() >= SECRET_MIN && text.contains(&self.token) {
             return "the message is hidden because it contains the key".into();
@@ -141,7 +144,7 @@ impl Report {
     }
 }
 
-/// Joins the failures of several zones or names. It is temporary if one of them is.
+/// Joins the failures of several zones or names. The result is temporary if one of them is.
 pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
     let errors = || failures.iter().map(|(_, error)| error);
     let first = errors().next()?;
@@ -186,7 +189,7 @@ fn grouped<'a>(texts: &[(&'a String, &'a String)]) -> impl Iterator<Item = (Stri
     groups.into_iter().map(|(names, text)| (words(names), text))
 }
 
-/// `added A 192.0.2.1, removed AAAA 2001:db8::1, TTL 300 -> 60`
+/// Describes the changes of one name, such as `added A 192.0.2.1, removed AAAA 2001:db8::1, TTL 300 -> 60`
 fn difference(name: &str, before: &[Record], after: &[Record], is_dry_run: bool) -> String {
     let [added, removed, changed] = if is_dry_run {
         ["would add ", "would remove ", "would change "]
@@ -208,7 +211,7 @@ fn difference(name: &str, before: &[Record], after: &[Record], is_dry_run: bool)
     parts.join(", ")
 }
 
-/// The keys are like `A 192.0.2.1`.
+/// The TTL of each address of `name`, with keys such as `A 192.0.2.1`.
 fn ttls_by_address(name: &str, records: &[Record]) -> BTreeMap<String, Option<u32>> {
     let mut ttls = BTreeMap::new();
     for record in records.iter().filter(|record| record.name == name) {

@@ -18,7 +18,7 @@ use crate::dns::settings::{self, Settings};
 use crate::dns::update::{Task, update};
 use crate::dns::zones::{self, Finder};
 
-struct Run<'a> {
+struct HandlerRun<'a> {
     profile: &'static Profile,
     environment: &'a Environment,
     account: &'a Account,
@@ -28,9 +28,9 @@ struct Run<'a> {
     zones_since: Duration,
 }
 
-/// Some names, and their zone or why they have none.
+/// Names that share a zone, or one name and the reason why it has no zone.
 #[derive(PartialEq)]
-struct Group {
+struct ZoneGroup {
     zone: Result<Zone>,
     names: Vec<String>,
 }
@@ -60,7 +60,7 @@ pub fn run(
         Occasion::Work(Priority::Failover) => zones::FAILOVER_AGE_MAX,
         _ => zones::AGE_MAX,
     });
-    let run = Run { profile, environment, account, api, task, zones_since };
+    let run = HandlerRun { profile, environment, account, api, task, zones_since };
 
     let interrupted = || {
         let text = "interrupted by a signal; if the run needs more time, raise the handler's \"timeout\"";
@@ -68,10 +68,15 @@ pub fn run(
     };
     let outcome = parallel::until_signal(|| run.start(), interrupted);
     account.release();
-    outcome.and_then(|outcome| excess.map_or(Ok(outcome), Err))
+
+    let outcome = outcome?;
+    match excess {
+        Some(error) => Err(error),
+        None => Ok(outcome),
+    }
 }
 
-impl Run<'_> {
+impl HandlerRun<'_> {
     fn start(&self) -> Result<Outcome> {
         match Occasion::of(self.environment) {
             Occasion::Work(priority) if self.task.settings.is_dry_run => self.dry_run(priority),
@@ -104,10 +109,10 @@ impl Run<'_> {
         self.update_all(priority)
     }
 
-    /// The name servers stand in for the API only if it has no room for routine work.
+    /// Makes a resync. The name servers are asked instead of the API only if there are no requests left for routine
+    /// work.
     fn resync(&self, occasion: Occasion) -> Result<Outcome> {
-        let reading = |names| Cost { reads: domains(names), writes: 0 };
-        if self.account.admit(Priority::Routine, reading(&self.task.settings.names)).is_ok() {
+        if self.account.admit(Priority::Routine, cost_of_reading(&self.task.settings.names)).is_ok() {
             return self.update_all(Priority::Routine);
         }
 
@@ -117,7 +122,7 @@ impl Run<'_> {
             return Ok(Outcome::Compared);
         }
 
-        let admit = |priority| self.account.admit(priority, reading(&survey.open));
+        let admit = |priority| self.account.admit(priority, cost_of_reading(&survey.open));
         if survey.difference().is_some_and(|answer| !self.account.is_false_alarm(answer)) {
             // While a server is out, the difference is probably its address.
             admit(if occasion == Occasion::Repair { Priority::Failover } else { Priority::Setup })?;
@@ -126,7 +131,7 @@ impl Run<'_> {
         }
 
         let has_differed = self.update(&survey.open)?;
-        self.account.set_false_alarm(survey.difference().filter(|_| !has_differed));
+        self.account.set_false_alarm(if has_differed { None } else { survey.difference() });
         Ok(Outcome::Compared)
     }
 
@@ -138,7 +143,7 @@ impl Run<'_> {
         result.map(|_| Outcome::Compared)
     }
 
-    /// Returns whether any zone differed from what is wanted.
+    /// Finds the zones of `names` and updates them. Returns whether any zone differed from what is wanted.
     fn update(&self, names: &[String]) -> Result<bool> {
         let finder = self.finder(self.zones_since);
         let mut groups = self.find_zones(names, &finder)?;
@@ -161,19 +166,19 @@ impl Run<'_> {
         self.failure(failures.collect()).map_or(Ok(has_differed), Err)
     }
 
-    fn find_zones(&self, names: &[String], finder: &Finder<'_>) -> Result<Vec<Group>> {
+    fn find_zones(&self, names: &[String], finder: &Finder<'_>) -> Result<Vec<ZoneGroup>> {
         if let Some(zone) = &self.task.settings.zone {
-            return Ok(vec![Group { zone: finder.given(zone), names: names.into() }]);
+            return Ok(vec![ZoneGroup { zone: finder.given(zone), names: names.into() }]);
         }
 
         let listed = finder.list()?;
         // A question that gets no answer must leave time for the other names' zones.
         let found = self.api.in_half_the_time(|| finder.find(names, &listed));
-        let mut groups: Vec<Group> = Vec::new();
+        let mut groups: Vec<ZoneGroup> = Vec::new();
         for (name, zone) in names.iter().zip(found) {
             match groups.iter_mut().find(|group| zone.is_ok() && group.zone == zone) {
                 Some(group) => group.names.push(name.clone()),
-                None => groups.push(Group { zone, names: vec![name.clone()] }),
+                None => groups.push(ZoneGroup { zone, names: vec![name.clone()] }),
             }
         }
         Ok(groups)
@@ -183,9 +188,9 @@ impl Run<'_> {
         Finder::new(self.profile, self.task.provider, &self.account.zones, since)
     }
 
-    /// Each run begins with another zone, so that runs that are cut short reach all in turn. Steps of the golden ratio
-    /// spread those beginnings evenly.
-    fn update_zones(&self, groups: &[Group]) -> Vec<Result<bool>> {
+    /// Updates the zones in parallel. Each run begins with a different zone, so that runs that are cut short reach all
+    /// in turn. Steps of the golden ratio spread those beginnings evenly.
+    fn update_zones(&self, groups: &[ZoneGroup]) -> Vec<Result<bool>> {
         let generation = self.environment.get("PICORED_GENERATION").and_then(|text| text.parse().ok());
         let turn = generation.unwrap_or(std::process::id()) as usize;
         let first = turn % 1_000 * 618 % 1_000 * groups.len() / 1_000;
@@ -209,10 +214,14 @@ impl Run<'_> {
     }
 }
 
-impl Group {
+impl ZoneGroup {
     fn label(&self) -> String {
         self.zone.as_ref().map_or_else(|_| self.names.join(" "), |zone| zone.name.clone())
     }
+}
+
+fn cost_of_reading(names: &[String]) -> Cost {
+    Cost { reads: domains(names), writes: 0 }
 }
 
 fn domains(names: &[String]) -> u32 {

@@ -13,7 +13,7 @@ use crate::dns::profile::{ExistingTtl, Profile};
 use crate::dns::records::{Family, is_inside, normal, words};
 
 const TIMEOUT_RANGE: RangeInclusive<u32> = 1..=600;
-/// RFC 1035, 2.3.4, with the dot at the end.
+/// The longest name, with the dot at the end (RFC 1035, 2.3.4).
 const NAME_MAX: usize = 254;
 const LABEL_MAX: usize = 63;
 /// A wrong value is quoted up to this length.
@@ -22,7 +22,7 @@ const QUOTE_MAX: usize = 300;
 pub struct Settings {
     pub url: String,
     pub token: String,
-    /// `None`: each name finds its own zone.
+    /// The value of `DNS_ZONE`. Without it, the zone of each name is looked up.
     pub zone: Option<String>,
     pub names: Vec<String>,
     pub timeout: Duration,
@@ -153,7 +153,7 @@ pub fn consists_of(text: &str, others: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
 }
 
-/// The messages do not show a malformed URL, because it may hold a password.
+/// The API's URL. The errors do not show a malformed URL, because it may hold a password.
 fn url(profile: &Profile, environment: &Environment) -> Result<String> {
     let setting = profile.url_setting;
     let url = environment.get(setting).unwrap_or(profile.default_url);
@@ -219,7 +219,7 @@ fn families(environment: &Environment) -> Result<Vec<Family>> {
     Ok(families)
 }
 
-/// The first variable has both families. A run by hand may set only one of the others.
+/// The addresses to publish. The first variable has both families. A run by hand may set only one of the others.
 fn addresses(environment: &Environment) -> Result<Vec<IpAddr>> {
     let mut addresses = Vec::new();
     for variable in ["PICORED_UP_ADDRS", "PICORED_UP_ADDRS4", "PICORED_UP_ADDRS6"] {

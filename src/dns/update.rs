@@ -10,25 +10,25 @@ use crate::dns::settings::Settings;
 
 /// An adapter for one API.
 pub trait Provider: Sync {
-    /// `None` if the zone has to be looked up even with `DNS_ZONE`.
+    /// The zone with this name, without asking the API. `None` if it has to be looked up even with `DNS_ZONE`.
     fn zone_without_lookup(&self, name: &str) -> Option<Zone> {
         Some(Zone::named(name))
     }
 
-    /// Not called for [`Lookup::ByName`].
+    /// Lists the account's zones. It is not called for [`Lookup::ByName`].
     fn list_zones(&self) -> Result<Vec<Zone>> {
         Ok(Vec::new())
     }
 
-    /// Not called for [`Lookup::ByList`].
+    /// Asks for the zone with exactly this name. It is not called for [`Lookup::ByList`].
     fn find_zone(&self, _name: &str) -> Result<Option<Zone>> {
         Ok(None)
     }
 
-    /// The result may have the records of other names too.
+    /// Reads the records of `names`. The result may have the records of other names too.
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>>;
 
-    /// Tells `update` of each write that has succeeded or failed.
+    /// Carries out the plan, and tells `update` of each write that has succeeded or failed.
     fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()>;
 
     /// Finds out whether the token may write, without changing anything. Returns a line that says so.
@@ -52,18 +52,19 @@ pub struct Task<'a> {
     pub settings: &'a Settings,
     pub wanted: &'a Wanted,
     pub report: &'a Report,
-    /// The records are confirmed after a write.
+    /// Whether the records are read again after a write, to confirm it.
     pub reads_again: bool,
 }
 
+/// The update of one zone, while it is under way.
 pub struct Update<'a> {
     pub task: Task<'a>,
     pub zone: &'a Zone,
-    /// Those that get addresses.
+    /// The names that get addresses.
     pub names: Vec<String>,
-    /// As they were first read.
+    /// The records as they were first read.
     pub first: Vec<Record>,
-    /// As they are now, as far as this run knows.
+    /// The records as they are now, as far as this run knows.
     pub records: Vec<Record>,
     /// The refused writes that did not end the run.
     pub troubles: Vec<Error>,
@@ -71,7 +72,7 @@ pub struct Update<'a> {
     pub is_disturbed: bool,
 }
 
-/// Returns whether the zone differed from what is wanted.
+/// Updates `names` in one zone. Returns whether the zone differed from what is wanted.
 pub fn update(task: Task<'_>, zone: &Zone, names: &[String]) -> Result<bool> {
     if let Some(flaw) = &zone.flaw {
         return Err(Error::refused(flaw));
@@ -112,7 +113,8 @@ fn update_owners(mut update: Update<'_>) -> Result<bool> {
     Err(Error::refused(texts.join("; ")))
 }
 
-/// Also reads the names between each name and the zone, because a separate zone may begin at any of them.
+/// Reads the records of `names`. It also reads the names between each name and the zone, because a separate zone may
+/// begin at any of them.
 fn read(provider: &dyn Provider, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
     let mut all = names.to_vec();
     for above in names.iter().flat_map(|name| parents(name)) {
@@ -126,7 +128,8 @@ fn read(provider: &dyn Provider, zone: &Zone, names: &[String]) -> Result<Vec<Re
     Ok(records)
 }
 
-/// Leaves out each CNAME of another managed name. With `DNS_FOLLOW_WWW`, a bare domain takes the place of its CNAME.
+/// The names whose records are written. A CNAME of another managed name is left out. With `DNS_FOLLOW_WWW`, a bare
+/// domain takes the place of its CNAME.
 fn owners(settings: &Settings, zone: &Zone, names: &[String], records: &[Record]) -> Vec<String> {
     let mut owners = Vec::new();
 
@@ -140,7 +143,7 @@ fn owners(settings: &Settings, zone: &Zone, names: &[String], records: &[Record]
     owners
 }
 
-/// Some APIs give a CNAME's target relative to the zone, and others without the dot at its end.
+/// The full name of a CNAME's target. Some APIs give it relative to the zone, and others without the dot at its end.
 fn full_target(settings: &Settings, zone: &Zone, target: &str) -> String {
     if let Some(full) = target.strip_suffix('.') {
         full.into()
@@ -182,7 +185,7 @@ impl<'a> Update<'a> {
         self.report_changes();
     }
 
-    /// Returns the error again unless it affects only one write.
+    /// Keeps an error that affects only one write, so that the run goes on. Any other error is returned.
     pub fn handle_failure(&mut self, error: Error) -> Result<()> {
         if !error.affects_one_write() {
             return Err(error);
@@ -191,7 +194,7 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    /// Takes the result of a DELETE. Someone else may have been quicker.
+    /// Takes the result of a DELETE. It is no error if someone else has already deleted the record.
     pub fn handle_deletion(&mut self, result: Result<()>) -> Result<()> {
         if result.as_ref().is_err_and(Error::is_not_found) {
             self.is_disturbed = true;
@@ -221,7 +224,7 @@ impl<'a> Update<'a> {
         if rest.changes.is_empty() { Ok(()) } else { Err(self.failure(&rest)) }
     }
 
-    /// Returns what is left to do.
+    /// Carries out the plan once. Returns what is left to do.
     fn write_once(&mut self, plan: &Plan) -> Result<Plan> {
         let provider = self.task.provider;
         provider.write(self, plan)?;

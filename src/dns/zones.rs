@@ -16,7 +16,7 @@ use crate::dns::update::Provider;
 
 /// When requests are scarce, the many runs of a deploy share their answers for this long.
 pub const AGE_MAX: Duration = Duration::from_secs(60);
-/// The same for a failover, which must not go to a zone that has just moved.
+/// How long an answer is used in a failover, which must not write to a zone that has just moved.
 pub const FAILOVER_AGE_MAX: Duration = Duration::from_secs(5);
 
 pub struct Finder<'a> {
@@ -26,13 +26,13 @@ pub struct Finder<'a> {
     /// An answer from before this time is not used.
     since: Duration,
     has_used_memory: AtomicBool,
-    questions: Mutex<BTreeMap<String, Arc<Question>>>,
+    questions: Mutex<BTreeMap<String, Arc<ZoneQuestion>>>,
 }
 
 /// Whether a name is a zone. The first thread asks, and the others wait for its answer.
-type Question = OnceLock<Result<Option<Zone>>>;
+type ZoneQuestion = OnceLock<Result<Option<Zone>>>;
 
-/// The file. Each answer has its time.
+/// The content of the shared file: the API's answers about zones, each with its date.
 #[derive(Default, Serialize, Deserialize)]
 struct Memory {
     list: Option<(Duration, Vec<Zone>)>,
@@ -55,7 +55,7 @@ impl<'a> Finder<'a> {
         self.has_used_memory.load(Ordering::Relaxed)
     }
 
-    /// For `DNS_ZONE`.
+    /// The zone that `DNS_ZONE` names.
     pub fn given(&self, name: &str) -> Result<Zone> {
         match self.provider.zone_without_lookup(name) {
             Some(zone) => Ok(zone),
@@ -63,12 +63,12 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// One result for each name.
+    /// Finds the zone of each name. `listed` is the result of [`Finder::list`].
     pub fn find(&self, names: &[String], listed: &[Zone]) -> Vec<Result<Zone>> {
         parallel::each(names, self.profile.zones_at_once, 0, |name| self.find_one(name, listed))
     }
 
-    /// The file stays locked meanwhile, so that the runs of a failover make one request between them.
+    /// Lists the account's zones. The file stays locked meanwhile, so that the runs of a failover share one request.
     pub fn list(&self) -> Result<Vec<Zone>> {
         if self.profile.lookup == Lookup::ByName {
             return Ok(Vec::new());
@@ -85,9 +85,11 @@ impl<'a> Finder<'a> {
 
     fn find_one(&self, name: &str, listed: &[Zone]) -> Result<Zone> {
         let asks_by_name = self.profile.lookup != Lookup::ByList;
-        // Such a list spells international names in Unicode.
+        // A provider that can also be asked by name lists international names in Unicode.
         let trusts_list = !(asks_by_name && is_international(name));
-        if let Some(zone) = longest(listed, name).filter(|_| trusts_list) {
+        if let Some(zone) = longest(listed, name)
+            && trusts_list
+        {
             return Ok(zone.clone());
         }
 
@@ -105,7 +107,8 @@ impl<'a> Finder<'a> {
             }
         }
 
-        // The zone may well exist if the API would not say. But it may refuse a mere `com` as an invalid name.
+        // If the API has refused to answer, the zone may well exist. But a refusal may also just mean that `com` is not
+        // a valid zone.
         let cause = refusals.into_iter().find(|error| error.kind == Kind::Unauthorized || !is_answered);
         Err(match cause {
             Some(refusal) => refusal.with_advice(self.profile.zone_advice),

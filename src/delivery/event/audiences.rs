@@ -5,15 +5,17 @@ use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::SavedEvent;
 
+/// The outages for each kind of `event` handler that is configured.
 #[derive(Default)]
 pub struct Audiences {
+    /// The outages for scripts, or for people if all handlers have `group`.
     pub main: Outages,
     /// The outages for people, if there are handlers of both kinds.
     pub second: Option<Outages>,
 }
 
 impl Audiences {
-    /// A new audience begins with the outages of the other.
+    /// Keeps one list of outages for each audience in `configs`. A new audience starts with a copy of the other's.
     pub fn reconfigure(&mut self, configs: &[Config]) {
         let has = |audience| {
             configs.iter().any(|config| config.mode == Mode::Event && Audience::of(config) == audience)
@@ -32,7 +34,7 @@ impl Audiences {
         }
     }
 
-    /// A state file with only one list gives it to both.
+    /// Loads the outages from the state file. If it has only one list, both audiences get that list.
     pub fn restore(&mut self, main: &[SavedEvent], second: Option<&[SavedEvent]>) {
         for outages in self.iter_mut() {
             let own = if outages.audience == Audience::People { second } else { None };

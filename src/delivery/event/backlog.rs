@@ -21,9 +21,10 @@ use crate::time::Instant;
 const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
 /// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
 const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
-/// With `group`, the alarm about an overload or a missing text stands for the servers' outages that are shorter than this.
+/// With `group`, a server's outage must last this long to get its own alarm, if the site's overload or missing text
+/// explains it.
 const INHIBITED_FOR: Duration = Duration::from_secs(120);
-/// These events are no news unless they close an alarm.
+/// The events that are only sent if they close an alarm.
 const ONLY_CLOSING: &[EventKind] = &[
     EventKind::HandlerRecovered,
     EventKind::AppRemoved,
@@ -42,26 +43,28 @@ const ONLY_CLOSING: &[EventKind] = &[
 #[derive(Default)]
 pub struct Backlog {
     queue: Vec<Queued>,
-    /// Events lost since the last report.
+    /// How many events were lost since that was last logged.
     dropped: usize,
 }
 
+/// An event in the backlog.
 pub struct Queued {
     pub event: Occurrence,
     pub due: Due,
-    /// When this node saw it.
+    /// When this node saw the event.
     pub seen: Instant,
-    /// The same in seconds since 1970; 0 if unknown.
+    /// When this node saw the event, in seconds since 1970. It is 0 if the date was unknown.
     pub seen_unix: u64,
     pub attempts: u32,
-    /// Until then the outage is too short for an alarm.
+    /// When the outage will have lasted long enough for an alarm.
     pending_until: Instant,
     is_in_flight: bool,
 }
 
+/// Whether the alert log can make a queued event unnecessary.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Due {
-    /// It is dropped if the log has it, or has newer news.
+    /// The event is dropped if the log has it, or has a newer alert.
     UnlessSent,
     /// A reminder, a follow-up or a correction, which is sent whatever the log says.
     Always,
@@ -110,14 +113,16 @@ impl Backlog {
         before - self.queue.len()
     }
 
-    /// A site that fails again before its recovery was sent has had one outage, and needs no second alarm.
+    /// Drops the waiting recovery that `alarm` replaces. A site that fails again before its recovery was sent has had
+    /// only one outage, and needs no second alarm.
     fn cancel_recovery(&mut self, alarm: &Occurrence) {
         self.queue.retain(|queued| {
             queued.attempts > 0 || queued.event.is_alarm() || !alarm.replaces(&queued.event)
         });
     }
 
-    /// Spares the events about sites, which say more than those about their servers.
+    /// Drops the oldest event to make room. Events about sites go last, because they say more than those about their
+    /// servers.
     fn drop_oldest(&mut self) {
         let oldest =
             self.queue.iter().position(|queued| !queued.is_in_flight && !queued.event.kind.is_about_site());
@@ -168,13 +173,17 @@ impl Backlog {
         let mut recoveries = Vec::new();
         for (position, event) in self.events().enumerate() {
             if event.is_alarm() && self.successors(position).next().is_none() {
-                recoveries.extend(outages.current(world, event).filter(|now| now.kind == EventKind::AppUp));
+                match outages.current(world, event) {
+                    Some(recovery) if recovery.kind == EventKind::AppUp => recoveries.push(recovery),
+                    _ => {}
+                }
             }
         }
         recoveries
     }
 
-    /// Drops what has been over for more than `time`, except local events. The runner has sent it, or never saw it.
+    /// Drops the outages that have been over for more than `time`, except local ones. The runner has either reported
+    /// them, or never saw them.
     pub fn drop_ended(&mut self, pass: &mut Pass<'_>, time: Duration) {
         let mut position = 0;
         while let Some(queued) = self.queue.get(position) {
@@ -194,14 +203,20 @@ impl Backlog {
         }
     }
 
-    /// Another node is the runner. It makes its own reminders and corrections, and knows which apps it saw start.
+    /// Drops the events that a standby leaves to the runner. The runner makes its own reminders and corrections, and
+    /// knows which apps it saw start.
     pub fn drop_runners_own(&mut self) {
-        let is_own = |position: usize| {
-            let queued = self.entry(position);
-            queued.due == Due::Always || (queued.event.is_first_result() && self.previous(position).is_none())
-        };
-        let mut own = Vec::from_iter((0..self.queue.len()).map(is_own)).into_iter();
-        self.queue.retain(|queued| own.next() == Some(false) || !queued.is_left_to_runner());
+        // Decide first, because a removal changes what `previous` finds.
+        let is_dropped: Vec<bool> =
+            (0..self.queue.len()).map(|position| self.is_runners_own(position)).collect();
+        let mut is_dropped = is_dropped.into_iter();
+        self.queue.retain(|_| is_dropped.next() == Some(false));
+    }
+
+    fn is_runners_own(&self, position: usize) -> bool {
+        let queued = self.entry(position);
+        let is_first_result = queued.event.is_first_result() && self.previous(position).is_none();
+        queued.is_left_to_runner() && (queued.due == Due::Always || is_first_result)
     }
 
     pub fn drop_all(&mut self) {
@@ -218,7 +233,8 @@ impl Backlog {
 
     // Runs.
 
-    /// The positions of the events that may be sent now. Each takes the earlier events of its subject along.
+    /// The positions of the events that may be sent now. If an event is ready, so are the earlier events of its
+    /// subject.
     pub fn ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
         let mut ready = Vec::new();
         for (position, queued) in self.queue.iter().enumerate() {
@@ -299,7 +315,7 @@ impl Backlog {
         self.queue.len() >= HANDLER_QUEUE_MAX
     }
 
-    /// The events of a run that is under way count as not delivered.
+    /// The backlog for the state file. The events of a run that is under way count as not delivered.
     pub fn saved(&self) -> Vec<SavedEvent> {
         self.queue
             .iter()
@@ -322,7 +338,7 @@ impl Backlog {
 }
 
 impl Queued {
-    /// An alarm is pending until its outage has lasted for `after`.
+    /// Queues an event that was never attempted. An alarm is pending until its outage has lasted for `after`.
     fn new(seen: Instant, seen_unix: u64, after: Duration, event: Occurrence) -> Self {
         let pending_until = match &event.outage {
             Some(outage) if event.is_alarm() => {
@@ -356,7 +372,8 @@ impl Queued {
         !awaits_end_of_maintenance || pass.has_reached(self.seen + MAINT_REPORTED_AFTER)
     }
 
-    /// An alarm is needless if its outage was too short, or if only this node was cut off.
+    /// Whether `recovery` makes this alarm unnecessary. That is so if the outage was too short, or if only this node
+    /// was cut off.
     fn is_cancelled_by(&self, pass: &Pass<'_>, config: &Config, recovery: &Occurrence) -> bool {
         if self.is_in_flight || !recovery.replaces(&self.event) {
             return false;

@@ -8,22 +8,24 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::records::alert_log::AlertLog;
 use crate::time::Instant;
 
+/// The events of one run.
 pub struct Batch {
-    /// Never empty. The events of one subject are in order.
+    /// At least one event. The events of one subject are in order.
     pub items: Vec<Item>,
-    /// Counts from 1.
+    /// The number of this attempt to send the first event, counting from 1.
     pub attempt: u32,
 }
 
+/// One event in a batch.
 pub struct Item {
     pub event: Occurrence,
-    /// Its place in the backlog.
+    /// The event's position in the backlog.
     pub position: usize,
-    /// When this node saw it.
+    /// When this node saw the event.
     pub seen: Instant,
-    /// A later event has replaced it.
+    /// A later event has replaced this one.
     pub is_over: bool,
-    /// False if it only goes into the log.
+    /// Whether the handler gets the event. If not, it only goes into the log.
     pub is_wanted: bool,
 }
 
@@ -91,7 +93,7 @@ impl Item {
     }
 }
 
-/// `previous` is the event that `queued` replaces in the backlog.
+/// Whether the handler gets `queued`. `previous` is the event that `queued` replaces in the backlog.
 fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<&Occurrence>) -> bool {
     let event = &queued.event;
 
@@ -112,7 +114,7 @@ fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<
     }
 }
 
-/// More handlers may have failed while the alarm waited.
+/// The alarm with its current cause, because more handlers may have failed while it waited.
 fn with_latest_cause(alarm: &Occurrence, outages: &Outages) -> Occurrence {
     match outages.alarm_about(alarm) {
         Some(latest) if !alarm.key().is_empty() && latest.key() == alarm.key() => latest.clone(),
@@ -120,7 +122,8 @@ fn with_latest_cause(alarm: &Occurrence, outages: &Outages) -> Occurrence {
     }
 }
 
-/// The node that sent the alarm may have seen the outage begin earlier than this one.
+/// The recovery with the earliest known start of its outage. The node that sent the alarm may have seen the outage
+/// begin earlier than this one.
 fn with_whole_outage(recovery: &Queued, log: &AlertLog) -> Occurrence {
     let mut event = recovery.event.clone();
 

@@ -4,7 +4,8 @@ use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::Occurrence;
 
-/// The lists in older files lack these, and an alarm would stay open for ever.
+/// The recoveries that an alert gets if its `events` list any recovery. The lists in older configurations lack these,
+/// so some alarms would never be closed.
 const IMPLIED_RECOVERIES: [EventKind; 4] =
     [EventKind::NodeLeft, EventKind::AppRemoved, EventKind::HandlerRecovered, EventKind::WitnessRecovered];
 
@@ -51,8 +52,8 @@ fn subscribes_to(config: &Config, kind: EventKind) -> bool {
     }
 }
 
-/// These events are meant for people. A script that acts on events, and was written before them, must not get them
-/// unasked. A handler with `group` gets each together with the event that this function returns.
+/// For an event that is meant for people, the older event that implies it. A handler with `group` that lists the older
+/// one gets both. A script that acts on events may predate the newer one, and must not get it without asking.
 fn implied_by(kind: EventKind) -> Option<EventKind> {
     match kind {
         EventKind::SiteDown

@@ -9,7 +9,7 @@
 //! | `backlog` | Keeps it until it is sent, here or by another node. |
 //! | `reconcile` | Adds missed alarms, corrections and reminders. |
 //! | `schedule` | Chooses the `batch` for the next run, and its time. |
-//! | `message/` | Words it, with the state of DNS from `publication`. |
+//! | `message/` | Writes the message, with the state of DNS from `publication`. |
 //! | `sending` | Starts the run, and enters it into the log. |
 //! | `replication` | Learns what other nodes have sent. |
 
@@ -48,11 +48,11 @@ use crate::time::Instant;
 pub use audiences::Audiences;
 use backlog::{Backlog, Due};
 use batch::Batch;
-use message::Message;
+use message::AlertMessage;
 pub use outages::{Audience, Causes, MAINT_ASSUMED, Outages};
 pub use publication::Publication;
 use replication::IdleRunner;
-use schedule::Next;
+use schedule::NextStep;
 use sending::InFlight;
 
 /// The state of one `event` handler.
@@ -68,11 +68,11 @@ pub struct EventQueue {
     highest_run_number: u32,
     runner_since: Option<Instant>,
     idle_runner: Option<IdleRunner>,
-    /// Messages from here would be slow or lost, so other nodes go first.
+    /// This node has packet loss. Its messages would be slow or lost, so other nodes go first.
     has_packet_loss: bool,
-    /// The backlog is the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
+    /// The backlog was restored from the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
     has_old_queue: bool,
-    /// Since when events have been ready. `group` counts from here.
+    /// Since when events have been ready to send. The setting `group` counts from then.
     ready_since: Option<Instant>,
     /// When this node last sent `site-down`.
     site_down_sent_at: Option<Instant>,
@@ -84,7 +84,7 @@ pub struct EventQueue {
 
 /// What one pass has found, for the `event` handlers of one audience.
 #[derive(Clone, Copy)]
-pub struct Findings<'a> {
+pub struct OutageFindings<'a> {
     pub outages: &'a Outages,
     /// The changes since the last pass.
     pub events: &'a [Occurrence],
@@ -107,27 +107,19 @@ impl EventQueue {
         &mut self,
         pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
-        findings: Option<Findings<'_>>,
+        findings: Option<OutageFindings<'_>>,
     ) -> Option<Run> {
         let config = handler.config;
         let was_responsible = self.delivers_all(config);
 
         self.update_availability(pass, handler);
-        // A server knows nothing of its own reboot, so it leaves the alerts to the others until that is told.
-        let is_untold = |member: &Member| {
-            let has_restarted = member.absences.returned > member.absences.paused;
-            let mut events =
-                self.backlog.events().filter(|_| has_restarted && config.place == Place::OnePerSide);
-            events.any(|event| {
-                event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
-            })
-        };
-        let runner = self.state.runner_without(config, pass.world, self.tag(), &is_untold);
+        let is_out = |member: &Member| self.has_unreported_restart(config, member);
+        let runner = self.state.runner_without(config, pass.world, self.tag(), &is_out);
         self.update_role(pass, handler, runner);
 
         let findings = findings?;
         for event in findings.events {
-            // An app's first result is news only to a runner that saw the app start.
+            // An app's first check result is only reported by a node that was already the runner when it came.
             if was_responsible || !event.is_first_result() {
                 self.enqueue(pass, config, event.clone(), Due::UnlessSent);
             }
@@ -142,6 +134,19 @@ impl EventQueue {
         self.next_run(pass, handler, findings, runner)
     }
 
+    /// Whether `member` has restarted, and the alarm about its failure is still waiting. A server cannot report its own
+    /// reboot, so it must not be the runner until that alarm is sent.
+    fn has_unreported_restart(&self, config: &Config, member: &Member) -> bool {
+        let has_restarted = member.absences.returned > member.absences.paused;
+        if !has_restarted || config.place != Place::OnePerSide {
+            return false;
+        }
+        self.backlog.events().any(|event| {
+            event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
+        })
+    }
+
+    /// Notes whether this node is the runner. A node that the safety rules block can only be that for an overdue alert.
     fn update_role(&mut self, pass: &Pass<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
         let world = pass.world;
         let is_runner = match world.allows(handler.config.place) {
@@ -163,7 +168,7 @@ impl EventQueue {
         &mut self,
         pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
-        findings: Findings<'_>,
+        findings: OutageFindings<'_>,
         runner: Option<&str>,
     ) -> Option<Run> {
         let config = handler.config;
@@ -181,13 +186,13 @@ impl EventQueue {
             self.remind(pass, config, findings.outages);
 
             match self.next_step(pass, handler, findings, runner) {
-                Next::Send(batch) => return Some(self.start_run(pass, handler, findings, &batch)),
-                Next::LogOnly(batch) => self.log_without_run(config, findings.publication, &batch),
-                Next::Wait(waiting) => {
+                NextStep::Send(batch) => return Some(self.start_run(pass, handler, findings, &batch)),
+                NextStep::LogOnly(batch) => self.log_without_run(config, findings.publication, &batch),
+                NextStep::Wait(waiting) => {
                     self.state.wait(pass, config, Some(waiting));
                     break;
                 }
-                Next::Idle => {
+                NextStep::Idle => {
                     self.become_idle(pass, config);
                     break;
                 }
@@ -211,11 +216,13 @@ impl EventQueue {
         }
     }
 
+    /// Whether this node sends all of the handler's events, and not only its local ones.
     fn delivers_all(&self, config: &Config) -> bool {
         !config.place.is_one() || self.is_runner()
     }
 
-    /// Only this node knows of its local events, so it delivers them itself, whatever `where` says.
+    /// Whether this node sends `event`. It always sends its local events, whatever `where` says, because no other node
+    /// knows of them.
     fn delivers(&self, config: &Config, event: &Occurrence) -> bool {
         self.delivers_all(config) || event.kind.is_local()
     }
@@ -278,6 +285,6 @@ impl EventQueue {
 }
 
 /// The variables of a test run about `event`.
-pub fn test_variables(config: &Config, findings: Findings<'_>, event: Occurrence) -> Variables {
-    Message::new(config, findings, &AlertLog::default(), &Batch::for_test(event)).variables()
+pub fn test_variables(config: &Config, findings: OutageFindings<'_>, event: Occurrence) -> Variables {
+    AlertMessage::new(config, findings, &AlertLog::default(), &Batch::for_test(event)).variables()
 }

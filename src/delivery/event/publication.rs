@@ -12,7 +12,7 @@ use crate::safety::Reason;
 use crate::safety::addresses::{Address, has_node};
 use crate::safety::ranking::{Instance, Verdict};
 
-/// All jobs of this node.
+/// A view of all jobs on this node, which tells what they have published.
 #[derive(Clone, Copy)]
 pub struct Publication<'a> {
     pub world: &'a World<'a>,
@@ -21,7 +21,7 @@ pub struct Publication<'a> {
 
 /// An instance of an app that some handler publishes.
 #[derive(Clone, Copy)]
-pub struct Server<'a> {
+pub struct PublishedServer<'a> {
     publication: Publication<'a>,
     pub app: &'a AppDecision,
     pub instance: &'a Instance,
@@ -45,24 +45,24 @@ impl<'a> Publication<'a> {
         self.world.apps.iter().filter(move |app| config.has_app(&app.name) && has_job(app))
     }
 
-    pub fn server(self, app: &'a AppDecision, node: &str) -> Option<Server<'a>> {
-        Some(Server { publication: self, app, instance: app.instance(node)? })
+    pub fn server(self, app: &'a AppDecision, node: &str) -> Option<PublishedServer<'a>> {
+        Some(PublishedServer { publication: self, app, instance: app.instance(node)? })
     }
 
     /// The instances whose addresses should follow `event`.
-    pub fn servers(self, config: &'a Config, event: &Occurrence) -> Vec<Server<'a>> {
+    pub fn servers(self, config: &'a Config, event: &Occurrence) -> Vec<PublishedServer<'a>> {
         let affected = self.apps(config).filter(|app| event.is_about_server_of(&app.name));
         affected.filter_map(|app| self.server(app, &event.node)).collect()
     }
 
     /// Whether a published set has not followed `event` yet.
     pub fn lags(self, config: &'a Config, event: &Occurrence) -> bool {
-        self.servers(config, event).iter().any(Server::lags)
+        self.servers(config, event).iter().any(PublishedServer::lags)
     }
 
     /// Whether a message about `event` should wait, because a published set will probably follow soon.
     pub fn is_pending(self, config: &'a Config, event: &Occurrence) -> bool {
-        self.servers(config, event).iter().any(Server::is_pending)
+        self.servers(config, event).iter().any(PublishedServer::is_pending)
     }
 
     /// The published sets of the app's handlers, as far as they are known.
@@ -75,7 +75,7 @@ impl<'a> Publication<'a> {
     }
 }
 
-impl<'a> Server<'a> {
+impl<'a> PublishedServer<'a> {
     pub fn status(&self) -> ServerStatus<'a> {
         self.app.status(self.instance)
     }
@@ -84,18 +84,18 @@ impl<'a> Server<'a> {
         self.publication.jobs_of(&self.app.name)
     }
 
-    /// Whether every handler has confirmed that it is published.
+    /// Whether every handler has confirmed that the server is published.
     fn is_published(&self) -> bool {
         self.jobs().all(|(_, job)| has_node(job.record().addresses(), &self.instance.node))
     }
 
-    /// Whether every handler has confirmed that it is not published.
+    /// Whether every handler has confirmed that the server is not published.
     pub fn is_removed(&self) -> bool {
         let mut records = self.jobs().map(|(_, job)| job.record());
         records.all(|record| record.published.is_some() && !record.has_address_of(&self.instance.node))
     }
 
-    /// Whether only `publish_max` keeps it out.
+    /// Whether only `publish_max` keeps the server out of DNS.
     pub fn is_backup(&self) -> bool {
         self.app.overall.is_backup(&self.instance.node)
     }
@@ -116,11 +116,12 @@ impl<'a> Server<'a> {
         self.instance.member.is_running() && self.instance.may_be_up()
     }
 
-    /// Whether it is published and should not be, or the reverse.
+    /// Whether the server is published and should not be, or the reverse.
     pub fn lags(&self) -> bool {
         if self.is_expected() { !self.is_published() && !self.is_backup() } else { !self.is_removed() }
     }
 
+    /// Whether DNS will probably follow the server's state soon, or its checks have no result yet.
     fn is_pending(&self) -> bool {
         let world = self.publication.world;
         let is_stuck = self.still_serves()
@@ -143,7 +144,7 @@ impl<'a> Server<'a> {
         pool
     }
 
-    /// Why its addresses have not followed.
+    /// Why DNS has not followed the server's state yet.
     pub fn obstacle(&self) -> String {
         if let Some(reason) = self.blocking_rule() {
             return format!("{reason:#}");

@@ -4,30 +4,31 @@ use core::time::Duration;
 
 use super::backlog::Due;
 use super::outages::Outages;
-use super::{EventQueue, Findings, filter};
+use super::{EventQueue, OutageFindings, filter};
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage};
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
 
-/// Gossip has settled a disagreement by then. If the log still seems ahead, a node has lost its incarnation.
+/// How long a correction waits while the log is ahead. Gossip settles a disagreement within that time. If the log still
+/// seems ahead, a node has lost its incarnation.
 const OVERRULE_AFTER: Duration = Duration::from_secs(120);
 
 /// How the alert log differs from the current state of a subject.
-enum Difference {
+enum LogDifference {
     None,
     /// The recipients do not know this state.
     Unsent,
-    /// They know it, but not that DNS has followed since.
+    /// The recipients know this state, but not that DNS has followed since.
     DnsHasFollowed,
-    /// They were told something else, by a node that may know better.
+    /// The recipients were told something else, by a node that may know better.
     LogIsAhead,
 }
 
 impl EventQueue {
     /// Queues an event for each subject whose last alert is missing, false or uncertain.
-    pub(super) fn reconcile(&mut self, pass: &mut Pass<'_>, config: &Config, findings: Findings<'_>) {
+    pub(super) fn reconcile(&mut self, pass: &mut Pass<'_>, config: &Config, findings: OutageFindings<'_>) {
         let mut is_behind = false;
 
         for event in self.current_states(pass.world, config, findings.outages) {
@@ -36,10 +37,10 @@ impl EventQueue {
                 continue;
             }
             match self.difference(config, findings, &event) {
-                Difference::None => {}
-                Difference::Unsent => self.enqueue(pass, config, event, Due::UnlessSent),
-                Difference::DnsHasFollowed => self.enqueue(pass, config, event, Due::Always),
-                Difference::LogIsAhead => {
+                LogDifference::None => {}
+                LogDifference::Unsent => self.enqueue(pass, config, event, Due::UnlessSent),
+                LogDifference::DnsHasFollowed => self.enqueue(pass, config, event, Due::Always),
+                LogDifference::LogIsAhead => {
                     is_behind = true;
                     self.overrule_later(pass, config, event);
                 }
@@ -57,11 +58,11 @@ impl EventQueue {
         alarms.chain(self.log.unresolved()).filter_map(|subject| outages.current(world, subject)).collect()
     }
 
-    fn difference(&self, config: &Config, findings: Findings<'_>, event: &Occurrence) -> Difference {
-        let Findings { outages, publication, .. } = findings;
+    fn difference(&self, config: &Config, findings: OutageFindings<'_>, event: &Occurrence) -> LogDifference {
+        let OutageFindings { outages, publication, .. } = findings;
         let world = publication.world;
         if self.log.is_covered_by_peer(world, config, event) {
-            return Difference::None;
+            return LogDifference::None;
         }
 
         let last = self.log.last_about(event);
@@ -69,25 +70,26 @@ impl EventQueue {
             let is_due = last.is_some_and(|alert| alert.needs_follow_up)
                 && !publication.lags(config, event)
                 && !has_site_down(outages, event);
-            return if is_due { Difference::DnsHasFollowed } else { Difference::None };
+            return if is_due { LogDifference::DnsHasFollowed } else { LogDifference::None };
         }
         if event.kind.is_about_site() {
             // No incarnation shows whose view of a site is newer. If two runners disagree, they must not correct each other
             // without a pause. A change that this node sees itself is queued at once, and does not come here.
             let is_disputed =
                 last.is_some_and(|alert| *alert.sender != *world.node && world.is_running(&alert.sender));
-            return if is_disputed { Difference::LogIsAhead } else { Difference::Unsent };
+            return if is_disputed { LogDifference::LogIsAhead } else { LogDifference::Unsent };
         }
         if !self.log.is_ahead_of(world, event) {
-            return Difference::Unsent;
+            return LogDifference::Unsent;
         }
 
         // The operator may have made the sender forget a failed member, but not this node.
         let is_forgotten =
             event.is_alarm() && last.is_some_and(|alert| alert.event.kind == EventKind::NodeLeft);
-        if is_forgotten { Difference::None } else { Difference::LogIsAhead }
+        if is_forgotten { LogDifference::None } else { LogDifference::LogIsAhead }
     }
 
+    /// Queues a correction once the log has been ahead for [`OVERRULE_AFTER`].
     fn overrule_later(&mut self, pass: &mut Pass<'_>, config: &Config, event: Occurrence) {
         let since = *self.behind_since.get_or_insert(pass.now);
         let may_overrule = pass.world.may_act.is_ok() || event.kind.is_about_site();
@@ -127,12 +129,13 @@ impl EventQueue {
     }
 }
 
-/// While no server serves, it is no news that one of them has left DNS.
+/// Whether the event's site is down. It is then not worth a message that one of its servers has left DNS.
 fn has_site_down(outages: &Outages, event: &Occurrence) -> bool {
     outages.of_kind(EventKind::SiteDown).any(|alarm| alarm.app == event.app)
 }
 
-/// An operator may forget to end a maintenance, so it gets reminders. The outages that it explains get none.
+/// Whether `alarm` is repeated while it lasts. A maintenance is, because the operator may forget to end it. The outages
+/// that it explains are not.
 fn gets_reminders(config: &Config, alarm: &Occurrence) -> bool {
     // Lost writes get no worse while they wait.
     let is_lasting =

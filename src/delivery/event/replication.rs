@@ -20,7 +20,7 @@ use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::time::Instant;
 
-/// A standby keeps an outage that is over for this long, because the runner may have died unnoticed.
+/// How long a standby keeps the events of an outage after it is over, because the runner may have died unnoticed.
 const STANDBY_KEEPS: Duration = Duration::from_secs(60);
 /// A runner that has been idle for this long is not between two attempts, nor waiting for a record.
 const RUNNER_IDLE_AFTER: Duration = Duration::from_secs(15);
@@ -47,7 +47,7 @@ impl EventQueue {
         }
     }
 
-    /// A peer still has this tag of this node. It may be newer than the state file.
+    /// Takes an old tag of this node that a peer still has. It may be newer than the state file.
     pub fn handle_own_tag(&mut self, now: Instant, unix_now: u64, config: &Config, tag: Tag) {
         let last_own_run = self.replica.own_run().number;
         let was_running = tag.state == Availability::Running;
@@ -65,7 +65,8 @@ impl EventQueue {
     ///
     /// If the peer knows a later run of this node than it does itself, this node has lost its state, or started from an old
     /// one. Its alerts that the peer lacks may have numbers that were used before, so they are logged again as a new run.
-    /// If its numbers have caught up since, another hash for its last run shows the same, or an alert that it has forgotten.
+    /// If its numbers have caught up since, the loss shows in a different hash for its last run, or in a forgotten
+    /// alert.
     pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
         let me = self.replica.me.clone();
         let peer = AlertLog::restore(alerts, runs);
@@ -123,6 +124,7 @@ impl EventQueue {
         }
     }
 
+    /// The runner's tag and since when it has been unchanged. `None` unless the runner is alive and idle.
     fn watch_runner(
         &self,
         pass: &Pass<'_>,
@@ -142,7 +144,7 @@ impl EventQueue {
         }
     }
 
-    /// Versions 0.1 and 0.2 keep no log, but their tag shows the last event that they have delivered.
+    /// Logs what nodes of versions 0.1 and 0.2 have sent. They keep no log, but their tag shows their last event.
     pub(super) fn read_old_versions(&mut self, world: &World<'_>) {
         for member in world.others().filter(|member| !keeps_a_log(member)) {
             if let Some(alert) = self.newly_sent_by(world, member) {
@@ -152,7 +154,8 @@ impl EventQueue {
         }
     }
 
-    /// The tag says nothing about earlier events, because those versions miss some.
+    /// The queued event that the tag of `old_node` shows as delivered. The tag says nothing about earlier events,
+    /// because those versions miss some.
     fn newly_sent_by(&self, world: &World<'_>, old_node: &Member) -> Option<SentAlert> {
         let tag = Tag::of(old_node, &self.state.key)?;
         let Hash::Of(hash) = tag.hash else { return None };
@@ -176,14 +179,15 @@ fn keeps_a_log(member: &Member) -> bool {
     member.tags().has(Name::Version) && !member.tags().predate(3)
 }
 
-/// Two nodes may see an app's change one incarnation apart. If it is the runner's own app, they may be two apart, because the
-/// start and the end of the run each raise the incarnation.
+/// Whether `wanted` is the hash of `event`, allowing for a slightly different incarnation. Two nodes may see an app's
+/// change one incarnation apart. For the runner's own app they may be two apart, because the start and the end of the
+/// run each raise the incarnation.
 fn has_hash(event: &Occurrence, runner: &str, wanted: u32) -> bool {
     let apart = if event.app.is_some() { 1 + i32::from(*event.node == *runner) } else { 0 };
     (-apart..=apart).any(|offset| event_hash(event, event.incarnation.wrapping_add_signed(offset)) == wanted)
 }
 
-/// The hash in the tag. By it, nodes of versions 0.1 and 0.2 find the delivered event in their queues.
+/// The hash of an event in the tag. Nodes of versions 0.1 and 0.2 use it to find the delivered event in their queues.
 pub(super) fn event_hash(event: &Occurrence, incarnation: u32) -> u32 {
     let mut hash = Fnv::start();
     hash.field(event.kind.as_str().as_bytes());

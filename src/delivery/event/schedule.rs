@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::batch::{Batch, Item};
 use super::outages::Outages;
 use super::publication::Publication;
-use super::{EventQueue, Findings};
+use super::{EventQueue, OutageFindings};
 use crate::check::Strain;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -19,14 +19,17 @@ use crate::time::Instant;
 
 /// How much longer than `group` a message with an alarm waits for DNS to follow.
 const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
-/// The same for other messages. A server that returns has to pass its checks and `hold_up`.
+/// How much longer than `group` a message without an alarm waits for DNS to follow. A server that returns has to pass
+/// its checks and `hold_up`.
 pub(super) const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
-/// The same for news about the handlers of many apps. It covers their longest backoff, and a round of dry runs.
+/// How much longer than `group` a message about the handlers of many apps waits. That covers their longest backoff, and
+/// a round of dry runs.
 const HANDLERS_WAIT: Duration = Duration::from_secs(360);
-/// Sites on the same servers fail within one round of checks. The first is reported at once, and the others together.
+/// How long a further `site-down` waits for others. Sites on the same servers fail within one round of checks. The
+/// first is reported at once, and the others together.
 const MORE_SITES_WAIT: Duration = Duration::from_secs(15);
 
-pub(super) enum Next {
+pub(super) enum NextStep {
     Idle,
     Wait(Waiting),
     Send(Batch),
@@ -39,32 +42,32 @@ impl EventQueue {
         &mut self,
         pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
-        findings: Findings<'_>,
+        findings: OutageFindings<'_>,
         runner: Option<&str>,
-    ) -> Next {
+    ) -> NextStep {
         let config = handler.config;
         let ready = self.backlog.ready(pass, config, findings.outages);
         let chosen = self.choose(config, findings.outages, &ready);
         self.ready_since = if chosen.is_empty() { None } else { self.ready_since.or(Some(pass.now)) };
 
         if ready.is_empty() {
-            return Next::Idle;
+            return NextStep::Idle;
         }
         if self.state.retry.gave_up {
-            return Next::Wait(Waiting::GaveUp);
+            return NextStep::Wait(Waiting::GaveUp);
         }
         if chosen.is_empty() {
             return match pass.world.allows(config.place) {
-                Ok(()) => Next::Wait(self.state.left_to(pass.now, runner)),
-                Err(reason) => Next::Wait(Waiting::Safety(reason.clone())),
+                Ok(()) => NextStep::Wait(self.state.left_to(pass.now, runner)),
+                Err(reason) => NextStep::Wait(Waiting::Safety(reason.clone())),
             };
         }
 
         let batch = Batch::new(config, &self.backlog, &self.log, findings.outages, &chosen);
         match self.obstacle(pass, handler, findings.publication, &batch) {
-            Some(waiting) => Next::Wait(waiting),
-            None if batch.is_wanted() => Next::Send(batch),
-            None => Next::LogOnly(batch),
+            Some(waiting) => NextStep::Wait(waiting),
+            None if batch.is_wanted() => NextStep::Send(batch),
+            None => NextStep::LogOnly(batch),
         }
     }
 
@@ -102,7 +105,7 @@ impl EventQueue {
         Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone())
     }
 
-    /// A peer's log may show that it has sent these events already.
+    /// The wait for a peer's log, which may show that the peer has sent these events already.
     fn pending_fetch(&self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) -> Option<Waiting> {
         let missing = self.replica.missing.iter().find(|(_, missing)| !pass.has_reached(missing.lost_at));
         let peer = missing.map(|(node, _)| node).or(handler.unasked_peer)?;
@@ -143,7 +146,8 @@ impl EventQueue {
     }
 }
 
-/// A message waits while DNS is about to follow or the site may turn out to be overloaded, so that it can say so.
+/// How much longer than `group` the message waits. It waits while DNS is about to follow or the site may turn out to be
+/// overloaded, so that it can report the outcome.
 fn wait_for_outcome(config: &Config, publication: Publication<'_>, batch: &Batch) -> Duration {
     let is_pending = batch.current().any(|item| {
         publication.is_pending(config, &item.event) || may_begin_overload(publication.world, &item.event)

@@ -1,10 +1,10 @@
 //! One run of an `event` handler: its input, and its entries in the alert log.
 
 use super::batch::Batch;
-use super::message::Message;
+use super::message::AlertMessage;
 use super::publication::Publication;
 use super::replication::event_hash;
-use super::{EventQueue, Findings};
+use super::{EventQueue, OutageFindings};
 use crate::delivery::inputs::config::{Config, Mode, Place};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -21,19 +21,19 @@ use crate::time::Instant;
 
 /// The run that is under way.
 pub(super) struct InFlight {
-    alerts: Vec<Outgoing>,
+    alerts: Vec<OutgoingAlert>,
     /// The runs that this node knew of when it started.
     known_runs: Record,
 }
 
-struct Outgoing {
+struct OutgoingAlert {
     alert: SentAlert,
-    /// A later event had already replaced it when the run started.
+    /// A later event had already replaced the alert when the run started.
     is_over: bool,
 }
 
 impl InFlight {
-    /// Other nodes need not wait for a run that has only local events.
+    /// Whether other nodes have to wait for this run. They need not if it has only local events.
     pub(super) fn concerns_peers(&self) -> bool {
         self.alerts.iter().any(|outgoing| !outgoing.alert.event.kind.is_local())
     }
@@ -48,11 +48,11 @@ impl EventQueue {
         &mut self,
         pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
-        findings: Findings<'_>,
+        findings: OutageFindings<'_>,
         batch: &Batch,
     ) -> Run {
         let config = handler.config;
-        let message = Message::new(config, findings, &self.log, batch);
+        let message = AlertMessage::new(config, findings, &self.log, batch);
         let event = message.main_item().event.clone();
         let variables = message.variables();
 
@@ -117,6 +117,7 @@ impl EventQueue {
         }
     }
 
+    /// Logs events that the handler does not want, as if a run had sent them.
     pub(super) fn log_without_run(&mut self, config: &Config, publication: Publication<'_>, batch: &Batch) {
         self.log_attempt(config, publication, batch);
         self.log_success();
@@ -136,7 +137,7 @@ impl EventQueue {
             };
             self.log.record_attempt(alert.clone());
             self.backlog.mark_in_flight(item.position);
-            alerts.push(Outgoing { alert, is_over: item.is_over });
+            alerts.push(OutgoingAlert { alert, is_over: item.is_over });
         }
 
         self.in_flight = Some(InFlight { alerts, known_runs: self.replica.record.clone() });
@@ -147,11 +148,11 @@ impl EventQueue {
         self.backlog.remove_in_flight();
         self.ready_since = None;
 
-        let Some(Outgoing { alert: last, .. }) = alerts.last() else { return };
+        let Some(OutgoingAlert { alert: last, .. }) = alerts.last() else { return };
         let confirmed = RunEntry { hash: Some(event_hash(&last.event, last.event.incarnation)), ..last.run };
         self.replica.record.add_run(&last.sender, confirmed);
 
-        for Outgoing { mut alert, is_over } in alerts {
+        for OutgoingAlert { mut alert, is_over } in alerts {
             // After "it was down", a recipient may take the alarm for open or closed, so it stays unconfirmed.
             if !is_over {
                 alert.run = confirmed;

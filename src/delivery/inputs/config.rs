@@ -14,7 +14,7 @@ pub struct Config {
     pub name: Box<str>,
     pub run: Vec<Box<str>>,
     pub mode: Mode,
-    /// Apps it is for, sorted.
+    /// The handler's apps, sorted.
     pub apps: Vec<Box<str>>,
     pub place: Place,
     /// The events that an `event` handler wants; empty means all.
@@ -34,19 +34,19 @@ pub struct Config {
     /// Replaces `resync` for the later half of a split cluster. Each run of one half undoes the other's, and two halves
     /// with the default `resync` would exceed deSEC's 300 writes a day.
     pub later_half_resync: Duration,
-    /// How often an `event` handler hears again of an outage that goes on.
+    /// How often an `event` handler is reminded of an outage that continues.
     pub remind: Option<Duration>,
     /// How long an `event` handler collects events for one run.
     pub group: Option<Duration>,
-    /// An `event` handler does not hear of shorter outages.
+    /// How long an outage must last before an `event` handler gets its alarm.
     pub after: Duration,
     /// How often every node makes a dry run.
     pub retest: Option<Duration>,
     /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
     pub env: Vec<(Rc<str>, Rc<str>)>,
-    /// The values of `env` that the file overrides. They apply again when the file drops them.
+    /// The values of `env` that `env_file` overrides. They apply again when the file drops them.
     pub own_env: Variables,
-    /// Names of the variables whose values are from `env_file`: never shown.
+    /// The names of the variables from `env_file`. Their values are never shown.
     pub secrets: Vec<Rc<str>>,
     pub env_file: Option<Box<str>>,
     pub user: Option<Box<str>>,
@@ -72,7 +72,9 @@ impl Config {
     /// A hash of the program, its arguments and `env`. They decide where the handler writes.
     pub fn settings_hash(&self) -> u32 {
         let mut hash = Fnv::start();
-        self.run.iter().for_each(|part| _ = hash.field(part.as_bytes()));
+        for part in &self.run {
+            hash.field(part.as_bytes());
+        }
         for (name, value) in self.env.iter().filter(|(name, _)| !self.secrets.contains(name)) {
             hash.field(name.as_bytes()).field(value.as_bytes());
         }
@@ -86,9 +88,12 @@ impl Config {
         let mut own = self.variables();
         own.retain(|(name, _)| !before.contains(&**name));
         own.append(&mut self.own_env);
-        (self.own_env, own) = own.into_iter().partition(|(name, _)| names.contains(&**name));
+
+        let (overridden, kept): (Variables, Variables) =
+            own.into_iter().partition(|(name, _)| names.contains(&**name));
+        self.own_env = overridden;
         self.env =
-            own.iter().chain(variables).map(|(name, value)| ((**name).into(), (**value).into())).collect();
+            kept.iter().chain(variables).map(|(name, value)| ((**name).into(), (**value).into())).collect();
         self.secrets = names.iter().copied().map(Into::into).collect();
     }
 
@@ -97,7 +102,8 @@ impl Config {
         self.env.iter().map(|(name, value)| ((**name).into(), (**value).into())).collect()
     }
 
-    /// Drops the copies of texts that `other` has too. The handlers of many sites often differ in only one value.
+    /// Saves memory by sharing the strings of `env` that `other` has too. The handlers of many sites often differ in
+    /// only one value.
     pub fn share_env(&mut self, other: &Self) {
         for ((name, value), (its_name, its_value)) in self.env.iter_mut().zip(&other.env) {
             for (text, its) in [(name, its_name), (value, its_value)] {
@@ -152,7 +158,7 @@ names! {
     }
 }
 
-/// `where` it runs, together with the setting `quorum`.
+/// Where a handler runs. This combines the settings `where` and `quorum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     One,
@@ -171,7 +177,7 @@ impl Place {
         }
     }
 
-    /// Whether the nodes agree on one that runs it.
+    /// Whether the nodes elect one runner for the handler.
     pub fn is_one(self) -> bool {
         matches!(self, Self::One | Self::OnePerSide)
     }

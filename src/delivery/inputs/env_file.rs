@@ -47,7 +47,9 @@ pub fn read(text: &str) -> Contents {
             contents.wrong.push(at("must not contain a NUL character"));
         } else {
             let whole = ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
-            contents.notes.extend(ambiguity(value, whole.is_some()).map(|why| at(&format!("{name} {why}"))));
+            if let Some(why) = ambiguity(value, whole.is_some()) {
+                contents.notes.push(at(&format!("{name} {why}")));
+            }
             contents.variables.push((name.into(), whole.unwrap_or(value).into()));
         }
     }
@@ -81,7 +83,7 @@ fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
         "starts with a quote but does not end with it, so the quote becomes part of the value; close it on \
          the same line, or put the other kind of quotes around the whole value"
     } else if is_quoted && value.starts_with('\'') {
-        // Single-quoted text is literal for all of them.
+        // Single-quoted text is literal for a shell and systemd too.
         return None;
     } else if value.contains('\\') {
         "has a backslash, which stays in the value (unlike in a shell), even at the end of a line; \

@@ -87,14 +87,15 @@ enum Subject {
 /// An event's part in an outage.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It begins the outage that this alarm usually begins.
+    /// The event begins an outage. The value is the usual alarm for its subject, such as `app-down` for `app-maint`.
     Alarm(EventKind),
-    /// It ends the outage of this alarm.
+    /// The event ends the outage of the given alarm.
     Recovery(EventKind),
     Neither,
 }
 
 impl EventKind {
+    /// The table of all events: what each is about, the state that handlers see, and its part in an outage.
     fn properties(self) -> (Subject, AppState, Role) {
         use AppState::{Down, Maint, Up};
         use Role::{Alarm, Neither, Recovery};
@@ -152,12 +153,12 @@ impl EventKind {
         self.properties().0 == Subject::Site
     }
 
-    /// Whether only the node that it is about raises it.
+    /// Whether the event is only raised by the node that it is about.
     pub fn is_local(self) -> bool {
         matches!(self.properties().0, Subject::OwnApp | Subject::OwnNode)
     }
 
-    /// The state that handlers see with it.
+    /// The state that handlers see with the event.
     pub fn state(self) -> AppState {
         self.properties().1
     }
@@ -178,7 +179,7 @@ impl EventKind {
         }
     }
 
-    /// The nearest that Serf has.
+    /// The closest event that Serf has.
     pub fn for_serf(self) -> MemberEvent {
         match self {
             Self::NodeJoined => MemberEvent::Join,

@@ -15,22 +15,23 @@ use crate::safety::ranking::Instance;
 use crate::text::{shortened, visible};
 use crate::view;
 
-/// The key of an outage that a turn of `maint run` has left.
+/// The key of an outage that was caused by a failed turn of `maint run`.
 pub const FAILED_TURN: &str = "turn";
 /// The key of a site's outage in which servers answer, but without the expected text.
 pub const MISSING_TEXT: &str = "text";
 /// The key of `handler-failing` for records that get no failover. No handler can have this name.
 pub const UNMANAGED: &str = "(records)";
 
+/// One event for `event` handlers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurrence {
     pub kind: EventKind,
-    /// `None` for node events.
+    /// The app that the event is about. `None` for node events.
     pub app: Option<Box<str>>,
-    /// Empty for site events.
+    /// The node that the event is about. It is empty for site events.
     pub node: Rc<str>,
     pub addrs: Vec<IpAddr>,
-    /// Node events have `up` for a join and `down` otherwise.
+    /// The state that handlers see. Node events have `up` for a join and `down` otherwise.
     pub state: AppState,
     /// The incarnation of `node`. It shows which of two nodes has the newer information.
     pub incarnation: u32,
@@ -42,7 +43,7 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Outage {
         pub why: Box<str>,
-        /// Tells causes apart, whatever their wording. An alarm with another key is news.
+        /// Identifies the cause, whatever its wording. If the key changes, the alarm is sent again.
         #[serde(skip_serializing_if = "str::is_empty")]
         pub key: Box<str>,
         pub since: u64,
@@ -67,7 +68,7 @@ objects! {
         addrs: Vec<IpAddr>,
         state: Box<str>,
         incarnation: u32,
-        /// In seconds since 1970; 0 if unknown.
+        /// When the event was seen, in seconds since 1970. It is 0 if that is unknown.
         pub at: u64,
         pub attempts: u32,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,14 +82,14 @@ packed! {
 }
 
 impl Occurrence {
-    /// An event without its outage.
+    /// Creates an event about `member`, without an outage.
     pub fn new(kind: EventKind, member: &Member, app: Option<&str>) -> Self {
         let instance = app.and_then(|app| Instance::announced(app, member));
         let addrs = instance.map_or_else(|| view::published_by(member), |instance| instance.addrs);
         Self { incarnation: member.incarnation, ..Self::about(kind, member.name.clone(), app, addrs) }
     }
 
-    /// The same for a node whose incarnation is unknown.
+    /// Creates an event about a node whose incarnation is unknown, without an outage.
     pub fn about(kind: EventKind, node: Rc<str>, app: Option<&str>, addrs: Vec<IpAddr>) -> Self {
         let app = app.map(Into::into);
         Self { kind, app, node, addrs, state: kind.state(), incarnation: 0, outage: None }
@@ -116,7 +117,7 @@ impl Occurrence {
         self.kind.is_alarm()
     }
 
-    /// An app is up, and was not known to be down.
+    /// Whether the event says that an app is up, which was not known to be down.
     pub fn is_first_result(&self) -> bool {
         self.kind == EventKind::AppUp && self.outage.is_none()
     }
@@ -141,7 +142,7 @@ impl Occurrence {
         self.kind == EventKind::HandlerFailing && self.key() == UNMANAGED
     }
 
-    /// Empty for node events.
+    /// The name of the app. It is empty for node events.
     pub fn app_name(&self) -> &str {
         self.app.as_deref().unwrap_or_default()
     }
@@ -176,7 +177,8 @@ impl Occurrence {
         })
     }
 
-    /// A *subject* is a site, a node, an app on a node, or one of the things that a node reports about itself.
+    /// Whether both events have the same *subject*. That is a site, a node, an app on a node, or one of the things that
+    /// a node reports about itself.
     pub fn has_subject_of(&self, other: &Self) -> bool {
         self.kind.topic() == other.kind.topic() && self.node == other.node && self.app == other.app
     }
@@ -202,7 +204,7 @@ impl Occurrence {
     }
 }
 
-/// Makes a cause fit for a handler's environment.
+/// Turns a cause into one short line of visible characters, for a handler's environment.
 pub fn one_line(why: &str) -> Box<str> {
     shortened(&visible(why), REASON_MAX).into()
 }
@@ -222,7 +224,7 @@ impl SavedEvent {
         }
     }
 
-    /// Returns `None` for an event that this version does not know, or whose names no node can have.
+    /// Reads the event back. Returns `None` if this version does not know its kind, or if it has an invalid name.
     pub fn occurrence(self) -> Option<Occurrence> {
         let kind = EventKind::parse(&self.kind)?;
         let state = AppState::parse(&self.state)?;

@@ -13,28 +13,30 @@ use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
 use crate::safety::ranking::{Instance, Rank, Untried, Verdict};
 
+/// What reports say about one server of a site.
 #[derive(Clone, Copy, Debug)]
 pub struct ServerStatus<'a> {
     pub verdict: Verdict,
     pub cause: VerdictCause<'a>,
     pub contact: Contact,
     pub placement: Placement,
-    /// It has failed several checks lately, and has passed others.
+    /// Set if the server has failed several checks lately, and has passed others.
     pub strain: Option<Strain>,
-    /// It announces itself as up, and no other node has found a fault. It may still be held out, or be a backup.
+    /// The server announces itself as up, and no other node has found a fault. It may still be held out, or be a
+    /// backup.
     pub is_fit: bool,
-    /// That, or DNS counts on it without a result of its checks.
+    /// The server is fit, or may be in DNS although its checks have no result.
     pub may_serve: bool,
-    /// It has no verdict yet, and its last check has failed.
+    /// The server has no verdict yet, and its last check has failed.
     pub fails_to_start: bool,
-    /// Its node does not check it, and its public address has not answered.
+    /// The server's own node does not check it, and its public address has not answered a probe.
     pub has_failed_probe: bool,
 }
 
 /// What the verdict rests on.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum VerdictCause<'a> {
-    /// Its node may announce a text for what they have found.
+    /// The server's own checks. Its node may announce what they have found.
     Checks,
     Forced,
     Maintenance,
@@ -47,18 +49,18 @@ pub enum VerdictCause<'a> {
     Absence,
 }
 
-/// Whether its picored is heard.
+/// Whether a server's picored can be reached.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Contact {
     Heard,
     Suspected,
-    /// By the deadtime rule.
+    /// The server has not answered for so long that the deadtime rule applies.
     Silent,
     Failed,
     Left,
 }
 
-/// Where the safety rules want it. DNS may lag.
+/// Whether the safety rules want a server in DNS. DNS itself may not have followed yet.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Placement {
     Published,
@@ -79,7 +81,7 @@ pub struct StandIn<'a> {
     pub instance: &'a Instance,
 }
 
-/// No server can take writes until the operator chooses whose data counts.
+/// A site without a usable primary. No server can take writes until the operator chooses whose data counts.
 pub struct Vacancy<'a> {
     app: &'a str,
     /// A primary that has gone back in time, or has lost its state.
@@ -107,9 +109,9 @@ impl fmt::Display for Vacancy<'_> {
     }
 }
 
-/// In seconds. The date is by that server's clock.
+/// The age of a standby's copy of the data, in seconds. The copy was dated by the standby's clock.
 pub fn copy_age(standby: &Instance, unix_now: u64) -> Option<u64> {
-    (standby.copied_at > 0).then(|| unix_now.saturating_sub(standby.copied_at.into()))
+    if standby.copied_at > 0 { Some(unix_now.saturating_sub(standby.copied_at.into())) } else { None }
 }
 
 impl fmt::Display for StandIn<'_> {
@@ -120,10 +122,10 @@ impl fmt::Display for StandIn<'_> {
 }
 
 impl AppDecision {
-    /// A primary that must refuse writes does not call itself that.
+    /// The primary to show in reports. `None` if that is this node, `me`, and it has to refuse writes for now.
     pub fn confirmed_primary(&self, me: &str) -> Option<&str> {
         let is_in_doubt = self.instance(me).is_some_and(|own| own.is_only_writer && !is_primary(own));
-        self.primary.as_deref().filter(|_| !is_in_doubt)
+        if is_in_doubt { None } else { self.primary.as_deref() }
     }
 
     pub fn vacancy(&self) -> Option<Vacancy<'_>> {
@@ -146,13 +148,18 @@ impl AppDecision {
         })
     }
 
-    /// DNS has it, or the primary hands its visitors over to it.
+    /// The standby that serves in place of the primary, either through DNS or because the primary hands its visitors
+    /// over.
     pub fn stand_in(&self) -> Option<StandIn<'_>> {
-        let primary = self.primary.as_deref().filter(|_| self.has_jobs)?;
+        if !self.has_jobs {
+            return None;
+        }
+        let primary = self.primary.as_deref()?;
         let hands_over = self.instance(primary).is_some_and(is_out);
 
         let desired = self.overall.desired.as_deref()?.iter();
-        let backups = self.overall.backups.iter().map(|(address, _)| address).filter(|_| hands_over);
+        let backups = if hands_over { &self.overall.backups[..] } else { &[] };
+        let backups = backups.iter().map(|(address, _)| address);
         let mut servers = desired.chain(backups).filter_map(|address| self.instance(&address.node));
         let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
 
@@ -221,7 +228,7 @@ impl AppDecision {
 
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
         match (self.has_answered(instance), instance.member.is_running()) {
-            // Its port is only open.
+            // The probe only shows that its port is open.
             (Some(true), false) if self.site == SiteState::Down && verdict == Verdict::Down => Verdict::Dead,
             (Some(true), _) => Verdict::Unchecked,
             (Some(false), true) => Verdict::Down,
@@ -253,7 +260,7 @@ fn contact_with(instance: &Instance) -> Contact {
 }
 
 impl ServerStatus<'_> {
-    /// Whether it is in use although it has failed lately, and has not been found well since.
+    /// Whether the server is in use although it has failed lately, and has not been found healthy since.
     pub fn is_unsteady(&self) -> bool {
         match self.placement {
             Placement::Kept => self.verdict != Verdict::Well,
@@ -262,7 +269,7 @@ impl ServerStatus<'_> {
         }
     }
 
-    /// Whether what its node has last said is still worth repeating.
+    /// Whether the server's node is still in contact, so that its last tags can be trusted.
     pub fn is_heard(&self) -> bool {
         matches!(self.contact, Contact::Heard | Contact::Suspected)
     }

@@ -123,7 +123,12 @@ fn rendezvous(handler: &str, node: &str) -> u64 {
 pub fn set_hash(addrs: impl Iterator<Item = IpAddr>) -> u32 {
     let mut hash = Fnv::start();
     let mut last = None;
-    for addr in addrs.filter(|&addr| last.replace(addr) != Some(addr)) {
+    for addr in addrs {
+        if last == Some(addr) {
+            continue;
+        }
+        last = Some(addr);
+
         match addr {
             IpAddr::V4(v4) => hash.write(&[4]).write(&v4.octets()),
             IpAddr::V6(v6) => hash.write(&[6]).write(&v6.octets()),

@@ -7,7 +7,7 @@ use crate::view;
 
 pub struct TurnTag<'a> {
     pub stage: Stage,
-    /// Names with commas between them, or `*`.
+    /// The apps that the turn has taken out, separated by commas, or `*` for all.
     pub apps: &'a str,
 }
 

@@ -12,10 +12,11 @@ use crate::safety::{Decision, Reason};
 use crate::text::alike;
 use crate::time::Instant;
 
+/// The cluster as this node sees it in one pass.
 pub struct World<'a> {
     pub node: &'a str,
     pub cluster: &'a str,
-    /// Seconds since 1970; 0 if unknown.
+    /// The date in seconds since 1970, or 0 if it is unknown.
     pub unix_now: u64,
     /// All members, including this node.
     pub members: &'a [&'a Member],
@@ -26,7 +27,7 @@ pub struct World<'a> {
     pub acts_since: Option<Instant>,
     /// Exactly half of the voters are alive.
     pub is_half: bool,
-    /// That, and the first by name is in the other half.
+    /// Exactly half of the voters are alive, and the voter whose name sorts first is in the other half.
     pub is_later_half: bool,
     /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
     pub peers_withdraw: bool,
@@ -43,7 +44,7 @@ pub struct World<'a> {
 pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,
-    /// For reports. The safety rules have the damped state in `need`.
+    /// The state of the site, for reports. The safety rules use the damped state in `need`.
     pub site: SiteState,
     /// How much the site needs this server.
     pub need: Need,
@@ -51,15 +52,15 @@ pub struct AppDecision {
     pub holds: Vec<(Rc<str>, HeldOut)>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
-    /// A running member whose file should have this app, and has not.
+    /// A running member whose configuration should have this app, but lacks it.
     pub other_file: Option<Rc<str>>,
-    /// A handler publishes it.
+    /// Whether any handler publishes the app.
     pub has_jobs: bool,
-    /// Each handler has its own record, and therefore its own decision. These are the ones that differ from `overall`.
+    /// The decisions that differ from `overall`, by handler. Each handler has its own record, and so its own decision.
     pub differing: Vec<(Box<str>, Decision)>,
     /// All handlers' decisions together, for `status` and the log.
     pub overall: Decision,
-    /// What its handlers may have published, if that is known.
+    /// The addresses that the app's handlers may have published, if that is known.
     pub published: Option<Addresses>,
     /// The explanation of a node's check result. It is only known for this node.
     pub why: Option<(Rc<str>, Box<str>)>,
@@ -68,16 +69,17 @@ pub struct AppDecision {
     pub cause: Option<String>,
     /// Whether the public endpoints of failed members have answered their last probe.
     pub sites: Vec<(Rc<str>, bool)>,
-    /// `publish_max` is set.
+    /// Whether `publish_max` is set, so that healthy servers may be kept out of DNS.
     pub has_backups: bool,
-    /// Only with `publish_max` 1.
+    /// The app's primary server. There is only one if `publish_max` is 1.
     pub primary: Option<Rc<str>>,
     pub has_read_only_standby: bool,
-    /// `copy` is set.
+    /// Whether `copy` is set, so that the standbys announce the age of their data.
     pub has_copy_ages: bool,
-    /// The result of the fence rule. The door stays open if this is empty.
+    /// The addresses that can take this server's visitors, by the fence rule. If there are none, this server must not
+    /// refuse visitors.
     pub substitutes: Vec<Address>,
-    /// Its ports on this node, unless it answers wrongly there.
+    /// The app's ports on this node. It is empty if the app is down here because it answers with errors.
     pub serving_ports: Vec<u16>,
 }
 
@@ -85,7 +87,7 @@ pub struct AppDecision {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified {
     pub node: Rc<str>,
-    /// When it began and ended; `None` if none has ended yet.
+    /// When the probe began and ended; `None` if none has ended yet.
     pub last: Option<(Instant, Instant)>,
     pub answered: bool,
     /// When a later probe began that this machine could not send. Such a member stays published and delays no run.

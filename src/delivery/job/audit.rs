@@ -1,7 +1,7 @@
 //! The Audit rule: after a successful run, the name servers are asked whether visitors get what it has published.
 //!
 //! A child asks them (`tools/workers/audit.rs`). This file decides when, and when their difference is a fault.
-//! The child also looks for *unmanaged* records, which get no failover. They are a fault at once.
+//! The child also is_check_due for *unmanaged* records, which get no failover. They are a fault at once.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -15,21 +15,25 @@ use crate::delivery::records::record::{Record, hash};
 use crate::encoding::json::objects;
 use crate::time::Instant;
 
-/// Name servers may lag for this long, or for so many runs if `resync` is short.
+/// How long the name servers may differ before that is a fault.
 const LAG_MAX: Duration = Duration::from_secs(300);
+/// After how many runs a difference is a fault. With a short `resync`, this comes before [`LAG_MAX`].
 const RUNS_MAX: u32 = 8;
 
+/// One job's state for the Audit rule.
 #[derive(Default)]
 pub struct Audit {
     /// The run that the last question was about.
     generation: u32,
-    /// The hash of its published set.
+    /// The hash of the published set that the last question was about.
     set: u32,
-    /// Since when the answers have differed from that set.
+    /// Since when the answers have differed from the published set.
     differs_since: Option<Instant>,
+    /// After how many runs in a row the answers have differed.
     runs: u32,
     /// The last question followed no run, so its answer says nothing about the handler.
     is_only_look: bool,
+    /// What the name servers answer, once their difference counts as a fault.
     pub fault: Option<Box<str>>,
     /// The last description of records that get no failover.
     pub unmanaged: Option<Box<str>>,
@@ -43,13 +47,14 @@ objects! {
         /// See [`Config::settings_hash`]. The child reads the file, which may have been edited since.
         pub settings: u32,
         pub published: Vec<IpAddr>,
-        /// Of all the app's servers.
+        /// The addresses of all the app's servers.
         pub known: Vec<IpAddr>,
-        /// Such questions come every few seconds, so they leave out the unmanaged records.
+        /// The question follows no run. Such questions come every few seconds, so the child skips the unmanaged
+        /// records.
         pub is_only_look: bool,
     }
 
-    /// One line of its output. A handler about whose names no server answers gets none.
+    /// One line of the child's output. There is no line for a handler if no name server answers for its names.
     #[derive(Serialize)]
     pub struct Finding {
         pub handler: Box<str>,
@@ -60,21 +65,21 @@ objects! {
         pub patience_secs: u64,
         /// The records or addresses that get no failover, and the remedy.
         pub unmanaged: Option<Box<str>>,
-        /// Otherwise `unmanaged` says nothing.
+        /// Whether the child has looked for unmanaged records. If not, `unmanaged` means nothing.
         pub has_checked_unmanaged: bool,
     }
 }
 
 impl Audit {
-    /// The runner asks once after each run. So does a node that has found a fault, until that is over. With
-    /// `looks`, the Resync rule wants an answer too.
+    /// Returns the question to ask now. The runner asks once after each run, and so does a node that has found a fault,
+    /// until the fault is over. `is_check_due` means that the Resync rule wants an answer even without a run.
     pub fn poll(
         &mut self,
         config: &Config,
         app: &AppDecision,
         record: &Record,
         is_runner: bool,
-        looks: bool,
+        is_check_due: bool,
     ) -> Option<Question> {
         if !is_audited(config) || !(is_runner || self.fault.is_some() || self.unmanaged.is_some()) {
             *self = Self::default();
@@ -82,7 +87,7 @@ impl Audit {
         }
         let published = record.published.as_ref()?;
         self.is_only_look = record.generation == self.generation;
-        if !record.certain || (self.is_only_look && !looks) {
+        if !record.certain || (self.is_only_look && !is_check_due) {
             return None;
         }
 
@@ -117,7 +122,13 @@ impl Audit {
         self.runs += 1;
         let lag = now.since(*self.differs_since.get_or_insert(now));
         let is_overdue = (lag >= LAG_MAX || self.runs >= RUNS_MAX) && lag.as_secs() >= finding.patience_secs;
-        is_overdue && self.fault.replace(one_line(difference)).is_none()
+        if !is_overdue {
+            return false;
+        }
+
+        let is_new = self.fault.is_none();
+        self.fault = Some(one_line(difference));
+        is_new
     }
 
     /// Returns whether the unmanaged records have changed.
@@ -131,7 +142,8 @@ impl Audit {
     }
 }
 
-/// With several apps, it is not known which of them the names belong to.
+/// Whether the Audit rule applies to the handler. It must have only one app, or it would be unknown which app its names
+/// belong to.
 pub fn is_audited(config: &Config) -> bool {
     let has_names = config.env.iter().any(|(name, _)| **name == *"DNS_NAME");
     has_names && config.mode == Mode::Sync && config.place.is_one() && config.apps.len() == 1

@@ -10,12 +10,14 @@ use crate::delivery::records::record::Change;
 use crate::safety::Decision;
 use crate::safety::addresses::{Address, contains, union};
 
+/// One call of a `picored1` handler, which adds or removes one address.
 #[derive(Clone)]
-pub struct Call {
+pub struct AddressCall {
     pub address: Address,
     up: bool,
 }
 
+/// What a `picored1` job remembers between its calls.
 #[derive(Default)]
 pub struct Calls {
     /// Addresses that `picored sync` wants called again, whatever the record says.
@@ -25,6 +27,7 @@ pub struct Calls {
 }
 
 impl Calls {
+    /// Requests a call for every known address, because the operator ran `picored sync`.
     pub fn repeat_all(&mut self, me: &str, place: Place, app: &AppDecision, desired: &[Address]) {
         let known = app.addresses(&|instance| match place {
             Place::One | Place::OnePerSide => true,
@@ -45,7 +48,7 @@ impl Calls {
     }
 
     /// The next call. When all have failed, a new round begins.
-    pub fn next(&mut self, change: &Change) -> Option<Call> {
+    pub fn next(&mut self, change: &Change) -> Option<AddressCall> {
         if !self.has_untried(change) {
             self.failed.clear();
         }
@@ -56,15 +59,16 @@ impl Calls {
         self.untried(change).is_some()
     }
 
-    /// Additions come first, because one address too many is better than one too few.
-    fn untried(&self, change: &Change) -> Option<Call> {
+    /// The first call that has not failed in this round. Additions come first, because one address too many is better
+    /// than one too few.
+    fn untried(&self, change: &Change) -> Option<AddressCall> {
         let mut calls =
             change.add.iter().map(|it| (it, true)).chain(change.remove.iter().map(|it| (it, false)));
         let (address, up) = calls.find(|(address, _)| !self.failed.contains(&address.addr))?;
-        Some(Call { address: address.clone(), up })
+        Some(AddressCall { address: address.clone(), up })
     }
 
-    pub fn handle_exit(&mut self, call: &Call, succeeded: bool) {
+    pub fn handle_exit(&mut self, call: &AddressCall, succeeded: bool) {
         self.requested_by_sync.retain(|address| address.addr != call.address.addr);
         if !succeeded {
             self.failed.push(call.address.addr);
@@ -76,7 +80,7 @@ impl Calls {
     }
 }
 
-impl Call {
+impl AddressCall {
     pub fn change(&self) -> Change {
         let one = core::slice::from_ref(&self.address);
         if self.up { Change::between(&[], one) } else { Change::between(one, &[]) }

@@ -1,4 +1,5 @@
-//! The First run rule: while the published set is unknown, a run waits until it cannot drop a server by ignorance.
+//! The First run rule: while the published set is unknown, a run waits until it cannot remove a server just because
+//! this node has not heard of it yet.
 
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::tag;
@@ -23,6 +24,7 @@ pub fn wait(pass: &mut Pass<'_>, config: &Config, app: &AppDecision, since: Inst
     }
 }
 
+/// The wait for a voter that was never seen, or else for a member whose checks have no result.
 fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRunWait> {
     if let Some(node) = world.never_seen {
         return Some(FirstRunWait::Member { node: node.into() });
@@ -31,8 +33,8 @@ fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRu
     Some(FirstRunWait::CheckResult { node: instance.node.clone() })
 }
 
-/// A running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as intended, unless the member
-/// has an app that is unknown here: it may be the same app under another name.
+/// The wait for a running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as
+/// intended, unless the member has an app that is unknown here: it may be the same app under another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
     let lacks_app = |member: &&Member| {
         let apps =

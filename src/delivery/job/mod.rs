@@ -2,6 +2,7 @@
 
 pub mod audit;
 mod calls;
+mod exit;
 mod first_run;
 mod resync;
 mod verify;
@@ -20,9 +21,9 @@ use super::peers::peer_runs::PeerRuns;
 use super::records::record::{Change, Record, Said, hash};
 use super::records::replica::Replica;
 use super::runs::context::{HandlerContext, Outbox, Pass};
-use super::runs::output::{HandlerStatus, LastRun, ReportKind};
+use super::runs::output::{HandlerStatus, ReportKind};
 use super::runs::pace::Purpose;
-use super::runs::retry::{FAILURES_MAX, RunResult};
+use super::runs::retry::FAILURES_MAX;
 use super::runs::run::{Run, RunInput};
 use super::runs::run_state::RunState;
 use super::runs::waiting::{FirstRunWait, Waiting};
@@ -35,13 +36,14 @@ use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::{Instance, ROLLOUT_TIME};
 use crate::time::Instant;
 use audit::{Audit, Question};
-use calls::{Call, Calls};
+use calls::{AddressCall, Calls};
 use resync::Resync;
-use verify::Verify;
+use verify::ProbeWait;
 
 /// `picored sync` lapses if the run cannot start within this time.
 const MANUAL_MAX: Duration = Duration::from_secs(600);
 
+/// One app of one `sync` or `picored1` handler, with its record and the state of its runs.
 #[derive(Default)]
 pub struct Job {
     pub app: Box<str>,
@@ -51,27 +53,28 @@ pub struct Job {
     created: Instant,
     /// The hash of the handler's settings when the record last got a successful run.
     settings_hash: u32,
-    /// The debounce counts from here.
+    /// When the next run became due. The debounce counts from then.
     due_since: Option<Instant>,
     overdue: Option<Overdue>,
-    current: Option<Box<Current>>,
-    manual: Option<Manual>,
-    /// Set in mode `picored1`.
+    current: Option<Box<CurrentRun>>,
+    manual: Option<ManualSync>,
+    /// The repeated and failed calls of a `picored1` handler. `None` in mode `sync`.
     calls: Option<Box<Calls>>,
     resync: Resync,
     pub(super) audit: Audit,
-    verify: Verify,
+    verify: ProbeWait,
     mismatch: ConfigMismatch,
+    /// The last line of the newest run that has ended, on any node.
     said: Option<Said>,
     /// This node was the runner in the last pass.
     is_runner: bool,
-    /// Since this process began, it has run the job or seen a peer with it. Until then its record may be from before the
-    /// site left the other servers' files.
+    /// Whether this process has run the job, or has seen a peer that has it. Until then, the record may date from
+    /// before the site was removed from the other servers' configuration.
     is_confirmed: bool,
 }
 
 /// What the next run would do.
-struct Plan {
+struct NextRun {
     desired: Addresses,
     change: Change,
     /// `withdraw_self`: this node has no quorum and only removes its own addresses.
@@ -79,17 +82,18 @@ struct Plan {
 }
 
 /// The run that is under way.
-struct Current {
+struct CurrentRun {
     desired: Addresses,
-    call: Option<Call>,
+    call: Option<AddressCall>,
     has_change: bool,
     removes: bool,
-    /// Merged into the record if the run succeeds. The merge detects runs that overlapped it.
+    /// The record as it will be if the run succeeds. It is then merged, which detects any runs that overlapped this
+    /// one.
     on_success: Record,
 }
 
-/// The operator ran `picored sync`. It holds until the desired set is published.
-struct Manual {
+/// An operator's `picored sync`. It stays in effect until the desired set is published, or until it lapses.
+struct ManualSync {
     until: Instant,
     force: bool,
     started: bool,
@@ -156,7 +160,7 @@ impl Job {
         }
     }
 
-    /// Keeps the words of the newest run that has ended.
+    /// Keeps the last line of a run, unless that of a newer run is already known.
     pub(super) fn handle_said(&mut self, said: &Said) {
         let is_newer = self.said.as_ref().is_none_or(|own| own.number < said.number);
         if is_newer && self.replica.is_plausible(said.number) {
@@ -171,9 +175,7 @@ impl Job {
     pub(super) fn update(&mut self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
         let config = handler.config;
         let app = pass.world.app(&self.app)?;
-        if self.manual.take_if(|manual| pass.has_reached(manual.until)).is_some() {
-            self.calls.iter_mut().for_each(|calls| calls.requested_by_sync.clear());
-        }
+        self.expire_manual_sync(pass);
         let first_run = self.update_availability(pass, handler, app);
         let overdue = self.overdue.take();
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
@@ -194,7 +196,9 @@ impl Job {
             return self.stand_by(pass, config, Some(Waiting::Undecided(guard)));
         };
         let Some(reason) = self.due(pass, config, app, &plan) else {
-            self.manual.take_if(|manual| manual.started);
+            if self.has_sync_started() {
+                self.manual = None;
+            }
             self.state.retry.nothing_due(pass.now, config.place);
             return self.stand_by(pass, config, None);
         };
@@ -202,7 +206,9 @@ impl Job {
             if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
                 && self.is_next(config, pass.world, runner)
             {
-                self.overdue.insert(overdue.unwrap_or(Overdue::new(pass.now, config))).update(pass, runner);
+                let mut overdue = overdue.unwrap_or(Overdue::new(pass.now, config));
+                overdue.update(pass, runner);
+                self.overdue = Some(overdue);
             }
             return self.stand_by(pass, config, Some(waiting));
         }
@@ -217,7 +223,8 @@ impl Job {
         if let Err(until) = pass.out.pace.admit(pass.now, config, purpose) {
             pass.wake_at(until);
             // Nobody waits for a run that changes nothing.
-            self.state.wait(pass, config, (purpose == Purpose::Change).then_some(Waiting::Pace));
+            let waiting = if purpose == Purpose::Change { Some(Waiting::Pace) } else { None };
+            self.state.wait(pass, config, waiting);
             return None;
         }
 
@@ -229,7 +236,19 @@ impl Job {
         Some(run)
     }
 
-    fn purpose(&self, plan: &Plan) -> Purpose {
+    /// Forgets a `picored sync` that has lapsed, and the calls that it has requested.
+    fn expire_manual_sync(&mut self, pass: &mut Pass<'_>) {
+        let Some(manual) = &self.manual else { return };
+        if pass.has_reached(manual.until) {
+            self.manual = None;
+            if let Some(calls) = &mut self.calls {
+                calls.requested_by_sync.clear();
+            }
+        }
+    }
+
+    /// Which of the Pace rule's allowances the run uses.
+    fn purpose(&self, plan: &NextRun) -> Purpose {
         if !plan.change.is_empty() || !self.record().certain || self.is_sync_pending() {
             Purpose::Change
         } else if self.resync.is_repair() {
@@ -245,7 +264,7 @@ impl Job {
             == Some(world.node)
     }
 
-    /// No run is coming up on this node.
+    /// Notes that this node will not start a run, and why. Always returns `None`.
     fn stand_by(&mut self, pass: &mut Pass<'_>, config: &Config, why: Option<Waiting>) -> Option<Run> {
         self.due_since = None;
         self.verify.reset();
@@ -261,7 +280,8 @@ impl Job {
         app: &AppDecision,
     ) -> Option<FirstRunWait> {
         let is_first = self.record().published.is_none() && self.manual.is_none();
-        let first_run = is_first.then(|| first_run::wait(pass, handler.config, app, self.created)).flatten();
+        let first_run =
+            if is_first { first_run::wait(pass, handler.config, app, self.created) } else { None };
         let first_run = first_run.or_else(|| self.wait_for_same_file(handler.config, app));
         // Another node may know more about the earlier runs, and so be able to decide.
         let is_undecided =
@@ -271,7 +291,8 @@ impl Job {
         first_run
     }
 
-    /// The rollout rule can keep a server with another file only if the record says whether it is published.
+    /// The wait for a member whose configuration lacks the app. The rollout rule can only keep that member in DNS if
+    /// the record says whether it is published.
     fn wait_for_same_file(&self, config: &Config, app: &AppDecision) -> Option<FirstRunWait> {
         let knows_published = self.is_confirmed && self.record().published.is_some();
         if knows_published || self.manual.is_some() || !config.place.is_one() {
@@ -280,20 +301,21 @@ impl Job {
         app.other_file.clone().map(|node| FirstRunWait::OtherFile { node })
     }
 
+    /// Works out what a run would do now. `None` if the safety rules have not decided on a set.
     fn plan(
         &mut self,
         world: &World<'_>,
         config: &Config,
         app: &AppDecision,
         runner: Option<&str>,
-    ) -> Option<Plan> {
+    ) -> Option<NextRun> {
         let decision = app.decision_for(&config.name);
         // A runner that can see this node would add its addresses again.
         let is_alone = runner.is_none() || !config.place.is_one();
         let may_withdraw = config.mode == Mode::Sync && is_alone;
         if may_withdraw && let Some(rest) = decision.withdrawal.clone() {
             let change = Change::between(self.record().addresses(), &rest);
-            return Some(Plan { desired: rest, change, withdraws: true });
+            return Some(NextRun { desired: rest, change, withdraws: true });
         }
         let desired = config.own_part(world.node, decision.desired.as_ref()?);
         let mut change = self.record().change_to(&desired);
@@ -308,7 +330,7 @@ impl Job {
             let published = self.record().addresses();
             change.add.retain(|it| !out_of_service.contains(it) || contains(published, it.addr));
         }
-        Some(Plan { desired, change, withdraws: false })
+        Some(NextRun { desired, change, withdraws: false })
     }
 
     /// The Due rule. Returns the value of `PICORED_REASON`.
@@ -317,11 +339,11 @@ impl Job {
         pass: &mut Pass<'_>,
         config: &Config,
         app: &AppDecision,
-        plan: &Plan,
+        plan: &NextRun,
     ) -> Option<&'static str> {
-        // Only a run that publishes the whole set is useful without a change.
+        // Only a run that publishes the whole set is useful if nothing has changed.
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
-        let is_stale = publishes_all && self.is_stale(pass, config, app, plan);
+        let is_stale = publishes_all && self.is_resync_due(pass, config, app, plan);
         let record = self.record();
         let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
         if plan.change.is_empty() && !repeats {
@@ -338,7 +360,14 @@ impl Job {
         })
     }
 
-    fn is_stale(&mut self, pass: &mut Pass<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
+    /// Updates the schedule of the Resync rule, and returns whether it asks for a run now.
+    fn is_resync_due(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &NextRun,
+    ) -> bool {
         let desired: Vec<&Instance> = app.instances.iter().filter(|it| it.is_in(&plan.desired)).collect();
         if app.instances.iter().all(|it| !is_kept_out(it, &plan.desired)) {
             self.resync.handle_none_out();
@@ -355,6 +384,8 @@ impl Job {
         !config.resync.is_zero() && (is_displaced || due_at.is_some_and(|at| pass.has_reached(at)))
     }
 
+    /// Whether this node is the primary in a split, and the other half has replaced its address in DNS. Also starts or
+    /// stops watching DNS for that.
     fn is_displaced(
         &mut self,
         pass: &mut Pass<'_>,
@@ -375,22 +406,30 @@ impl Job {
         pass: &Pass<'_>,
         config: &Config,
         app: &AppDecision,
-        plan: &Plan,
+        plan: &NextRun,
         first_run: Option<FirstRunWait>,
         runner: Option<&str>,
     ) -> Option<Waiting> {
         if self.state.retry.gave_up {
             return Some(Waiting::GaveUp);
         }
-        let node_rule = if plan.withdraws { None } else { pass.world.may_act.as_ref().err() };
-        let no_result = || app.awaits_checks.then(|| Reason::NoLocalResult { app: app.name.clone() });
-        if let Some(reason) = node_rule.cloned().or_else(no_result) {
-            return Some(Waiting::Safety(reason));
+        if !plan.withdraws
+            && let Err(reason) = &pass.world.may_act
+        {
+            return Some(Waiting::Safety(reason.clone()));
         }
+        if app.awaits_checks {
+            return Some(Waiting::Safety(Reason::NoLocalResult { app: app.name.clone() }));
+        }
+        if let Some(wait) = first_run {
+            return Some(Waiting::FirstRun(wait));
+        }
+
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
-        let is_elsewhere = needs_runner && runner != Some(pass.world.node);
-        let left_to_runner = || is_elsewhere.then(|| self.state.left_to(pass.now, runner));
-        first_run.map(Waiting::FirstRun).or_else(left_to_runner)
+        if needs_runner && runner != Some(pass.world.node) {
+            return Some(self.state.left_to(pass.now, runner));
+        }
+        None
     }
 
     /// What the run still has to wait for.
@@ -399,7 +438,7 @@ impl Job {
         pass: &mut Pass<'_>,
         handler: &HandlerContext<'_>,
         app: &AppDecision,
-        plan: &Plan,
+        plan: &NextRun,
     ) -> Option<Waiting> {
         let config = handler.config;
         let due_since = *self.due_since.get_or_insert(pass.now);
@@ -431,7 +470,7 @@ impl Job {
         pass: &mut Pass<'_>,
         config: &Config,
         app: &AppDecision,
-        plan: Plan,
+        plan: NextRun,
         reason: &'static str,
     ) -> Run {
         let call = self.calls.as_mut().and_then(|calls| calls.next(&plan.change));
@@ -456,7 +495,7 @@ impl Job {
     }
 
     /// Enters the run into the record and the tag. Returns its number.
-    fn begin(&mut self, now: Instant, plan: &Plan, call: Option<Call>) -> u32 {
+    fn begin(&mut self, now: Instant, plan: &NextRun, call: Option<AddressCall>) -> u32 {
         let Replica { me, record, .. } = &mut self.replica;
         let (change, set) = match &call {
             Some(call) => (call.change(), call.change().applied_to(record.addresses())),
@@ -467,7 +506,7 @@ impl Job {
         on_success.succeed(me, &change, set);
         let has_change = !change.is_empty();
         let removes = !change.remove.is_empty();
-        let current = Current { desired: plan.desired.clone(), call, has_change, removes, on_success };
+        let current = CurrentRun { desired: plan.desired.clone(), call, has_change, removes, on_success };
         self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
         self.resync.handle_run(now);
@@ -479,72 +518,21 @@ impl Job {
         number
     }
 
-    // The end of a run.
-
-    pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
-        let Some(current) = self.current.take() else { return };
-        if result == RunResult::Failure
-            && config.mode == Mode::Sync
-            && self.state.postpone(now, config, current.removes, out)
-        {
-            self.due_since = self.state.last.as_ref().map(|last| last.started);
-            return;
-        }
-        let succeeded = result == RunResult::Success;
-        let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
-        let changed = match succeeded && (current.has_change || self.said.is_none()) {
-            true => text.as_str().into(),
-            false => self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default(),
-        };
-        let number = current.on_success.generation;
-        let node = (*self.replica.me).into();
-        self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
-        if current.call.is_some() || !succeeded {
-            self.due_since = self.state.last.as_ref().map(|last| last.started);
-        }
-        // All failed calls of one round share a backoff and count as one failure.
-        let is_in_backoff = self.has_failed_calls() && self.state.retry.retry_at > Some(now);
-        if let (Some(calls), Some(call)) = (&mut self.calls, &current.call) {
-            calls.handle_exit(call, succeeded);
-        }
-        match result {
-            RunResult::Success => self.succeed(now, config, &current, out),
-            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, out),
-            RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
-        }
-    }
-
-    fn succeed(&mut self, now: Instant, config: &Config, current: &Current, out: &mut Outbox) {
-        self.state.report_end(now, config, out);
-        self.merge(now, config, &current.on_success, out);
-        self.is_confirmed = true;
-        self.manual
-            .take_if(|manual| manual.started && self.replica.record.change_to(&current.desired).is_empty());
-        if !self.has_failed_calls() {
-            self.state.retry.succeeded();
-        }
-    }
-
-    fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
-        self.state.fail(now, config, result, out);
-        // A paused node only runs again if no other node could do it either.
-        if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
-            out.report(config, Some(&self.app), ReportKind::Failing);
-        }
-    }
-
-    fn has_failed_calls(&self) -> bool {
-        self.calls.as_ref().is_some_and(|calls| calls.has_failed())
-    }
-
     // Commands and queries.
 
+    /// The question to ask the name servers now, if the Audit rule or the Resync rule has one.
     pub(super) fn poll_audit(&mut self, pass: &mut Pass<'_>, config: &Config) -> Option<Question> {
-        let looks = self.resync.next_look().is_some_and(|at| pass.has_reached(at));
-        if looks {
-            self.resync.handle_look(pass.now);
+        let is_check_due = self.resync.next_dns_check().is_some_and(|at| pass.has_reached(at));
+        if is_check_due {
+            self.resync.handle_dns_check(pass.now);
         }
-        self.audit.poll(config, pass.world.app(&self.app)?, &self.replica.record, self.is_runner, looks)
+        self.audit.poll(
+            config,
+            pass.world.app(&self.app)?,
+            &self.replica.record,
+            self.is_runner,
+            is_check_due,
+        )
     }
 
     /// Returns whether a fault of the Audit rule has begun or ended.
@@ -557,7 +545,7 @@ impl Job {
     pub(super) fn sync(&mut self, now: Instant, force: bool) {
         if !self.state.retry.gave_up {
             let force = force || self.is_forced(now);
-            self.manual = Some(Manual { until: now + MANUAL_MAX, force, started: false });
+            self.manual = Some(ManualSync { until: now + MANUAL_MAX, force, started: false });
             self.state.retry.retry_at = None;
             self.state.retry.paused_until = None;
         }
@@ -568,7 +556,12 @@ impl Job {
         self.manual.as_ref().is_some_and(|manual| !manual.started)
     }
 
-    /// Whether its next run would be on this node.
+    /// Whether a `picored sync` has started its run, and is still in effect.
+    fn has_sync_started(&self) -> bool {
+        self.manual.as_ref().is_some_and(|manual| manual.started)
+    }
+
+    /// Whether the job's next run would be on this node.
     pub fn runs_here(&self) -> bool {
         self.is_runner || self.is_sync_pending()
     }
@@ -602,12 +595,12 @@ impl Job {
         self.said.as_ref().filter(|said| said.number >= self.record().generation)
     }
 
-    /// The same, if that run has failed.
+    /// What the last run has printed, on whichever node, if that run has failed.
     pub(super) fn failure(&self) -> Option<&Said> {
         self.said().filter(|said| !said.ok)
     }
 
-    /// Whether its last run has failed, and a takeover has not helped or is not possible.
+    /// Whether the last run has failed, and a takeover is unlikely to help: no node is available, or two are not.
     pub(super) fn is_stuck(&self, config: &Config, world: &World<'_>) -> bool {
         let peers = world.others().filter(|member| member.state.is_running() && config.place.is_one());
         let tags = peers.filter_map(|member| Tag::of(member, &self.state.key)).chain([self.tag()]);
@@ -622,7 +615,7 @@ impl Job {
         retry.gave_up || (retry.failures > FAILURES_MAX && retry.is_failing())
     }
 
-    /// Whether its work is done, here or on another node. A site without anything to publish has no work.
+    /// Whether the job's work is done, here or on another node. A site without anything to publish has no work.
     pub(super) fn is_done(&self) -> bool {
         let is_idle = match &self.state.waiting {
             Some(Waiting::Undecided(Some(Reason::NothingToKeep { .. }))) => self.state.retry.failures == 0,
@@ -631,6 +624,7 @@ impl Job {
         self.current.is_none() && is_idle && !self.state.retry.gave_up
     }
 
+    /// Whether the job was configured recently, and its published set is still unknown.
     pub(super) fn is_new(&self, now: Instant) -> bool {
         self.record().published.is_none() && now < self.created + ROLLOUT_TIME
     }
@@ -681,13 +675,15 @@ impl Job {
     }
 }
 
-/// Whether the instance's own checks fail, or it is silent. Both verdicts have already taken their time.
+/// Whether the instance's own checks fail, or it is silent. It takes time to reach either verdict, so a shorter
+/// debounce is enough.
 fn is_broken(instance: &Instance) -> bool {
     (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
         || instance.is_silent()
 }
 
-/// Whether visitors must not get there. A missing member has its own part in the Resync rule.
+/// Whether the instance is unhealthy and has to stay out of DNS. Suspect and failed members do not count, because the
+/// Resync rule treats them separately.
 fn is_kept_out(instance: &Instance, desired: &Addresses) -> bool {
     matches!(instance.member, State::Alive | State::Left) && !instance.is_good() && !instance.is_in(desired)
 }

@@ -6,8 +6,9 @@
 //!
 //! The same schedule follows the removal of a server, because a push of the whole zone would bring it back.
 //!
-//! In a cut, the standby keeps publishing itself, because the primary may be dead. So the primary watches DNS, and takes
-//! its name back at once. It then rests until its next scheduled run, in case both sides think they have the primary.
+//! In a partition, the standby keeps publishing itself, because the primary may be dead. So the primary watches DNS,
+//! and takes its name back at once. It then rests until its next scheduled run, in case both sides think they have the
+//! primary.
 
 use core::time::Duration;
 
@@ -23,87 +24,92 @@ const PAUSE: Duration = Duration::from_secs(60);
 const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
-/// How often a primary looks at DNS while the runs are frequent, and afterwards.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-const LOOK_LATER_EVERY: Duration = Duration::from_secs(30);
-/// The longest rest. A former primary that has booted takes silence for this one's death (`safety/role/wait.rs`).
-const LOOKOUT_REST: Duration = Duration::from_secs(10 * 60);
+/// How often a primary checks DNS while the resyncs are frequent.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// How often a primary checks DNS once the resyncs have slowed down.
+const CHECK_LATER_EVERY: Duration = Duration::from_secs(30);
+/// The longest pause in watching DNS after a primary has restored its address. A former primary that has booted assumes
+/// that this one is dead if DNS stays unchanged (`safety/role/wait.rs`).
+const WATCH_REST: Duration = Duration::from_secs(10 * 60);
 
+/// One job's state for the Resync rule.
 #[derive(Default)]
 pub struct Resync {
-    lookout: Lookout,
-    /// The last answer of the name servers lacked the published set. They may only lag.
+    dns_watch: DnsWatch,
+    /// The name servers' last answer lacked the published set. A repeat of it starts no run, because they may just lag.
     was_displaced: bool,
-    /// Set while a server is missing or out.
-    planned: Option<Planned>,
+    /// The next resync, while a server is missing or out.
+    planned: Option<PlannedResync>,
     /// When the published set last lost an address, while a server is out.
     removed_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
-struct Planned {
+struct PlannedResync {
     at: Instant,
-    /// The end of the run before it.
+    /// When the previous run ended. Any later run makes this plan obsolete.
     after: Instant,
     is_frequent: bool,
 }
 
-/// The primary's watch over its name.
+/// How a primary that has lost its partner watches DNS for its own address.
 #[derive(Clone, Copy, Default, PartialEq)]
-enum Lookout {
+enum DnsWatch {
     #[default]
     Off,
     Watching {
-        next_look: Instant,
+        next_check: Instant,
     },
-    /// A run is due.
+    /// DNS has lost the primary's address, so a run is due.
     Displaced,
-    /// That run has begun.
-    Spent {
+    /// The run that restores the address has begun, and DNS is not checked for a while.
+    Resting {
         until: Instant,
     },
 }
 
 impl Resync {
     /// When the name servers are to be asked next.
-    pub fn next_look(&self) -> Option<Instant> {
-        if let Lookout::Watching { next_look } = self.lookout { Some(next_look) } else { None }
+    pub fn next_dns_check(&self) -> Option<Instant> {
+        if let DnsWatch::Watching { next_check } = self.dns_watch { Some(next_check) } else { None }
     }
 
-    pub fn handle_look(&mut self, now: Instant) {
-        let pause = if self.is_repair() { LOOK_EVERY } else { LOOK_LATER_EVERY };
-        self.lookout = Lookout::Watching { next_look: now + pause };
+    pub fn handle_dns_check(&mut self, now: Instant) {
+        let pause = if self.is_repair() { CHECK_EVERY } else { CHECK_LATER_EVERY };
+        self.dns_watch = DnsWatch::Watching { next_check: now + pause };
     }
 
     pub fn handle_answer(&mut self, is_displaced: bool) {
-        if is_displaced && !self.was_displaced && self.next_look().is_some() {
-            self.lookout = Lookout::Displaced;
+        if is_displaced && !self.was_displaced && self.next_dns_check().is_some() {
+            self.dns_watch = DnsWatch::Displaced;
         }
         self.was_displaced = is_displaced;
     }
 
     pub fn handle_run(&mut self, now: Instant) {
-        let spent = Lookout::Spent { until: now + LOOKOUT_REST };
-        self.lookout = if self.lookout == Lookout::Displaced { spent } else { Lookout::Off };
+        let resting = DnsWatch::Resting { until: now + WATCH_REST };
+        self.dns_watch = if self.dns_watch == DnsWatch::Displaced { resting } else { DnsWatch::Off };
     }
 
     /// Returns whether a run is due, because the other half has taken the primary's name.
     pub fn watch(&mut self, now: Instant, is_primary_in_half: bool) -> bool {
         if !is_primary_in_half {
-            self.lookout = Lookout::Off;
+            self.dns_watch = DnsWatch::Off;
             self.was_displaced = false;
-        } else if self.lookout == Lookout::Off
-            || matches!(self.lookout, Lookout::Spent { until } if until <= now)
+        } else if self.dns_watch == DnsWatch::Off
+            || matches!(self.dns_watch, DnsWatch::Resting { until } if until <= now)
         {
-            self.lookout = Lookout::Watching { next_look: now };
+            self.dns_watch = DnsWatch::Watching { next_check: now };
         }
-        self.lookout == Lookout::Displaced
+        self.dns_watch == DnsWatch::Displaced
     }
 
+    /// Notes that the published set has lost an address.
     pub fn handle_removal(&mut self, now: Instant) {
         self.removed_at = Some(now);
     }
 
+    /// Notes that no server is kept out of DNS, so there is no removal to repeat.
     pub fn handle_none_out(&mut self) {
         self.removed_at = None;
     }
@@ -124,7 +130,7 @@ impl Resync {
         let may_undo_withdrawal =
             world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
         let doubted = doubted_since(world, key);
-        // The removal itself stands for the first of the frequent runs.
+        // The run that made the removal counts as the first of the frequent runs.
         let since = match doubted.max(self.removed_at.map(|at| at + PAUSE / 2)) {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
@@ -134,9 +140,11 @@ impl Resync {
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // A further loss restarts the schedule, but must not postpone its next run.
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;
-        self.planned = Some(Planned { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
+        self.planned =
+            Some(PlannedResync { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
         // Broken servers must not replace the healthy ones that the other side may have published.
-        (doubted.is_none() || desired.iter().any(|it| it.is_good())).then_some(at)
+        let may_write = doubted.is_none() || desired.iter().any(|it| it.is_good());
+        if may_write { Some(at) } else { None }
     }
 
     /// Whether the run that [`Resync::due_at`] has planned is one of the frequent ones.
@@ -145,7 +153,8 @@ impl Resync {
     }
 }
 
-/// The later half runs less often, so that is the standby's. A third server that has failed says nothing about the halves.
+/// Whether this node is in the half of a split that resyncs less often. With two servers, that is the standby. With a
+/// third server that has failed, the role does not tell the halves apart.
 fn is_later_half(world: &World<'_>, primary: Option<&str>) -> bool {
     match primary {
         Some(primary) if world.is_half && world.members.len() == 2 => primary != world.node,

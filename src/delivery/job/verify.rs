@@ -22,15 +22,17 @@ const REQUEST_AGAIN_AFTER: Duration = Duration::from_secs(10);
 /// All probes of a round count until it ends. Otherwise it would never end when there are more failed members than can be
 /// probed within [`FRESH`].
 #[derive(Default)]
-pub struct Verify(Option<Round>);
+pub struct ProbeWait(Option<ProbeRound>);
 
 #[derive(Clone, Copy)]
-struct Round {
+struct ProbeRound {
+    /// When the round began. Earlier probes do not count.
     since: Instant,
+    /// When the probes were last requested.
     requested: Instant,
 }
 
-impl Verify {
+impl ProbeWait {
     pub fn reset(&mut self) {
         self.0 = None;
     }
@@ -52,7 +54,7 @@ impl Verify {
             .filter_map(|instance| app.verified.iter().find(|probe| probe.node == instance.node))
             .collect();
         let current = self.0.filter(|round| !round.is_stale(now, &probes));
-        let mut round = current.unwrap_or(Round { since: now, requested: now });
+        let mut round = current.unwrap_or(ProbeRound { since: now, requested: now });
         if round.is_over(&probes) {
             return None;
         }
@@ -67,7 +69,8 @@ impl Verify {
     }
 }
 
-impl Round {
+impl ProbeRound {
+    /// Whether the probe began, or was attempted, in this round.
     fn includes(&self, probe: &Verified) -> bool {
         probe.last.map(|(began, _)| began).max(probe.unsendable_at) >= Some(self.since)
     }
@@ -76,6 +79,7 @@ impl Round {
         probes.iter().all(|probe| self.includes(probe))
     }
 
+    /// Whether the round is over and has a failed probe, but ended too long ago to act on.
     fn is_stale(&self, now: Instant, probes: &[&Verified]) -> bool {
         let ended = probes.iter().filter_map(|probe| probe.last).map(|(_, ended)| ended).max();
         self.is_over(probes)

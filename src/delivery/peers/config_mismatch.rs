@@ -17,11 +17,24 @@ pub struct ConfigMismatch {
 }
 
 impl ConfigMismatch {
-    /// `with` is the runner if the sets differ now.
-    pub fn update(&mut self, pass: &mut Pass<'_>, config: &Config, app: &str, with: Option<&str>) {
+    /// Reports a mismatch once it has lasted too long. `differing_runner` is the runner, if its set differs from this
+    /// node's now.
+    pub fn update(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &str,
+        differing_runner: Option<&str>,
+    ) {
         let can_judge = config.place == Place::One && pass.world.may_act.is_ok();
-        let with = with.filter(|&runner| can_judge && runner != pass.world.node);
-        let Some(with) = with else { return *self = Self::default() };
+        let with = match differing_runner {
+            Some(runner) if can_judge && runner != pass.world.node => runner,
+            _ => {
+                *self = Self::default();
+                return;
+            }
+        };
+
         let since = *self.since.get_or_insert(pass.now);
         if pass.has_reached(since + config.timeout + TOLERATED) && !self.reported {
             self.reported = true;

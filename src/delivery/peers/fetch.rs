@@ -19,12 +19,13 @@ use crate::membership::{Knowledge, Member};
 use crate::tags::Name;
 use crate::time::Instant;
 
-/// Between requests for the same missing run.
+/// The pause between requests for the same missing run.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// Between requests to a new peer that has not answered yet.
+/// The pause between requests to a new peer that has not answered yet.
 const RETRY_PEER_AFTER: Duration = Duration::from_secs(30);
 
 objects! {
+    /// One record in the answer to a peer.
     #[derive(Serialize)]
     pub struct SharedRecord requires handler, kind, app, record {
         pub handler: Box<str>,
@@ -34,7 +35,7 @@ objects! {
         pub record: Record,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub said: Option<Said>,
-        /// What an `event` handler has told. Its `app` is empty.
+        /// The alert log of an `event` handler. The record of such a handler has an empty `app`.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub words: Vec<SavedAlert>,
     }
@@ -45,11 +46,11 @@ pub struct Fetcher {
     /// A request is open.
     is_asking: bool,
     /// Peers that are asked once when they appear, because tags do not show the runs of nodes that are gone.
-    peers: Vec<(Rc<str>, Peer)>,
+    peers: Vec<(Rc<str>, FetchState)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Peer {
+enum FetchState {
     New,
     Answered,
     Silent { retry_at: Instant },
@@ -63,14 +64,12 @@ impl Fetcher {
         keys: &[&str],
         missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
     ) {
-        let shares_a_job = |member: &Member| {
-            keys.iter()
-                .any(|key| member.knowledge() == Knowledge::Partial || member.tags().has(Name::Handler(key)))
-        };
-        let can_answer =
-            |m: &&Member| m.state.is_running() && m.heard && shares_a_job(m) && serves_records(m);
-        let peers: Vec<&Rc<str>> =
-            pass.world.others().filter(can_answer).map(|member| &member.name).collect();
+        let peers: Vec<&Rc<str>> = pass
+            .world
+            .others()
+            .filter(|member| can_answer(member, keys))
+            .map(|member| &member.name)
+            .collect();
         self.track(pass, &peers);
         if self.is_asking || peers.is_empty() {
             return;
@@ -81,41 +80,63 @@ impl Fetcher {
         }
     }
 
+    /// Forgets the peers that are gone, and picks new ones at random up to the limit.
     fn track(&mut self, pass: &mut Pass<'_>, peers: &[&Rc<str>]) {
         self.peers.retain(|(node, _)| peers.contains(&node));
         while self.peers.len() < peers.len().min(FETCH_PEERS_MAX) {
             let node = peers[pass.out.rng.below(peers.len())];
             if self.peers.iter().all(|(known, _)| known != node) {
-                self.peers.push((node.clone(), Peer::New));
+                self.peers.push((node.clone(), FetchState::New));
             }
         }
     }
 
+    /// A peer that was never asked, or else a silent one that is due for another request.
     fn next_peer(&self, pass: &mut Pass<'_>) -> Option<Rc<str>> {
-        let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if pass.has_reached(retry_at));
-        let silent = self.peers.iter().find(|(_, peer)| is_due(*peer)).map(|(node, _)| node);
+        let silent = self.peers.iter().find(|(_, state)| state.is_retry_due(pass)).map(|(node, _)| node);
         self.unasked_peer().or(silent).cloned()
     }
 
     /// A peer whose first request has not ended. No shared job runs until there is none.
     pub fn unasked_peer(&self) -> Option<&Rc<str>> {
-        self.peers.iter().find(|(_, peer)| *peer == Peer::New).map(|(node, _)| node)
+        self.peers.iter().find(|(_, peer)| *peer == FetchState::New).map(|(node, _)| node)
     }
 
     pub fn handle_answer(&mut self, now: Instant, node: &str, answered: bool) {
         self.is_asking = false;
         if let Some((_, peer)) = self.peers.iter_mut().find(|(known, _)| **known == *node) {
-            *peer = if answered { Peer::Answered } else { Peer::Silent { retry_at: now + RETRY_PEER_AFTER } };
+            *peer = if answered {
+                FetchState::Answered
+            } else {
+                FetchState::Silent { retry_at: now + RETRY_PEER_AFTER }
+            };
         }
     }
 
-    /// A reload has added a job, so the peers must be asked again.
+    /// Makes sure that the peers are asked again, after a reload has added a job.
     pub fn forget_peers(&mut self) {
         self.peers.clear();
     }
 }
 
-/// The node that made the run is asked first, and after that any peer.
+impl FetchState {
+    fn is_retry_due(self, pass: &mut Pass<'_>) -> bool {
+        matches!(self, Self::Silent { retry_at } if pass.has_reached(retry_at))
+    }
+}
+
+/// Whether `member` is running, and may have the record for one of the tags' `keys`.
+fn can_answer(member: &Member, keys: &[&str]) -> bool {
+    if !member.state.is_running() || !member.heard {
+        return false;
+    }
+    let may_have_job = keys
+        .iter()
+        .any(|key| member.knowledge() == Knowledge::Partial || member.tags().has(Name::Handler(key)));
+    may_have_job && serves_records(member)
+}
+
+/// The peer to ask for a missing run now. The node that made the run is asked first, and after that any peer.
 fn peer_for_missing_run<'a>(
     pass: &mut Pass<'_>,
     peers: &[&Rc<str>],
@@ -124,12 +145,13 @@ fn peer_for_missing_run<'a>(
     let (node, run) = missing.find(|(_, run)| {
         pass.now < run.lost_at && run.asked_at.is_none_or(|at| pass.has_reached(at + ASK_AGAIN_AFTER))
     })?;
-    let is_first = run.asked_at.replace(pass.now).is_none();
+    let is_first = run.asked_at.is_none();
+    run.asked_at = Some(pass.now);
     let peer = if is_first && peers.contains(&node) { node } else { peers[pass.out.rng.below(peers.len())] };
     Some(peer.clone())
 }
 
-/// Version 0.1 has the same tags, but does not know the request.
+/// Whether `member` answers a request for records. Version 0.1 has the same tags, but does not know the request.
 pub fn serves_records(member: &Member) -> bool {
     member.tags().has(Name::Version) && !member.tags().predate(2)
 }

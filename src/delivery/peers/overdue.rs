@@ -9,13 +9,13 @@ use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::Action;
 use crate::time::Instant;
 
-/// What the runner may take beyond its settings: its probes, and the gossip.
+/// The time that the runner gets beyond its `debounce` and `min_interval`, for its probes and for gossip.
 const SLACK: Duration = Duration::from_secs(7);
 
 #[derive(Clone, Copy)]
 pub struct Overdue {
     since: Instant,
-    /// The pause before each request doubles.
+    /// When the runner is next asked for its tags. The pause doubles with each request.
     ask_at: Instant,
 }
 

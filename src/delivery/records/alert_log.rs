@@ -19,7 +19,7 @@ use crate::limits::{NAME_MAX, SENT_ALERTS_MAX, SENT_RECOVERIES_MAX};
 
 #[derive(Default)]
 pub struct AlertLog {
-    /// Sorted by run, the newest last.
+    /// The alerts, sorted by run with the newest last.
     alerts: Vec<SentAlert>,
 }
 
@@ -50,13 +50,13 @@ packed! {
 }
 
 impl AlertLog {
-    /// A run has started to send `alert`. The earlier alerts of its subject stay until the run succeeds.
+    /// Notes that a run has started to send `alert`. The earlier alerts of its subject stay until the run succeeds.
     pub fn record_attempt(&mut self, alert: SentAlert) {
         self.alerts.retain(|earlier| !alert.is_retry_of(earlier));
         self.insert(alert);
     }
 
-    /// A run has sent `alert`. It replaces only the alerts of the runs that were known when it started.
+    /// Notes that a run has sent `alert`. It replaces only the alerts of the runs that were known when it started.
     pub fn record_success(&mut self, mut alert: SentAlert, known_runs: &Record) {
         self.alerts.retain(|other| !alert.supersedes(other, known_runs));
 
@@ -89,7 +89,8 @@ impl AlertLog {
         runs.knows(&alert.sender, alert.run) && self.iter().any(|later| later.may_have_replaced(alert))
     }
 
-    /// Whether the log of the sender of `alert` lacks it, and still has an earlier one that it would have replaced.
+    /// Whether this node has forgotten that it sent `alert`: its log lacks the alert, and still has an earlier one that
+    /// the alert would have replaced.
     pub fn has_forgotten(&self, alert: &SentAlert) -> bool {
         let is_replaced = |own: &SentAlert| {
             own.sender == alert.sender
@@ -99,7 +100,7 @@ impl AlertLog {
         alert.is_confirmed() && !self.alerts.contains(alert) && self.iter().any(is_replaced)
     }
 
-    /// A full log drops its oldest recovery, or else its oldest entry.
+    /// Adds `alert` in the order of the runs. A full log drops its oldest recovery, or else its oldest entry.
     fn insert(&mut self, alert: SentAlert) {
         let order = (alert.run, &alert.sender);
         let position = self.alerts.partition_point(|other| (other.run, &other.sender) <= order);
@@ -136,6 +137,7 @@ impl AlertLog {
         self.iter().filter(|alert| !self.is_resolved(alert)).map(|alert| &alert.event)
     }
 
+    /// Whether `alert` is a delivered recovery whose subject needs no further message.
     fn is_resolved(&self, alert: &SentAlert) -> bool {
         alert.is_confirmed_recovery() && !alert.needs_follow_up && self.last_about(&alert.event).is_some()
     }
@@ -171,7 +173,8 @@ impl AlertLog {
         self.iter().map(SentAlert::saved).collect()
     }
 
-    /// Skips the alerts that are invalid or beyond the limit, and those whose run is not among `runs`.
+    /// Reads a saved log. Skips the alerts that are invalid or beyond the limit, and those whose run is not among
+    /// `runs`.
     pub fn restore(saved: &[SavedAlert], runs: &Record) -> Self {
         let mut log = Self::default();
         for SavedAlert { event, by, run, awaits_set } in saved.iter().take(SENT_ALERTS_MAX).cloned() {
@@ -185,7 +188,8 @@ impl AlertLog {
 }
 
 impl SentAlert {
-    /// If the run is under way or has failed, the message may or may not have arrived.
+    /// Whether the alert's run has succeeded. If it is under way or has failed, the message may or may not have
+    /// arrived.
     pub fn is_confirmed(&self) -> bool {
         self.run.hash.is_some()
     }
@@ -207,7 +211,8 @@ impl SentAlert {
     }
 
     fn may_have_replaced(&self, earlier: &Self) -> bool {
-        // A node's subjects may differ: a `node-left` has replaced the alert, and a `node-joined` that one.
+        // Any later alert about the same node counts, whatever its subject. A `node-left` may have replaced the earlier
+        // alert, and a `node-joined` may have replaced the `node-left` since.
         let is_related = if earlier.event.kind.is_about_site() {
             self.event.has_subject_of(&earlier.event)
         } else {
@@ -234,7 +239,7 @@ fn is_newer(world: &World<'_>, sent: &Occurrence, event: &Occurrence) -> bool {
         return !has_returned && event.kind != EventKind::NodeLeft && sent.incarnation >= event.incarnation;
     }
 
-    // So does another server that takes over the name.
+    // Another server that takes over the name also counts its incarnations anew.
     let is_other_server = sent.addrs != event.addrs;
     if is_other_server || event.kind.is_local() || !event.replaces(sent) {
         return false;

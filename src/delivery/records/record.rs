@@ -14,6 +14,7 @@ use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RU
 use crate::safety::addresses::{Address, Addresses, difference, has_node, union};
 
 objects! {
+    /// What one handler has published for one app, and the runs that have led to it.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Record {
         /// The last run of each node. Like a version vector, it shows which of two records is newer.
@@ -22,11 +23,11 @@ objects! {
         pub known_below: u32,
         /// The set that the last successful run published. `None`: unknown.
         pub published: Option<Addresses>,
-        /// The number of that run.
+        /// The number of the last successful run.
         pub generation: u32,
         /// Addresses that an unfinished, failed or overlapping run may have added or removed.
         pub doubtful: Vec<Address>,
-        /// Exactly `published` is published. Otherwise another run is due.
+        /// Whether DNS is known to have exactly `published`. If not, another run is due.
         pub certain: bool,
     }
 
@@ -34,11 +35,11 @@ objects! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
     pub struct RunEntry requires number {
         pub number: u32,
-        /// The hash of the set that it published. `None`: it has not ended, or it failed.
+        /// The hash of the set that the run published. `None` if the run has not ended, or has failed.
         pub hash: Option<u32>,
     }
 
-    /// The last line that a job's run has printed. It travels beside the record.
+    /// The last line that a job's run has printed. It is sent to the peers together with the record.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Said {
         pub number: u32,
@@ -87,7 +88,7 @@ impl Record {
         }
     }
 
-    /// `node` starts a run. Returns the run's number.
+    /// Notes that `node` starts a run. Returns the run's number.
     pub fn begin(&mut self, node: &Rc<str>, change: &Change) -> u32 {
         let number = (self.greatest_number() + 1).min(NUMBER_MAX);
         self.runs.insert(node.clone(), RunEntry { number, hash: None });
@@ -96,7 +97,7 @@ impl Record {
         number
     }
 
-    /// The run of `node` made `change`, and now `set` is published. A failed run leaves the record as it is.
+    /// Notes that the run of `node` made `change`, and now `set` is published. A failed run leaves the record as it is.
     pub fn succeed(&mut self, node: &str, change: &Change, set: Addresses) {
         let Some(run) = self.runs.get_mut(node) else { return };
         run.hash = Some(hash(&set));
@@ -118,24 +119,27 @@ impl Record {
         merged
     }
 
+    /// Whether this record is newer than `other`, and can replace it without losing anything.
     fn supersedes(&self, other: &Self) -> bool {
         let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
         let loses_the_set = self.published.is_none() && other.published.is_some();
         self.knows_all(other) && knows_more && !loses_the_set
     }
 
-    /// Every address on which the two disagree becomes doubtful.
+    /// Merges two records of which neither is newer. Every address on which they disagree becomes doubtful.
     fn combine(&self, other: &Self) -> Self {
-        let rank =
-            |it: &&Self| (it.published.is_some(), it.generation, it.published.clone(), it.doubtful.clone());
+        // The sets only break ties, so that all nodes get the same order.
         let mut both = [self, other];
-        both.sort_by_key(rank);
+        both.sort_by_key(|record| {
+            (record.published.is_some(), record.generation, &record.published, &record.doubtful)
+        });
         let [older, newer] = both;
         let disputed = Change::between(older.addresses(), newer.addresses()).addresses();
         let doubtful = union(&union(&newer.doubtful, &older.doubtful), &disputed);
         Self { certain: self.certain && other.certain && doubtful.is_empty(), doubtful, ..newer.clone() }
     }
 
+    /// Marks `addresses` as doubtful. The record is no longer certain, even if there are none.
     pub fn doubt(&mut self, addresses: &[Address]) {
         self.doubtful = union(&self.doubtful, addresses);
         self.certain = false;
@@ -163,7 +167,7 @@ impl Record {
         has_node(self.addresses(), node) || has_node(&self.doubtful, node)
     }
 
-    /// The number is 0 if `node` never ran.
+    /// The last run of `node`. Its number is 0 if the node never ran.
     pub fn run_of(&self, node: &str) -> RunEntry {
         self.runs.get(node).copied().unwrap_or_default()
     }
@@ -191,11 +195,6 @@ impl Record {
 
     /// Whether a record from a peer or a file is sorted and within the limits.
     pub fn is_valid(&self) -> bool {
-        let is_valid_set = |set: &[Address]| {
-            set.len() <= MEMBERS_MAX * ADDRESSES_PER_INSTANCE_MAX
-                && set.is_sorted_by(|a, b| a.addr < b.addr)
-                && set.iter().all(|address| address.node.len() <= NAME_MAX)
-        };
         self.runs.len() <= RECORD_RUNS_MAX
             && self.runs.keys().all(|node| node.len() <= NAME_MAX)
             && (self.known_below..=NUMBER_MAX).contains(&self.greatest_number())
@@ -205,7 +204,7 @@ impl Record {
 }
 
 impl Said {
-    /// What the operator wants to know: why it fails, or else what it has changed.
+    /// The line to show the operator: why the handler fails, or else what it last changed.
     pub fn words(&self) -> &str {
         if self.ok && !self.changed.is_empty() { &self.changed } else { &self.text }
     }
@@ -227,6 +226,13 @@ impl Change {
     pub fn addresses(&self) -> Vec<Address> {
         union(&self.add, &self.remove)
     }
+}
+
+/// Whether the addresses are sorted, distinct and within the limits.
+fn is_valid_set(set: &[Address]) -> bool {
+    set.len() <= MEMBERS_MAX * ADDRESSES_PER_INSTANCE_MAX
+        && set.is_sorted_by(|a, b| a.addr < b.addr)
+        && set.iter().all(|address| address.node.len() <= NAME_MAX)
 }
 
 pub fn hash(set: &[Address]) -> u32 {

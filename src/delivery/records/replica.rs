@@ -15,18 +15,21 @@ use crate::time::Instant;
 /// A run is lost if no peer supplies a record of it within this time.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
+/// This node's copy of a record.
 #[derive(Default)]
 pub struct Replica {
     pub me: Rc<str>,
     pub record: Record,
-    /// `resync` counts from here.
+    /// When the record last changed. The setting `resync` counts from then.
     pub changed_at: Instant,
     /// Runs that a tag has shown and the record does not know, by node.
     pub missing: SortedMap<Rc<str>, MissingRun>,
 }
 
+/// A run that a tag has announced, and whose record has not arrived.
 pub struct MissingRun {
     pub run: RunEntry,
+    /// When the run counts as lost, unless a peer has supplied its record by then.
     pub lost_at: Instant,
     /// When a peer was last asked for it.
     pub asked_at: Option<Instant>,
@@ -94,7 +97,11 @@ impl Replica {
     pub fn recognize(&self, desired: Option<&Addresses>) -> Option<Addresses> {
         let newest = self.newest_missing()?.1.run;
         let overlaps = |other: &MissingRun| other.run.number == newest.number && other.run != newest;
-        let wanted = if self.missing.values().any(overlaps) { return None } else { newest.hash? };
+        if self.missing.values().any(overlaps) {
+            return None;
+        }
+
+        let wanted = newest.hash?;
         desired.into_iter().chain(&self.record.published).find(|set| hash(set) == wanted).cloned()
     }
 

@@ -13,57 +13,58 @@ use crate::limits::OUTPUT_MAX;
 use crate::text::passwords;
 use crate::time::{Instant, earliest};
 
-/// From TERM to KILL, and from KILL until the run counts as stuck.
+/// The time from TERM to KILL, and from KILL until the run counts as stuck.
 const GRACE: Duration = Duration::from_secs(5);
 
-pub struct Child {
+/// The child process of one run or dry run.
+pub struct HandlerProcess {
     pub id: RunId,
     pub app: Option<Box<str>>,
     pub started: Instant,
-    stage: Stage,
+    stage: TimeoutStage,
     /// The secrets that it was started with. A reload may have changed them since.
     secrets: Secrets,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    /// Within its timeout.
+enum TimeoutStage {
+    /// The process is within its timeout.
     Running { term_at: Instant },
     /// It was sent TERM, and counts as failed whatever its exit code is.
     Terminated { kill_at: Instant },
     /// It was sent KILL, but has not exited yet.
     Killed { stuck_at: Instant },
-    /// KILL does not end a program that waits for a dead disk. The handler starts no other run here, but neither other
-    /// nodes nor a shutdown wait for it.
+    /// It has survived KILL, which does not end a program that waits for a dead disk. The handler starts no other run
+    /// here, but neither other nodes nor a shutdown wait for it.
     Stuck,
 }
 
-impl Child {
+impl HandlerProcess {
     pub fn start(now: Instant, out: &mut Outbox, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
         let id = out.next_id;
         let term_at = now + config.timeout;
         out.next_id = id.wrapping_add(1);
         out.actions.push_back(Action::Run { id, run: Box::new(run) });
         out.deadline = earliest([out.deadline, Some(term_at)]);
-        Self { id, app, started: now, stage: Stage::Running { term_at }, secrets: Secrets::of(config) }
+        Self { id, app, started: now, stage: TimeoutStage::Running { term_at }, secrets: Secrets::of(config) }
     }
 
     pub fn enforce_timeout(&mut self, pass: &mut Pass<'_>, config: &Config) {
         let next = pass.now + GRACE;
         let app = self.app.as_deref();
         match self.stage {
-            Stage::Running { term_at } if pass.has_reached(term_at) => {
+            TimeoutStage::Running { term_at } if pass.has_reached(term_at) => {
                 self.signal(pass, Signal::Term);
                 pass.out.report(config, app, ReportKind::TimedOut { after: config.timeout });
-                self.stage = Stage::Terminated { kill_at: next };
+                self.stage = TimeoutStage::Terminated { kill_at: next };
             }
-            Stage::Terminated { kill_at } if pass.has_reached(kill_at) => {
+            TimeoutStage::Terminated { kill_at } if pass.has_reached(kill_at) => {
                 self.signal(pass, Signal::Kill);
-                self.stage = Stage::Killed { stuck_at: next };
+                self.stage = TimeoutStage::Killed { stuck_at: next };
             }
-            Stage::Killed { stuck_at } if pass.has_reached(stuck_at) => {
+            TimeoutStage::Killed { stuck_at } if pass.has_reached(stuck_at) => {
                 pass.out.report(config, app, ReportKind::TimedOut { after: pass.now.since(self.started) });
-                self.stage = Stage::Stuck;
+                self.stage = TimeoutStage::Stuck;
             }
             _ => {}
         }
@@ -75,7 +76,7 @@ impl Child {
     }
 
     pub fn is_stuck(&self) -> bool {
-        self.stage == Stage::Stuck
+        self.stage == TimeoutStage::Stuck
     }
 
     pub fn handle_exit(&self, now: Instant, exit: &Exit, output: &[u8]) -> (RunResult, LastRun) {
@@ -87,7 +88,7 @@ impl Child {
     }
 
     pub fn has_timed_out(&self) -> bool {
-        !matches!(self.stage, Stage::Running { .. })
+        !matches!(self.stage, TimeoutStage::Running { .. })
     }
 
     /// The end of the output, without secrets.

@@ -30,7 +30,7 @@ pub enum Action {
     Confirm { app: Box<str>, peer: SocketAddr },
     /// Have the name servers asked, and call `handle_audit` with what they say.
     Audit { questions: String },
-    /// Log it.
+    /// Write the report to the log.
     Report(Report),
 }
 
@@ -57,9 +57,9 @@ pub enum ReportKind {
     Failed { exit: Exit, output: Box<str>, retry_in: Option<Duration> },
     /// The run or dry run has asked to be repeated later, which is no failure.
     Postponed { wait: Duration, last_line: Box<str> },
-    /// The name servers keep giving this other answer than the runs have published, or no longer do.
+    /// The name servers keep giving an answer that differs from the published set. `None` means that they agree again.
     Audited { fault: Option<Box<str>> },
-    /// These records of the handler's names get no failover, or all do again.
+    /// These DNS records of the handler's names get no failover. `None` means that there are no such records any more.
     Unmanaged { records: Option<Box<str>> },
     /// The run was sent TERM, or has survived KILL. `after` counts from its start.
     TimedOut { after: Duration },
@@ -67,7 +67,7 @@ pub enum ReportKind {
     Paused { until: Option<Instant> },
     /// The handler gave up here, or has failed on all nodes.
     Failing,
-    /// The dry runs of `retest` fail with these words, or pass again.
+    /// The dry runs of `retest` fail with this message. `None` means that they pass again.
     Retested { failure: Option<Box<str>> },
     /// Events were dropped because the queue was full or they were too old.
     Dropped { count: usize },
@@ -83,21 +83,21 @@ pub enum ReportKind {
 #[derive(Clone, Debug)]
 pub struct HandlerStatus<'a> {
     pub config: &'a Config,
-    /// `None` unless the handler publishes addresses.
+    /// The job's app. `None` unless the handler publishes addresses.
     pub app: Option<&'a str>,
-    /// `None` if no node can run it, or if every node does (`all`, `self`).
+    /// The node that runs the handler. `None` if no node can, or if every node does (`all`, `self`).
     pub runner: Option<Box<str>>,
     pub phase: Phase,
     pub waiting: Option<&'a Waiting>,
     pub last: Option<&'a LastRun>,
-    /// The words of a job's last run, on whichever node.
+    /// The last line of a job's last run, on whichever node.
     pub said: Option<&'a Said>,
     pub failures_in_a_row: u32,
     /// See [`ReportKind::Differs`].
     pub config_mismatch_since: Option<Instant>,
-    /// After a fatal exit code, until a reload.
+    /// The handler has exited with a fatal code, and does not run here until a reload.
     pub gave_up: bool,
-    /// It has failed three times in a row, and its work is still undone.
+    /// The handler has failed three times in a row, and its work is still undone.
     pub is_failing: bool,
     pub door: Option<Door>,
 }
@@ -140,7 +140,7 @@ impl Phase {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastRun {
     pub started: Instant,
-    /// `None` while it is running.
+    /// When the run ended. `None` while it is under way.
     pub ended: Option<Instant>,
     pub exit: Option<Exit>,
     /// It exited with 0 before its timeout.
@@ -159,7 +159,8 @@ impl LastRun {
 }
 
 impl HandlerStatus<'_> {
-    /// What the handler last said it changed, or why it fails. Its run here comes first if that has failed.
+    /// What the handler last said it changed, or why it fails. A failure on this node takes precedence over other
+    /// nodes' runs.
     pub fn words(&self) -> Option<String> {
         let own = self.last.filter(|last| last.ended.is_some());
         match (own, self.said) {

@@ -9,11 +9,12 @@ use crate::time::Instant;
 
 /// Runs that change nothing keep this many times `spacing` apart.
 const ROUTINE_FACTOR: u32 = 50;
-/// So many of them may start together. A file with no more jobs is never slowed down.
+/// How many runs that change nothing may start together. A configuration with at most this many jobs is never slowed
+/// down.
 const ROUTINE_BURST: u32 = 8;
 
 names! {
-    /// Why a handler runs. Routine runs have their own allowances, so that they use up none of the changes'.
+    /// Why a handler runs. Routine runs have their own allowances, so that they do not use up the one for changes.
     pub enum Purpose {
         Change = "change",
         /// A resync while a server is missing or out. It starts when no change needs to.
@@ -23,28 +24,30 @@ names! {
     }
 }
 
+/// The state of the Pace rule, for each program that handlers run.
 #[derive(Default)]
-pub struct Pace(Vec<Program>);
+pub struct Pace(Vec<ProgramPace>);
 
 #[derive(Default)]
-struct Program {
+struct ProgramPace {
     path: Box<str>,
     changes: Bucket,
     resyncs: Bucket,
     retests: Bucket,
-    load: Load,
+    load: ProgramLoad,
 }
 
 /// A leaky bucket. It counts runs and not time, because this node's rate changes when it takes jobs over.
 #[derive(Default)]
 struct Bucket {
-    /// In thousandths of a run.
+    /// How full the bucket is, in thousandths of a run.
     level: u32,
     at: Instant,
 }
 
 impl Bucket {
-    /// One run leaks out in each `cost`. The error says when there is room.
+    /// Adds a run to a bucket that holds `burst` runs, and leaks one every `cost`. If it is full, the error says when
+    /// there will be room.
     fn take(&mut self, now: Instant, cost: Duration, burst: u32) -> Result<(), Instant> {
         let free_at = self.at + cost * self.level.saturating_sub(1_000 * (burst - 1)) / 1_000;
         if now < free_at {
@@ -58,7 +61,7 @@ impl Bucket {
 
 /// What a program's handlers do in this pass.
 #[derive(Clone, Copy, Default)]
-pub struct Load {
+pub struct ProgramLoad {
     pub running: usize,
     pub jobs: usize,
     /// The jobs that this node would run now.
@@ -66,9 +69,9 @@ pub struct Load {
 }
 
 impl Pace {
-    /// Begins a pass.
-    pub fn count<'a>(&mut self, handlers: impl Iterator<Item = (&'a Config, Load)>) {
-        self.0.iter_mut().for_each(|program| program.load = Load::default());
+    /// Adds up the load of each program's handlers, at the start of a pass.
+    pub fn count<'a>(&mut self, handlers: impl Iterator<Item = (&'a Config, ProgramLoad)>) {
+        self.0.iter_mut().for_each(|program| program.load = ProgramLoad::default());
         for (config, load) in handlers.filter(|(config, _)| config.mode.publishes()) {
             let sum = &mut self.program(config).load;
             sum.running += load.running;
@@ -85,7 +88,7 @@ impl Pace {
         }
         let running: usize =
             self.0.iter().map(|program| program.load.running.min(RUNS_PER_PROGRAM_MAX)).sum();
-        let Program { changes, resyncs, retests, load, .. } = self.program(config);
+        let ProgramPace { changes, resyncs, retests, load, .. } = self.program(config);
         // Half of the places stay free for changes.
         let weight = if purpose == Purpose::Change { 1 } else { 2 };
         if running * weight >= RUNS_MAX || load.running * weight >= config.parallel.into() {
@@ -93,14 +96,13 @@ impl Pace {
         }
         // A node that runs a third of the jobs gets a third of the rate.
         let spacing = config.spacing * load.jobs as u32 / load.own_jobs.max(1) as u32;
-        let routine =
-            |spacing: Duration, every: Duration| (spacing * ROUTINE_FACTOR).min(every / ROUTINE_BURST);
+
         let (bucket, cost, burst) = match purpose {
             Purpose::Change => (changes, spacing, RUNS_PER_PROGRAM_MAX as u32),
             Purpose::Repair => (changes, spacing, RUNS_PER_PROGRAM_MAX as u32 / 2),
-            Purpose::Resync => (resyncs, routine(spacing, config.resync), ROUTINE_BURST),
+            Purpose::Resync => (resyncs, routine_spacing(spacing, config.resync), ROUTINE_BURST),
             Purpose::Retest => {
-                (retests, routine(config.spacing, config.retest.unwrap_or_default()), ROUTINE_BURST)
+                (retests, routine_spacing(config.spacing, config.retest.unwrap_or_default()), ROUTINE_BURST)
             }
         };
         if config.mode == Mode::Sync && config.place.is_one() && !cost.is_zero() {
@@ -112,16 +114,21 @@ impl Pace {
 
     /// The value of `PICORED_SHARE`: this node's jobs among those of the handler's program.
     pub fn share(&mut self, config: &Config) -> Box<str> {
-        let Load { jobs, own_jobs, .. } = self.program(config).load;
+        let ProgramLoad { jobs, own_jobs, .. } = self.program(config).load;
         format!("{}/{}", own_jobs.max(1), jobs.max(1)).into()
     }
 
-    fn program(&mut self, config: &Config) -> &mut Program {
+    fn program(&mut self, config: &Config) -> &mut ProgramPace {
         let path = config.run.first().map_or("", |path| path);
         let at = self.0.iter().position(|program| *program.path == *path).unwrap_or(self.0.len());
         if at == self.0.len() {
-            self.0.push(Program { path: path.into(), ..Program::default() });
+            self.0.push(ProgramPace { path: path.into(), ..ProgramPace::default() });
         }
         &mut self.0[at]
     }
+}
+
+/// The time between runs that change nothing, if each job wants one `every` so often.
+fn routine_spacing(spacing: Duration, every: Duration) -> Duration {
+    (spacing * ROUTINE_FACTOR).min(every / ROUTINE_BURST)
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use super::child::Child;
+use super::child::HandlerProcess;
 use super::context::{Outbox, Pass};
 use super::output::{Action, ReportKind, RunId, Signal};
 use super::retry::{RunResult, retry_after};
@@ -20,9 +20,9 @@ use crate::time::Instant;
 
 /// Nodes that start or reload together spread their first dry runs over this time.
 const SPREAD: Duration = Duration::from_secs(15);
-/// The pauses before a failure counts, if it may be the provider's passing trouble.
+/// The pauses before a failure counts, if the provider may just have a temporary problem.
 const PAUSES_TEMPORARY: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(300)];
-/// The same for a refusal.
+/// The pauses before a failure counts, if the handler has reported a permanent error.
 const PAUSES_REFUSED: [Duration; 1] = [Duration::from_secs(10)];
 /// How often a handler is tested while it fails.
 const WHILE_FAILING: Duration = Duration::from_secs(600);
@@ -31,39 +31,39 @@ const POSTPONED_MAX: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Default)]
 pub struct Retest {
-    pub child: Option<Box<Child>>,
-    /// `None`: not planned yet.
+    pub child: Option<Box<HandlerProcess>>,
+    /// When the next dry run is due. `None` if it is not planned yet.
     due: Option<Instant>,
-    /// The handler's apps are tested in turn.
+    /// The position of the app to test next. The handler's apps are tested in turn.
     next_app: usize,
-    /// In seconds since 1970.
+    /// When the last dry run started, in seconds since 1970.
     started_unix: u64,
-    /// In a row, with these settings.
+    /// How many dry runs in a row have failed with the current settings.
     failures: usize,
-    /// The gist of the last failure.
+    /// A hash of the last failure's message. See [`gist`].
     cause: u32,
-    postponed: Option<Box<Postponed>>,
+    postponed: Option<Box<PostponedDryRun>>,
     pub last: SavedRetest,
     /// When this process has found new settings or secrets, in seconds since 1970.
     pub changed_unix: Option<u64>,
-    /// The latest such time of another node.
+    /// When a peer last found new settings or secrets, in seconds since 1970.
     peers_changed_unix: u64,
 }
 
-struct Postponed {
+struct PostponedDryRun {
     since: Instant,
     waiting: Waiting,
 }
 
 objects! {
-    /// The last result.
+    /// The last result of a handler's dry runs.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct SavedRetest {
         /// A hash of the settings and secrets. It never leaves this node.
         settings: u32,
         /// When all apps passed, in seconds since 1970.
         passed: Option<u64>,
-        /// The handler's words, once the failure counts.
+        /// The handler's error message, once the failure counts.
         pub failure: Option<Box<str>>,
     }
 }
@@ -80,7 +80,7 @@ impl Retest {
         if settings != self.last.settings {
             self.cancel(pass.out);
             let failure = self.last.failure.take();
-            let changed_unix = (self.last.settings != 0).then_some(pass.world.unix_now);
+            let changed_unix = if self.last.settings == 0 { None } else { Some(pass.world.unix_now) };
             *self = Self {
                 last: SavedRetest { settings, passed: None, failure },
                 changed_unix,
@@ -94,10 +94,11 @@ impl Retest {
         let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
         let spread = SPREAD.min(every / 2);
         let due = *self.due.get_or_insert_with(|| pass.now + left + pass.out.rng.duration_below(spread));
-        (self.child.is_none() && pass.has_reached(due)).then_some(self.next_app)
+        if self.child.is_none() && pass.has_reached(due) { Some(self.next_app) } else { None }
     }
 
-    /// A new token on another server may mean that this server's has been revoked.
+    /// Repeats the test after a peer's settings have changed. A new token on another server may mean that this server's
+    /// has been revoked.
     fn follow_change(&mut self, changed_unix: u64) {
         if changed_unix > self.peers_changed_unix && self.last.passed.is_some_and(|at| at <= changed_unix) {
             self.last.passed = None;
@@ -107,16 +108,17 @@ impl Retest {
     }
 
     pub fn start(&mut self, pass: &mut Pass<'_>, config: &Config, run: Run) {
-        self.child = Some(Box::new(Child::start(pass.now, pass.out, config, None, run)));
+        self.child = Some(Box::new(HandlerProcess::start(pass.now, pass.out, config, None, run)));
         self.started_unix = pass.world.unix_now;
     }
 
-    /// Set while the handler is not tested yet, because its dry run has to wait.
+    /// The wait of a postponed dry run. The handler is not tested until it is over.
     pub fn waiting(&self) -> Option<&Waiting> {
         Some(&self.postponed.as_ref()?.waiting)
     }
 
-    /// Returns false if it has waited for too long. Only the first wait is logged.
+    /// Repeats the dry run after `wait`. Returns false if it has been postponed for too long. Only the first wait is
+    /// logged.
     fn postpone(
         &mut self,
         now: Instant,
@@ -132,7 +134,7 @@ impl Retest {
         let since = self.postponed.as_ref().map_or(now, |postponed| postponed.since);
         let until = now + wait + out.rng.duration_below(SPREAD);
         self.due = Some(until);
-        self.postponed = Some(Box::new(Postponed {
+        self.postponed = Some(Box::new(PostponedDryRun {
             since,
             waiting: Waiting::Postponed { until, why: one_line(&format!("this server's dry run: {why}")) },
         }));
@@ -145,7 +147,7 @@ impl Retest {
         }
     }
 
-    /// Does nothing unless `id` is its dry run.
+    /// Takes the result of a child. Does nothing unless `id` is this handler's dry run.
     pub fn handle_exit(
         &mut self,
         now: Instant,
@@ -158,24 +160,17 @@ impl Retest {
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let every = config.retest.unwrap_or_default();
         let (result, run) = child.handle_exit(now, exit, output);
-        match retry_after(exit, &run.output) {
-            Some(wait) if self.postpone(now, config, wait.min(every), &run.last_line(), out) => return,
-            Some(_) => {}
-            None => self.postponed = None,
+        if let Some(wait) = retry_after(exit, &run.output) {
+            let is_postponed = self.postpone(now, config, wait.min(every), &run.last_line(), out);
+            if is_postponed {
+                return;
+            }
+        } else {
+            self.postponed = None;
         }
 
         if result == RunResult::Success {
-            let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
-            self.next_app = (self.next_app + 1) % apps;
-            if self.next_app == 0 {
-                self.failures = 0;
-                self.last.passed = Some(self.started_unix);
-                // The nodes drift apart, and none is late.
-                self.due = Some(now + (every - out.rng.duration_below(every / 10)));
-                if self.last.failure.take().is_some() {
-                    out.report(config, None, ReportKind::Retested { failure: None });
-                }
-            }
+            self.handle_success(now, config, out);
             return;
         }
         let pauses: &[Duration] = match (result, exit) {
@@ -189,12 +184,33 @@ impl Retest {
         self.last.passed = None;
         self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
         let words = one_line(&run.last_line());
-        // Another cause counts the second time, so that a timeout in between makes no news.
-        let is_repeated = core::mem::replace(&mut self.cause, gist(&words)) == self.cause;
+        // A new cause is only reported when it comes twice in a row, so that one timeout in between raises no alarm.
+        let cause = gist(&words);
+        let is_repeated = cause == self.cause;
+        self.cause = cause;
         let is_news = self.last.failure.as_ref().is_none_or(|told| is_repeated && gist(told) != self.cause);
         if pause.is_none() && is_news {
             self.last.failure = Some(words.clone());
             out.report(config, None, ReportKind::Retested { failure: Some(words) });
+        }
+    }
+
+    /// Goes on to the next app. Once all have passed, ends the alarm and plans the next round.
+    fn handle_success(&mut self, now: Instant, config: &Config, out: &mut Outbox) {
+        let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
+        self.next_app = (self.next_app + 1) % apps;
+        if self.next_app != 0 {
+            return;
+        }
+
+        self.failures = 0;
+        self.last.passed = Some(self.started_unix);
+        // A random part is taken off, so that the nodes drift apart and none is late.
+        let every = config.retest.unwrap_or_default();
+        self.due = Some(now + (every - out.rng.duration_below(every / 10)));
+        if self.last.failure.is_some() {
+            self.last.failure = None;
+            out.report(config, None, ReportKind::Retested { failure: None });
         }
     }
 }
@@ -203,7 +219,11 @@ fn settings_hash(config: &Config) -> u32 {
     let mut hash = Fnv::start();
     hash.write(&config.settings_hash().to_be_bytes()).field(config.mode.as_str().as_bytes());
     hash.write(&config.retest.unwrap_or_default().as_secs().to_be_bytes());
-    config.env.iter().for_each(|(name, value)| _ = hash.field(name.as_bytes()).field(value.as_bytes()));
-    config.apps.iter().chain(&config.user).for_each(|text| _ = hash.field(text.as_bytes()));
+    for (name, value) in &config.env {
+        hash.field(name.as_bytes()).field(value.as_bytes());
+    }
+    for text in config.apps.iter().chain(&config.user) {
+        hash.field(text.as_bytes());
+    }
     hash.hash()
 }

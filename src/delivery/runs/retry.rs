@@ -15,11 +15,13 @@ const BACKOFF_JITTER_PERCENT: u32 = 20;
 /// After this many failures in a row, other nodes go first for [`PAUSE`].
 pub const FAILURES_MAX: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(600);
-/// A line of output with this and a number of seconds, and exit code 75, ask for the run to be repeated then.
+/// The prefix of the line with which a run asks to be repeated later. A number of seconds follows, and the run must
+/// exit with 75.
 pub const RETRY_AFTER: &str = "PICORED_RETRY_AFTER=";
-/// For how long in all a job may do that before it counts as failing.
+/// For how long in total a job's runs may be postponed before they count as failed.
 const POSTPONED_MAX: Duration = Duration::from_secs(600);
-/// The same if it removes an address. Another node may not have to wait.
+/// For how long in total a run that removes an address may be postponed. It is short, because another node may not have
+/// to wait.
 const REMOVAL_POSTPONED_MAX: Duration = Duration::from_secs(90);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,25 +48,25 @@ impl RunResult {
 /// The wait that a run has asked for.
 pub fn retry_after(exit: &Exit, output: &str) -> Option<Duration> {
     let secs: u32 = output.lines().find_map(|line| line.strip_prefix(RETRY_AFTER))?.parse().ok()?;
-    (*exit == Exit::Code(75)).then(|| Duration::from_secs(secs.max(1).into()))
+    if *exit == Exit::Code(75) { Some(Duration::from_secs(secs.max(1).into())) } else { None }
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct RetryState {
-    /// In a row.
+    /// How many runs in a row have failed.
     pub failures: u32,
     pub retry_at: Option<Instant>,
     pub paused_until: Option<Instant>,
-    postponed: Option<Postponed>,
+    postponed: Option<Postponement>,
     /// The work that failed last has been done since, by another node.
     is_overtaken: bool,
-    /// Until the next reload.
+    /// The handler has exited with a fatal code, and does not run here until a reload.
     pub gave_up: bool,
 }
 
 /// Runs have asked to be repeated later.
 #[derive(Clone, Copy, Debug)]
-struct Postponed {
+struct Postponement {
     since: Instant,
     removes: bool,
 }
@@ -89,9 +91,9 @@ impl RetryState {
         }
     }
 
-    /// Returns false if the wait is too long. The run then counts as failed.
+    /// Plans the next attempt after `wait`. Returns false if that is too late. The run then counts as failed.
     pub fn postpone(&mut self, now: Instant, wait: Duration, removes: bool) -> bool {
-        let since = self.postponed.get_or_insert(Postponed { since: now, removes }).since;
+        let since = self.postponed.get_or_insert(Postponement { since: now, removes }).since;
         let is_granted = now + wait <= since + if removes { REMOVAL_POSTPONED_MAX } else { POSTPONED_MAX };
         if is_granted {
             self.retry_at = Some(now + wait);
@@ -104,14 +106,16 @@ impl RetryState {
         self.retry_at = self.retry_at.max(Some(now + wait.min(POSTPONED_MAX)));
     }
 
-    /// The next run removes an address. The handler may have requests for that, even if it had none for other work.
+    /// Ends the postponement of other work, because the next run removes an address. The handler may keep part of its
+    /// provider's rate limit for removals.
     pub fn handle_removal(&mut self) {
-        if self.postponed.take_if(|postponed| !postponed.removes).is_some() {
+        if self.postponed.is_some_and(|postponed| !postponed.removes) {
+            self.postponed = None;
             self.retry_at = None;
         }
     }
 
-    /// There is nothing left to retry. If another node did the work, this node still waits out its pause.
+    /// Notes that there is nothing left to retry. If another node did the work, this node still waits out its pause.
     pub fn nothing_due(&mut self, now: Instant, place: Place) {
         self.is_overtaken = true;
         let has_waited = self.paused_until.or(self.retry_at) <= Some(now);

@@ -19,17 +19,17 @@ use crate::safety::{Address, Reason};
 use crate::text::shortened;
 use crate::time::Instant;
 
-/// It has the path of `picored-dns`.
+/// The variable that gives a handler the path of `picored-dns`.
 pub const DNS_PROGRAM_VARIABLE: &str = "PICORED_DNS_PROGRAM";
-/// The same path, for a script that can do without the program. A script that names [`DNS_PROGRAM_VARIABLE`] is refused
-/// if the program is missing.
+/// Another variable with the path of `picored-dns`, for a script that can do without the program. A script that names
+/// [`DNS_PROGRAM_VARIABLE`] is refused if the program is missing.
 pub const POST_PROGRAM_VARIABLE: &str = "PICORED_POST_PROGRAM";
 
 /// What the driver starts. The driver adds PATH, LANG, HOME and the two variables above, starts it in its own session
 /// and closes stdin after [`Run::stdin`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// For the log.
+    /// The handler's name, for the log.
     pub handler: Box<str>,
     pub argv: Vec<Box<str>>,
     pub env: Vec<(Box<str>, Box<str>)>,
@@ -38,7 +38,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// `variables` replace those of the configuration.
+    /// Builds a run with the handler's `env` and `variables`. If both have a name, `variables` wins.
     pub fn new(config: &Config, variables: Variables, stdin: Vec<u8>) -> Self {
         let mut env = config.variables();
         env.retain(|(name, _)| !name.starts_with("PICORED_") && variables.iter().all(|(its, _)| its != name));
@@ -69,7 +69,7 @@ pub struct RunInput<'a> {
     pub config: &'a Config,
     pub now: Instant,
     pub world: &'a World<'a>,
-    /// `None` for node events.
+    /// The app that the run is about. `None` for node events.
     pub app: Option<&'a AppDecision>,
     pub reason: &'static str,
     pub generation: u32,
@@ -108,7 +108,7 @@ impl<'a> RunInput<'a> {
         }
     }
 
-    /// Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
+    /// Builds the run. Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
     pub fn run(&self) -> Run {
         let mut run = Run::new(self.config, self.variables(), self.stdin());
         // The original PicoRed calls its handlers with APP IP up|down.
@@ -157,13 +157,8 @@ impl<'a> RunInput<'a> {
     }
 
     fn stdin(&self) -> Vec<u8> {
-        let of_family =
-            |v4| self.publish.iter().map(|it| it.addr).filter(|addr| addr.is_ipv4() == v4).collect();
-        let previous = |(record, _): (&'a Record, _)| {
-            Some(PreviousPart { generation: record.generation, nodes: nodes(record.published.as_ref()?) })
-        };
-        let (addrs4, addrs6) = (of_family(true), of_family(false));
-        let input = Input {
+        let (addrs4, addrs6) = self.publish.iter().map(|address| address.addr).partition(IpAddr::is_ipv4);
+        let input = StdinJson {
             v: 1,
             mode: self.config.mode.as_str(),
             app: self.app(),
@@ -175,7 +170,7 @@ impl<'a> RunInput<'a> {
             self_: SelfPart { node: self.world.node },
             cluster: self.cluster(),
             publish: PublishPart { nodes: nodes(self.publish), addrs4, addrs6 },
-            previous: self.change.and_then(previous),
+            previous: self.previous(),
             guard: Some(self.guard).filter(|guard| !guard.is_empty()),
             about: self.about.as_ref().map(|about| AboutPart {
                 node: &about.node,
@@ -188,6 +183,12 @@ impl<'a> RunInput<'a> {
         let mut bytes = serde_json::to_vec(&input).unwrap_or_default();
         bytes.push(b'\n');
         bytes
+    }
+
+    /// What the job has published before this run, if that is known.
+    fn previous(&self) -> Option<PreviousPart<'a>> {
+        let (record, _) = self.change?;
+        Some(PreviousPart { generation: record.generation, nodes: nodes(record.published.as_ref()?) })
     }
 
     fn cluster(&self) -> ClusterPart<'_> {
@@ -239,7 +240,7 @@ pub fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str
 
 /// The JSON on stdin.
 #[derive(Serialize)]
-struct Input<'a> {
+struct StdinJson<'a> {
     v: u8,
     mode: &'a str,
     app: Option<&'a str>,
@@ -268,11 +269,11 @@ struct SelfPart<'a> {
 #[derive(Serialize)]
 struct ClusterPart<'a> {
     name: &'a str,
-    /// Left members do not count.
+    /// The number of members, without those that have left.
     known: usize,
     alive: usize,
     quorum: bool,
-    /// `2/2`; null where no witness is asked.
+    /// How many witnesses answer, such as `2/2`. It is null without witnesses.
     witness: Option<&'a str>,
 }
 

@@ -35,8 +35,13 @@ impl RunState {
         Self { key: tag::key(&config.name, app).into(), app: app.map(Into::into), ..Self::default() }
     }
 
+    /// Sets the state that the tag shows. `hands_over` asks other nodes to take over.
     pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, hands_over: bool) {
-        self.orphan_until.take_if(|until| pass.has_reached(*until));
+        if let Some(until) = &self.orphan_until
+            && pass.has_reached(*until)
+        {
+            self.orphan_until = None;
+        }
         self.availability = if running || self.orphan_until.is_some() {
             Availability::Running
         } else if hands_over || self.retry.gave_up {
@@ -77,6 +82,7 @@ impl RunState {
         if self.retry.is_paused(now) { Waiting::Paused } else { Waiting::Runner(runner.map(Into::into)) }
     }
 
+    /// The wait for an *orphan*: a run that the previous process started, and that may still be going on.
     pub fn orphan(&self) -> Option<Waiting> {
         self.orphan_until.map(|until| Waiting::Orphan { until })
     }
@@ -97,7 +103,10 @@ impl RunState {
 
     /// Notes what the next run is waiting for, and logs an unexpected wait once.
     pub fn wait(&mut self, pass: &mut Pass<'_>, config: &Config, waiting: Option<Waiting>) {
-        if let Some(new) = waiting.as_ref().filter(|new| new.is_logged() && self.waiting != waiting) {
+        if let Some(new) = &waiting
+            && new.is_logged()
+            && self.waiting != waiting
+        {
             pass.out.report(config, self.app.as_deref(), ReportKind::Waits(new.clone()));
         }
         pass.wake_at(waiting.as_ref().and_then(Waiting::until));
@@ -112,7 +121,8 @@ impl RunState {
         self.started_unix = pass.world.unix_now;
     }
 
-    /// Returns whether the last run, which has failed, is repeated when it asked to be, without counting.
+    /// Postpones a failed run that has asked to be repeated later, so that it does not count as a failure. Returns
+    /// false if it has not asked, or if the wait is too long.
     pub fn postpone(&mut self, now: Instant, config: &Config, removes: bool, out: &mut Outbox) -> bool {
         let (Some(last), Some(wait)) = (self.last.as_deref(), self.asked_wait()) else { return false };
 
@@ -138,7 +148,9 @@ impl RunState {
         let was_paused = self.retry.is_paused(now);
         self.retry.failed(now, result, &mut out.rng);
         // A chat may ban a sender that does not wait. A DNS handler keeps track of its provider's limits itself.
-        if let Some(wait) = self.asked_wait().filter(|_| config.mode == Mode::Event) {
+        if config.mode == Mode::Event
+            && let Some(wait) = self.asked_wait()
+        {
             self.retry.wait_at_least(now, wait);
         }
         self.report_end(now, config, out);
@@ -163,10 +175,10 @@ impl RunState {
 
     /// For the state file: when the run that the tag announces started, in seconds since 1970.
     pub fn running_since(&self) -> Option<u64> {
-        (self.availability == Availability::Running).then_some(self.started_unix)
+        if self.availability == Availability::Running { Some(self.started_unix) } else { None }
     }
 
-    /// The previous process started a run at `started_unix`. Its child may have outlived it.
+    /// Notes that the previous process started a run at `started_unix`. Its child may have outlived it.
     pub fn adopt_orphan(&mut self, now: Instant, unix_now: u64, config: &Config, started_unix: u64) {
         let age = Duration::from_secs(unix_now.saturating_sub(started_unix));
         self.orphan_until = Some(now + config.patience().saturating_sub(age));

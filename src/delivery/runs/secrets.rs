@@ -19,8 +19,8 @@ impl Secrets {
         Self::new(secrets.map(|(_, value)| &**value))
     }
 
-    /// Also masks the part after a value's last colon, because programs print it alone (`user:password`, a named TSIG
-    /// key).
+    /// Collects the values to mask. That includes the part after a value's last colon, because programs print it alone
+    /// (`user:password`, a named TSIG key).
     pub fn new<'a>(values: impl Iterator<Item = &'a str>) -> Self {
         let parts = values.flat_map(|value| [Some(value), value.rsplit_once(':').map(|(_, last)| last)]);
         Self(parts.flatten().filter(|part| part.len() >= SECRET_MIN).map(Into::into).collect())
@@ -34,10 +34,9 @@ impl Secrets {
         let is_cut = output.len() >= OUTPUT_MAX;
         let mut is_hidden = vec![false; output.len()];
         // There may be thousands of secrets, so compare only those whose prefix has the same checksum.
-        let sum = |text: &[u8]| text.iter().take(SECRET_MIN).fold(0u8, |sum, byte| sum.wrapping_add(*byte));
         let mut by_sum = vec![Vec::new(); 256];
         for secret in self.0.iter().map(|secret| secret.as_bytes()) {
-            by_sum[usize::from(sum(secret))].push(secret);
+            by_sum[prefix_checksum(secret)].push(secret);
             let is_rest = |len: &usize| output.get(..*len).is_some_and(|start| secret.ends_with(start));
             if is_cut && let Some(len) = (1..secret.len().min(OUTPUT_MAX)).rev().find(is_rest) {
                 is_hidden[..len].fill(true);
@@ -45,7 +44,7 @@ impl Secrets {
         }
         for at in 0..output.len() {
             let rest = &output[at..];
-            let found = by_sum[usize::from(sum(rest))].iter().filter(|secret| rest.starts_with(secret));
+            let found = by_sum[prefix_checksum(rest)].iter().filter(|secret| rest.starts_with(secret));
             found.for_each(|secret| is_hidden[at..at + secret.len()].fill(true));
         }
         let mut masked = Vec::with_capacity(output.len());
@@ -60,6 +59,11 @@ impl Secrets {
         }
         masked
     }
+}
+
+/// The sum of the first [`SECRET_MIN`] bytes, modulo 256.
+fn prefix_checksum(text: &[u8]) -> usize {
+    text.iter().take(SECRET_MIN).fold(0u8, |sum, byte| sum.wrapping_add(*byte)).into()
 }
 
 #[cfg(test)]

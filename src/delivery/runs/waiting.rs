@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::safety::{Reason, advise};
 use crate::time::Instant;
 
+/// Why a run does not start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// A safety rule keeps this node from acting.
@@ -20,27 +21,27 @@ pub enum Waiting {
     Fetch { node: Rc<str> },
     /// The Patience rule: that node's tag announces a run.
     PeerRun { node: Rc<str>, until: Instant },
-    /// A run that the previous process started.
+    /// A run that the previous process started may still be going on.
     Orphan { until: Instant },
     /// The handler is running for another app, or is stuck.
     OwnRun,
-    /// The Pace rule.
+    /// The Pace rule: too many handlers are running, or have just run.
     Pace,
     /// The setting `debounce`, counted from when the run became due.
     Debounce { until: Instant },
     /// The setting `min_interval`, counted from the end of the last run here.
     MinInterval { until: Instant },
-    /// More events, or the published set that follows them.
+    /// The setting `group`: the message waits for more events, or for DNS to follow them.
     Group { until: Instant },
     /// The Retry rule: the last run here has failed.
     Backoff { until: Instant },
-    /// The last run has asked for this wait, with these words.
+    /// The last run has asked to be repeated later. `why` is its last line.
     Postponed { until: Instant, why: Box<str> },
     /// Runs keep failing here, so other nodes go first for a while.
     Paused,
-    /// After a fatal exit code, until a reload.
+    /// The handler has exited with a fatal code, and does not run here until a reload.
     GaveUp,
-    /// Fresh probes of these failed members.
+    /// The run waits for fresh probes of these failed members.
     Verify { nodes: Vec<Rc<str>> },
     /// This node is leaving or stopping, and starts no more runs of the handler.
     Shutdown,
@@ -55,7 +56,7 @@ pub enum FirstRunWait {
     CheckResult { node: Rc<str> },
     /// A running member has the handler, but not for this app.
     MissingApp { node: Rc<str> },
-    /// A running member's file should have this app, and has not.
+    /// A running member's configuration should have this app, but lacks it.
     OtherFile { node: Rc<str> },
 }
 
@@ -90,7 +91,7 @@ impl Waiting {
         )
     }
 
-    /// These waits may be long, and the operator does not expect them.
+    /// Whether the wait is logged, because it may be long and the operator does not expect it.
     pub fn is_logged(&self) -> bool {
         matches!(self, Self::FirstRun(_) | Self::PeerRun { .. } | Self::Orphan { .. })
     }

@@ -12,16 +12,16 @@ use crate::encoding::json::{self, objects};
 use crate::safety::addresses::{Address, sorted};
 
 objects! {
-    struct Handler requires name {
+    struct OldHandler requires name {
         name: Box<str>,
         kind: Box<str>,
-        jobs: Vec<Job>,
-        queue: Option<Queue>,
+        jobs: Vec<OldJob>,
+        queue: Option<OldQueue>,
     }
 
-    struct Job requires app, record {
+    struct OldJob requires app, record {
         app: Box<str>,
-        record: Runs,
+        record: OldRuns,
         /// The published set, and the number of the run that published it.
         outside: Option<Vec<Address>>,
         outside_lc: u32,
@@ -29,12 +29,12 @@ objects! {
         round: Vec<Address>,
     }
 
-    struct Queue requires record, events {
-        record: Runs,
+    struct OldQueue requires record, events {
+        record: OldRuns,
         events: Vec<SavedEvent>,
     }
 
-    struct Runs requires own {
+    struct OldRuns requires own {
         /// This node's tag.
         own: Box<str>,
         running_since: Option<u64>,
@@ -47,18 +47,18 @@ objects! {
 
 /// `node` is the node that wrote the file.
 pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
-    let convert = |old: Handler| SavedHandler {
+    let convert = |old: OldHandler| SavedHandler {
         name: old.name,
         kind: old.kind,
         jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
-        queue: old.queue.map(Queue::convert),
+        queue: old.queue.map(OldQueue::convert),
         retest: None,
     };
-    let handlers: Option<Vec<Handler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
+    let handlers: Option<Vec<OldHandler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
     Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), ..Saved::default() })
 }
 
-impl Job {
+impl OldJob {
     fn convert(self, node: &str) -> SavedJob {
         let published = self.outside.map(|set| sorted(set).into());
         let mut record = Record { published, generation: self.outside_lc, ..Record::default() };
@@ -89,7 +89,7 @@ impl Job {
     }
 }
 
-impl Queue {
+impl OldQueue {
     fn convert(self) -> SavedQueue {
         let RunEntry { number, hash: delivered } = self.record.own();
         let greatest = self.record.greatest.map_or(0, |(number, ..)| number);
@@ -98,7 +98,7 @@ impl Queue {
     }
 }
 
-impl Runs {
+impl OldRuns {
     fn own(&self) -> RunEntry {
         let Some(tag) = Tag::parse(&self.own) else { return RunEntry::default() };
         RunEntry { number: tag.number, hash: tag.hash.value() }

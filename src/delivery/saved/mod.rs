@@ -4,6 +4,7 @@ pub mod format1;
 
 use serde::Serialize;
 
+use super::inputs::config::Config;
 use super::inputs::occurrence::SavedEvent;
 use super::records::alert_log::SavedAlert;
 use super::records::record::Record;
@@ -18,7 +19,7 @@ objects! {
         pub(super) handlers: Vec<SavedHandler>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub(super) outages: Vec<SavedEvent>,
-        /// Those of the handlers with `group`, if there are `event` handlers without it too.
+        /// The outages of the handlers with `group`, if there are `event` handlers without it too.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub(super) grouped_outages: Option<Vec<SavedEvent>>,
     }
@@ -47,7 +48,7 @@ objects! {
         /// The fault that the Audit rule has found.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub dns_differs: Option<Box<str>>,
-        /// The records without failover that it has found.
+        /// The records without failover that the Audit rule has found.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub unmanaged: Option<Box<str>>,
     }
@@ -58,11 +59,13 @@ objects! {
         pub number: u32,
         /// The highest run number of any node.
         pub greatest: u32,
+        /// The hash of the last event that this node's last run delivered, if that run succeeded.
         pub delivered: Option<u32>,
         pub running_since: Option<u64>,
         pub events: Vec<SavedEvent>,
         /// The handler's record. Versions 0.1 and 0.2 have none.
         pub runs: Option<Record>,
+        /// The alert log.
         pub words: Vec<SavedAlert>,
     }
 }
@@ -72,6 +75,13 @@ packed! {
     struct SavedHandler { name, kind, jobs, queue, retest }
     struct SavedJob { app, record, running_since, settings, repeat, dns_differs, unmanaged }
     struct SavedQueue { number, greatest, delivered, running_since, events, runs, words }
+}
+
+impl SavedHandler {
+    /// Whether this state was saved by a handler with the name and the kind of `config`.
+    pub(super) fn belongs_to(&self, config: &Config) -> bool {
+        self.name == config.name && (self.kind.is_empty() || *self.kind == *config.kind())
+    }
 }
 
 impl Saved {

@@ -27,14 +27,14 @@ const QUIET: Duration = Duration::from_secs(1);
 
 /// One handler call: the members that had the same event in one window.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub struct MemberBatch {
     pub event: MemberEvent,
-    pub members: Vec<Line>,
+    pub members: Vec<MemberLine>,
 }
 
 /// A member and its line on stdin. All handlers share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct MemberLine {
     pub node: Rc<str>,
     pub text: Rc<[u8]>,
 }
@@ -42,7 +42,7 @@ pub struct Line {
 /// The result of one window.
 #[derive(Default)]
 pub struct Flushed {
-    pub calls: Vec<Batch>,
+    pub calls: Vec<MemberBatch>,
     /// The number of changes that were dropped because the table was full.
     pub dropped: usize,
 }
@@ -50,15 +50,21 @@ pub struct Flushed {
 #[derive(Default)]
 pub struct Coalescer {
     /// All members that are not forgotten, by name.
-    known: SortedMap<Rc<str>, Known>,
+    known: SortedMap<Rc<str>, KnownMember>,
     /// The number of the next change.
     next: u64,
-    /// When the window's first and last changes came; `None`: no window is open.
-    window: Option<(Instant, Instant)>,
+    window: Option<OpenWindow>,
     dropped: usize,
 }
 
-struct Known {
+/// The time window whose changes are being collected.
+#[derive(Clone, Copy)]
+struct OpenWindow {
+    first_change: Instant,
+    last_change: Instant,
+}
+
+struct KnownMember {
     /// The member's latest line.
     text: Rc<[u8]>,
     /// The last event that was delivered for it.
@@ -82,17 +88,18 @@ impl Coalescer {
                 return;
             }
             let pending = Some((number, event));
-            self.known.insert(node.into(), Known { text, delivered: None, pending, line_before_move: None });
+            self.known
+                .insert(node.into(), KnownMember { text, delivered: None, pending, line_before_move: None });
         }
         self.next += 1;
-        let first = self.window.map_or(now, |(first, _)| first);
-        self.window = Some((first, now));
+        let first_change = self.window.map_or(now, |window| window.first_change);
+        self.window = Some(OpenWindow { first_change, last_change: now });
     }
 
     /// Returns the end of the open window, if any.
     pub fn deadline(&self) -> Option<Instant> {
-        let (first, last) = self.window?;
-        earliest([Some(first + WINDOW_MAX), Some(last + QUIET)])
+        let window = self.window?;
+        earliest([Some(window.first_change + WINDOW_MAX), Some(window.last_change + QUIET)])
     }
 
     /// Returns the window's calls once it has ended.
@@ -106,27 +113,29 @@ impl Coalescer {
         for (node, known) in self.known.iter_mut() {
             let Some((number, mut event)) = known.pending.take() else { continue };
             if let Some(text) = known.line_before_move.take() {
-                moved.push(Line { node: node.clone(), text });
+                moved.push(MemberLine { node: node.clone(), text });
                 known.delivered = Some(MemberEvent::Failed);
                 if event == MemberEvent::Update {
                     event = MemberEvent::Join;
                 }
             }
-            if known.delivered.replace(event) != Some(event) || event == MemberEvent::Update {
-                changes.push((number, event, Line { node: node.clone(), text: known.text.clone() }));
+            let is_repeat = known.delivered == Some(event);
+            known.delivered = Some(event);
+            if !is_repeat || event == MemberEvent::Update {
+                changes.push((number, event, MemberLine { node: node.clone(), text: known.text.clone() }));
             }
         }
         self.known.retain(|_, known| known.delivered != Some(MemberEvent::Reap));
         changes.sort_unstable_by_key(|&(number, ..)| number);
-        let mut calls: Vec<Batch> = Vec::new();
+        let mut calls: Vec<MemberBatch> = Vec::new();
         // Report the old addresses first. A script that tracks names would drop a member that fails after its join.
         if !moved.is_empty() {
-            calls.push(Batch { event: MemberEvent::Failed, members: moved });
+            calls.push(MemberBatch { event: MemberEvent::Failed, members: moved });
         }
         for (_, event, line) in changes {
             match calls.iter_mut().find(|call| call.event == event) {
                 Some(call) => call.members.push(line),
-                None => calls.push(Batch { event, members: vec![line] }),
+                None => calls.push(MemberBatch { event, members: vec![line] }),
             }
         }
         Flushed { calls, dropped: core::mem::take(&mut self.dropped) }
@@ -138,13 +147,19 @@ fn address(line: &[u8]) -> Option<&[u8]> {
     line.split(|&byte| byte == b'\t').nth(1)
 }
 
-impl Known {
+impl KnownMember {
     fn push(&mut self, number: u64, event: MemberEvent, text: Option<Rc<[u8]>>) {
         let was_reported_alive = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
-        let before = text.map(|text| core::mem::replace(&mut self.text, text));
-        if was_reported_alive && self.line_before_move.is_none() {
-            self.line_before_move = before.filter(|before| address(before) != address(&self.text));
+        if let Some(text) = text {
+            let before = core::mem::replace(&mut self.text, text);
+            if was_reported_alive
+                && self.line_before_move.is_none()
+                && address(&before) != address(&self.text)
+            {
+                self.line_before_move = Some(before);
+            }
         }
+
         let keeps_join = event == MemberEvent::Update
             && !was_reported_alive
             && matches!(self.pending, Some((_, MemberEvent::Join)));

@@ -23,11 +23,11 @@ use crate::membership::Member;
 use crate::tags::{Name, from_text};
 use crate::time::Instant;
 use crate::wire::serf;
-use coalesce::{Batch, Flushed};
+use coalesce::{Flushed, MemberBatch};
 
 pub struct SerfQueue {
     pub state: RunState,
-    calls: VecDeque<Batch>,
+    calls: VecDeque<MemberBatch>,
     runs: u32,
 }
 
@@ -47,11 +47,7 @@ impl SerfQueue {
         let world = pass.world;
         self.state.update_availability(pass, false, handler.hands_over);
         // Only the current runner queues events. No other node takes over what it leaves undone.
-        let is_runner = || {
-            world.allows(config.place).is_ok()
-                && self.state.runner(config, world, self.tag()) == Some(world.node)
-        };
-        if !config.place.is_one() || is_runner() {
+        if !config.place.is_one() || self.is_runner(config, world) {
             let count = new.dropped + self.push(&new.calls, world.node, config);
             if count > 0 {
                 pass.out.report(config, None, ReportKind::Dropped { count });
@@ -68,10 +64,15 @@ impl SerfQueue {
         Some(run(config, world, &call, self.runs))
     }
 
-    /// Returns the number of member lines that were dropped to make room.
-    fn push(&mut self, calls: &[Batch], me: &str, config: &Config) -> usize {
-        let is_wanted =
-            |call: &&Batch| config.member_events.is_empty() || config.member_events.contains(&call.event);
+    fn is_runner(&self, config: &Config, world: &World<'_>) -> bool {
+        world.allows(config.place).is_ok() && self.state.runner(config, world, self.tag()) == Some(world.node)
+    }
+
+    /// Queues the calls that the handler wants. Returns the number of member lines that were dropped to make room.
+    fn push(&mut self, calls: &[MemberBatch], me: &str, config: &Config) -> usize {
+        let is_wanted = |call: &&MemberBatch| {
+            config.member_events.is_empty() || config.member_events.contains(&call.event)
+        };
         for mut call in calls.iter().filter(is_wanted).cloned() {
             call.members.retain(|line| config.place != Place::SelfOnly || *line.node == *me);
             if !call.members.is_empty() {
@@ -96,7 +97,8 @@ impl SerfQueue {
         self.calls.is_empty()
     }
 
-    /// The tag shows no runs: each change of a tag would be a member update, and so cause the next run.
+    /// The handler's tag. It shows no runs, because each change of a tag would be a member update, and so cause the
+    /// next run.
     pub fn tag(&self) -> Tag {
         Tag { state: self.state.availability, number: 0, hash: Hash::Nothing }
     }
@@ -113,14 +115,7 @@ impl SerfQueue {
 /// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
 pub fn line(member: &Member) -> Rc<[u8]> {
     let tags: SortedMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
-    let pair = |(name, value): (&&[u8], &&[u8])| match str::from_utf8(name).ok().and_then(Name::parse) {
-        // Version 0.2 leaves the commas in a check's output.
-        Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
-            [name, &b"="[..], from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
-        }
-        _ => [*name, b"=", value].concat(),
-    };
-    let pairs: Vec<Vec<u8>> = tags.iter().map(pair).collect();
+    let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| tag_pair(member, name, value)).collect();
     let role = tags.get(&b"role"[..]).copied().unwrap_or_default();
     let addr = member.addr.ip().to_canonical().to_string();
     let fields =
@@ -130,7 +125,18 @@ pub fn line(member: &Member) -> Rc<[u8]> {
     line.into()
 }
 
-/// Serf's `eventClean`: nothing else is escaped, not even a backslash.
+/// One tag of `member` as `name=value`.
+fn tag_pair(member: &Member, name: &[u8], value: &[u8]) -> Vec<u8> {
+    match str::from_utf8(name).ok().and_then(Name::parse) {
+        // Version 0.2 leaves the commas in a check's output.
+        Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
+            [name, b"=", from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
+        }
+        _ => [name, b"=", value].concat(),
+    }
+}
+
+/// Escapes tabs and line breaks, like Serf's `eventClean`. Nothing else is escaped, not even a backslash.
 fn escaped(text: &[u8]) -> Vec<u8> {
     let mut escaped = Vec::with_capacity(text.len());
     for byte in text {
@@ -143,15 +149,15 @@ fn escaped(text: &[u8]) -> Vec<u8> {
     escaped
 }
 
-pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Run {
+pub fn run(config: &Config, world: &World<'_>, call: &MemberBatch, generation: u32) -> Run {
     let stdin = call.members.iter().flat_map(|line| line.text.iter().copied()).collect();
     Run::new(config, environment(config, world, call, generation), stdin)
 }
 
 /// Serf's variables and picored's. As in Serf, they show this node's current tags.
-fn environment(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Variables {
+fn environment(config: &Config, world: &World<'_>, call: &MemberBatch, generation: u32) -> Variables {
     let meta = world.member(world.node).map_or(&[][..], |own| &own.meta);
-    // Two tags may have one variable.
+    // Two tags may map to the same variable name.
     let mut variables: SortedMap<String, String> =
         serf::tags(meta).map(|(name, value)| (tag_variable(name), value.into())).collect();
     let generation = generation.to_string();

@@ -9,22 +9,26 @@ use std::collections::BTreeMap;
 use crate::tools::lookup::limits::{Cost, Limit};
 use serde::{Deserialize, Serialize};
 
-/// Of each limit, for the resyncs and dry runs of all servers.
+/// The fraction of each limit that the resyncs and dry runs of all servers may use together.
 const ROUTINE_PART: f64 = 0.2;
-/// If the turns filled the part, its last room would always go to the cheapest tasks.
+/// Stretches a round in which each routine task has one turn. If the turns used up the whole allowance, what is left
+/// would always go to the cheapest tasks.
 const ROUND_SLACK: f64 = 1.3;
-/// A longer `Retry-After` costs one request after this time. The limit may have been raised, or the clock set.
+/// The longest pause after a refusal. If `Retry-After` is longer, one request is tried after this time, because the
+/// limit may have been raised or the clock changed.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// A routine task that has not had a turn for this long is forgotten.
 const TURN_LIFETIME: Duration = Duration::from_secs(4 * 86_400);
 /// Requests within this time share an entry of the log.
 const ENTRY_LENGTH: Duration = Duration::from_millis(250);
-/// By then a run has made most of its requests, or was killed.
+/// How long a run's reservation counts. By then, the run has made most of its requests or was killed.
 const RESERVATION_LIFETIME: Duration = Duration::from_secs(3);
+/// How long a run waits if only the reservations of other runs are in its way.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// The highest limit is 5,000.
+/// The longest log. No provider's limit is above 5,000 requests.
 const ENTRIES_MAX: usize = 5_000;
 
+/// How important a run is, which decides how much of each limit it may use.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Priority {
     /// A resync or a dry run of `retest`: a fifth of each limit.
@@ -33,15 +37,15 @@ pub enum Priority {
     Setup,
     /// A server is added to others: up to 75 %.
     Addition,
-    /// An address is removed: all, unless that would lock the account.
+    /// An address is removed: the whole limit, unless reaching it would lock the account.
     Failover,
 }
 
-/// This server's place in the cluster.
+/// How the cluster's work at the provider is divided.
 #[derive(Clone, Copy, Debug)]
 pub struct Share {
     pub servers: u32,
-    /// The fraction of the provider's jobs that it runs.
+    /// The fraction of the provider's jobs that this server runs.
     pub jobs: f64,
 }
 
@@ -53,7 +57,7 @@ pub struct Budget {
 /// What this server has done with the account. Times are since 1970.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Usage {
-    /// The oldest comes first.
+    /// When requests were made and what they cost, the oldest first.
     log: Vec<(Duration, Cost)>,
     /// When each run that is under way began, and what it expected to spend.
     pub reserved: BTreeMap<String, (Duration, Cost)>,
@@ -76,12 +80,11 @@ impl Usage {
     /// Drops what no longer counts, and what lies in the future because the clock was set back.
     pub fn forget_old(&mut self, now: Duration, limits: &[Limit]) {
         let longest = limits.iter().map(Limit::window).max().unwrap_or_default();
-        let is_within = |at: Duration, age: Duration| now.checked_sub(at).is_some_and(|its| its < age);
 
-        self.log.retain(|&(at, _)| is_within(at, longest));
+        self.log.retain(|&(at, _)| is_within(now, at, longest));
         self.log.drain(..self.log.len().saturating_sub(ENTRIES_MAX));
-        self.reserved.retain(|_, (at, _)| is_within(*at, RESERVATION_LIFETIME));
-        self.turns.retain(|_, (at, _)| is_within(*at, TURN_LIFETIME));
+        self.reserved.retain(|_, (at, _)| is_within(now, *at, RESERVATION_LIFETIME));
+        self.turns.retain(|_, (at, _)| is_within(now, *at, TURN_LIFETIME));
         self.paused_until = self.paused_until.min(now + PAUSE_MAX);
     }
 
@@ -127,7 +130,7 @@ impl Budget {
         waits.filter(|wait| !wait.time.is_zero()).max_by_key(|wait| wait.time)
     }
 
-    /// Whether requests have to be saved.
+    /// Whether requests are scarce: this server has spent over half of its routine part of some limit.
     pub fn is_tight(&self, usage: &Usage, now: Duration) -> bool {
         self.limits.iter().any(|limit| self.is_tight_at(usage, now, limit))
     }
@@ -154,7 +157,13 @@ impl Budget {
     }
 }
 
-/// A run that needs more than the whole `part` waits until none of it is in use.
+/// Whether `at` is less than `age` before `now`, and not in the future.
+fn is_within(now: Duration, at: Duration, age: Duration) -> bool {
+    now.checked_sub(at).is_some_and(|elapsed| elapsed < age)
+}
+
+/// How long until `cost` fits into this server's `part` of the limit. A run that needs more than the whole `part` waits
+/// until none of it is in use.
 fn wait_for_room(usage: &Usage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
     let mut room = part - f64::from(limit.counted(cost));
     for (at, spent) in usage.log.iter().rev().filter(|(_, spent)| limit.counted(*spent) > 0) {
@@ -173,7 +182,8 @@ fn wait_for_room(usage: &Usage, now: Duration, limit: &Limit, part: f64, cost: C
     if reserved > 0 && f64::from(reserved) > room { LOOK_AGAIN } else { Duration::ZERO }
 }
 
-/// A task waits until the `part` has had room for all tasks once. Otherwise the same ones would always come first.
+/// How long until it is the task's turn again. It waits until the `part` has had room for all tasks once, or the same
+/// ones would always come first.
 fn wait_for_turn(usage: &Usage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
     let Some((last, _)) = usage.turns.get(task) else { return Duration::ZERO };
     let all: u32 = usage.turns.values().map(|(_, cost)| limit.counted(*cost)).sum();

@@ -1,4 +1,5 @@
-//! The account at the provider, which all sites with the same token share: what has been spent, and what may be.
+//! The account at the provider, which all sites with the same token share: how many requests have been spent, and how
+//! many are left.
 
 mod budget;
 mod occasion;
@@ -36,10 +37,11 @@ pub struct Account {
     pub zones: Store,
     /// The names at Cloudflare whose last record was proxied when this server deleted it.
     pub proxied_names: Store,
-    /// Tells this handler from the account's others, and its dry runs from its real ones.
+    /// Identifies this handler among those of the account. Its dry runs count as a separate task.
     task: String,
-    /// By this run.
+    /// The requests that this run has made.
     spent: Mutex<Cost>,
+    /// The latest time until which this run may sleep to be admitted.
     sleeps_until: Instant,
 }
 
@@ -99,12 +101,12 @@ impl Account {
         Err(Error { retry_after: Some(wait), ..Error::new(Kind::OutOfTime, message) })
     }
 
-    /// An admitted run makes no more requests.
+    /// Drops the run's reservation, once it makes no more requests.
     pub fn release(&self) {
         self.with_usage(|usage, _| usage.reserved.remove(&self.task));
     }
 
-    /// For a refusal, which does not say which of the limits is reached.
+    /// Names all of the provider's limits, because a refusal does not say which one was reached.
     pub fn limit_text(&self) -> String {
         let limits: Vec<String> = self.budget.limits.iter().map(ToString::to_string).collect();
         if limits.is_empty() {
@@ -114,7 +116,7 @@ impl Account {
         }
     }
 
-    /// Whether requests have to be saved.
+    /// Whether requests are scarce. See [`Budget::is_tight`].
     pub fn is_tight(&self) -> bool {
         self.with_usage(|usage, now| self.budget.is_tight(usage, now))
     }
@@ -139,12 +141,14 @@ impl Account {
 
     pub fn handle_refusal(&self, method: Method, error: &Error) {
         let is_about_one_zone = method != Method::Get && self.profile.limits_writes_by_zone;
-        if let Some(wait) = error.retry_after.filter(|_| !is_about_one_zone) {
+        if let Some(wait) = error.retry_after
+            && !is_about_one_zone
+        {
             self.with_usage(|usage, now| usage.pause(now, wait));
         }
     }
 
-    /// A routine run has ended, well or not.
+    /// Notes that a routine run has had its turn, whether or not it succeeded.
     pub fn handle_turn(&self) {
         self.with_usage(|usage, now| usage.turns.insert(self.task.clone(), (now, *lock(&self.spent))));
     }
@@ -158,12 +162,12 @@ impl Account {
     }
 }
 
-/// Since 1970, because a file in /tmp may outlive a reboot.
+/// The time since 1970. A monotonic clock would not do, because a file in /tmp may outlive a reboot.
 pub fn now() -> Duration {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
-/// The same in every run of one build.
+/// A hash that is the same in every run of one build.
 pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);

@@ -34,15 +34,16 @@ impl Occasion {
 }
 
 pub fn share(environment: &Environment) -> Share {
-    let fraction = |text: &str| {
-        let (own, all) = text.split_once('/')?;
-        Some(f64::from(own.parse::<u16>().ok()?) / f64::from(all.parse::<u16>().ok()?.max(1)))
-    };
-
     Share {
         servers: environment.list("PICORED_ALL_NODES").len().max(1) as u32,
-        jobs: environment.get("PICORED_SHARE").and_then(fraction).unwrap_or(1.0),
+        jobs: environment.get("PICORED_SHARE").and_then(parse_fraction).unwrap_or(1.0),
     }
+}
+
+/// Reads a fraction such as `1/3`.
+fn parse_fraction(text: &str) -> Option<f64> {
+    let (own, all) = text.split_once('/')?;
+    Some(f64::from(own.parse::<u16>().ok()?) / f64::from(all.parse::<u16>().ok()?.max(1)))
 }
 
 #[cfg(test)]

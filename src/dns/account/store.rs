@@ -12,15 +12,15 @@ use rustix::fs::{FlockOperation, flock, statvfs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A run that was stopped while it held the lock must not hold up the others.
+/// The longest wait for a file's lock. A run that was stopped while it held the lock must not hold up the others.
 const LOCK_TIME_MAX: Duration = Duration::from_secs(2);
 const LOCK_PAUSE: Duration = Duration::from_millis(5);
-/// Ten thousand zones fit.
+/// The largest file that is read. It has room for ten thousand zones.
 const FILE_MAX: u64 = 2 << 20;
-/// For the longest log.
+/// The free space that a folder needs, which is enough for the longest log of requests.
 const ROOM_MIN: u64 = 512 << 10;
 
-/// Without a path, each use begins with the default value.
+/// One shared JSON file. Without a path, each use begins with the default value.
 #[derive(Default)]
 pub struct Store(Option<PathBuf>);
 
@@ -63,7 +63,7 @@ pub fn folder(tmpdir: Option<&str>) -> Option<PathBuf> {
     None
 }
 
-/// A tmpfs without a size limit reports no blocks at all.
+/// Whether the folder has [`ROOM_MIN`] free. A tmpfs without a size limit reports no blocks at all.
 fn has_room(folder: &Path) -> bool {
     statvfs(folder).is_ok_and(|disk| disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize >= ROOM_MIN)
 }

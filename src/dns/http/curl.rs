@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use super::{Fault, REPLY_MAX, Reply, Request};
 
-/// Returns `None` if curl is not installed.
+/// Sends the request. Returns `None` if curl is not installed.
 pub fn send(url: &str, request: &Request<'_>) -> Option<Result<Reply, Fault>> {
     // All options go to standard input, because any user can read a process's arguments.
     let mut command = Command::new("curl");
@@ -60,7 +60,7 @@ fn exchange(mut child: Child, options: &str) -> Result<Reply, Fault> {
     }
 }
 
-/// curl prints the head of HTTP/2 as text too, which a parser for HTTP/1 would refuse.
+/// Parses curl's output. curl prints the head of HTTP/2 as text too, which a parser for HTTP/1 would refuse.
 fn parse(mut bytes: &[u8]) -> Option<Reply> {
     loop {
         let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;

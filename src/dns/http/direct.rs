@@ -14,22 +14,23 @@ use super::eyeballs::HappyEyeballs;
 use super::{Fault, REPLY_MAX, Reply, Request, proxy, trust};
 use crate::dns::environment::Environment;
 
-/// A server may close an idle connection just as a request is sent. Apache does so after 5 s, and others later.
+/// How long an idle connection is kept. A server may close it just as a request is sent. Apache does so after 5 s, and
+/// others later.
 const IDLE_MAX: Duration = Duration::from_secs(4);
-/// ureq's default is 128 KiB, twice for each connection.
+/// The size of each of a connection's two buffers. ureq's default is 128 KiB.
 const BUFFER_SIZE: usize = 32 << 10;
-/// One for each thread.
+/// How many idle connections are kept: one for each thread.
 const CONNECTIONS_MAX: usize = 32;
 
 pub struct Direct<'a> {
     url: &'a str,
     environment: &'a Environment,
-    /// A run that sends nothing does not read the trust store.
-    agent: OnceLock<Result<Agent, Failure>>,
+    /// The HTTP client. It is made on first use, so that a run that sends nothing does not read the trust store.
+    agent: OnceLock<Result<Agent, SendFailure>>,
 }
 
 #[derive(Clone)]
-pub enum Failure {
+pub enum SendFailure {
     /// No TLS session could be set up.
     Tls(Fault),
     Fault(Fault),
@@ -40,7 +41,7 @@ impl<'a> Direct<'a> {
         Self { url, environment, agent: OnceLock::new() }
     }
 
-    pub fn send(&self, request: &Request<'_>) -> Result<Reply, Failure> {
+    pub fn send(&self, request: &Request<'_>) -> Result<Reply, SendFailure> {
         let agent = self.agent()?;
         let mut head =
             http::Request::builder().method(request.method.as_str()).uri([self.url, request.path].concat());
@@ -56,18 +57,18 @@ impl<'a> Direct<'a> {
     }
 
     /// The first call chooses the proxy and reads the trust store. It opens no connection.
-    pub fn agent(&self) -> Result<&Agent, Failure> {
-        self.agent.get_or_init(|| self.new_agent()).as_ref().map_err(Failure::clone)
+    pub fn agent(&self) -> Result<&Agent, SendFailure> {
+        self.agent.get_or_init(|| self.new_agent()).as_ref().map_err(SendFailure::clone)
     }
 
-    fn new_agent(&self) -> Result<Agent, Failure> {
-        let proxy =
-            proxy::for_url(self.url, self.environment).map_err(|why| Failure::Fault(Fault::Setting(why)))?;
+    fn new_agent(&self) -> Result<Agent, SendFailure> {
+        let proxy = proxy::for_url(self.url, self.environment)
+            .map_err(|why| SendFailure::Fault(Fault::Setting(why)))?;
         let has_tls_proxy =
             proxy.as_ref().is_some_and(|proxy| proxy.protocol() == ureq::ProxyProtocol::Https);
         let mut roots = Vec::new();
         if self.url.starts_with("https:") || has_tls_proxy {
-            roots = trust::roots(self.environment).map_err(|why| Failure::Tls(Fault::Setting(why)))?;
+            roots = trust::roots(self.environment).map_err(|why| SendFailure::Tls(Fault::Setting(why)))?;
         }
 
         let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(crate::https::provider::provider());
@@ -102,7 +103,7 @@ fn run(
     })
 }
 
-fn explain(error: Error) -> Failure {
+fn explain(error: Error) -> SendFailure {
     let fault = match error {
         Error::Rustls(error) => return explain_tls(&error),
         Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
@@ -118,21 +119,21 @@ fn explain(error: Error) -> Failure {
         }
         error => Fault::Unreachable(error.to_string()),
     };
-    Failure::Fault(fault)
+    SendFailure::Fault(fault)
 }
 
-fn explain_tls(error: &rustls::Error) -> Failure {
+fn explain_tls(error: &rustls::Error) -> SendFailure {
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
 
     match error {
-        InvalidCertificate(why) => Failure::Tls(Fault::Untrusted(why.to_string())),
+        InvalidCertificate(why) => SendFailure::Tls(Fault::Untrusted(why.to_string())),
         PeerIncompatible(_) | AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) => {
-            Failure::Tls(Fault::Unreachable(
+            SendFailure::Tls(Fault::Unreachable(
                 "its TLS version or cipher is too old, and curl is not installed".into(),
             ))
         }
-        InvalidMessage(_) => Failure::Fault(Fault::Unreachable("this port does not speak TLS".into())),
-        error => Failure::Fault(Fault::Unreachable(error.to_string())),
+        InvalidMessage(_) => SendFailure::Fault(Fault::Unreachable("this port does not speak TLS".into())),
+        error => SendFailure::Fault(Fault::Unreachable(error.to_string())),
     }
 }

@@ -18,11 +18,11 @@ use ureq::{Error, Timeout};
 
 use crate::dns::parallel::lock;
 
-/// The head start of each address. It is curl's.
+/// How long each address is tried alone before the next one starts, as in curl.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
-/// Puts the address that has connected first before the others. ureq takes no finished connection, so a host with
-/// several addresses gets one more in each run.
+/// Puts the address that has connected first before the others. ureq cannot take over that connection, so a host with
+/// several addresses gets one extra connection in each run.
 #[derive(Debug, Default)]
 pub struct HappyEyeballs {
     by_host: Mutex<BTreeMap<String, Vec<SocketAddr>>>,

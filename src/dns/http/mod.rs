@@ -17,7 +17,7 @@ use core::time::Duration;
 
 use crate::dns::environment::Environment;
 
-/// A zone of ten thousand records fits.
+/// The largest reply that is read. It has room for a zone of ten thousand records.
 pub const REPLY_MAX: usize = 4 << 20;
 
 pub struct Client<'a> {
@@ -75,9 +75,9 @@ impl<'a> Client<'a> {
     pub fn send(&self, request: &Request<'_>) -> Result<Reply, Fault> {
         match self.direct.send(request) {
             Ok(reply) => Ok(reply),
-            Err(direct::Failure::Fault(fault)) => Err(fault),
+            Err(direct::SendFailure::Fault(fault)) => Err(fault),
             // The request has not been sent yet.
-            Err(direct::Failure::Tls(fault)) => curl::send(self.url, request).unwrap_or(Err(fault)),
+            Err(direct::SendFailure::Tls(fault)) => curl::send(self.url, request).unwrap_or(Err(fault)),
         }
     }
 

@@ -10,13 +10,13 @@ use std::io::{self, Write};
 
 use ureq::http::{HeaderName, Uri};
 
-use super::direct::{Direct, Failure};
+use super::direct::{Direct, SendFailure};
 use super::{Fault, Method, REPLY_MAX, Reply, Request};
 use crate::config::url::credentials;
 use crate::dns::environment::Environment;
 use crate::driver::os::exit;
 
-/// See curl(1), "Exit codes".
+/// The exit codes that curl would use. See curl(1), "Exit codes".
 enum CurlCode {
     BadUrl = 3,
     BadProxy = 5,
@@ -28,7 +28,7 @@ enum CurlCode {
 
 struct PostError(CurlCode, String);
 
-/// Returns the exit code.
+/// Runs `picored-dns post`, and returns its exit code.
 pub fn main() -> u8 {
     let (text, code) = match post(&Environment::of_process()) {
         Ok(reply) => (reply.as_ref().map(describe).unwrap_or_default(), exit::DONE),
@@ -38,7 +38,7 @@ pub fn main() -> u8 {
     code
 }
 
-/// A dry run checks the settings and the trust store, and returns no reply.
+/// Sends the request. A dry run only checks the settings and the trust store, and returns no reply.
 fn post(environment: &Environment) -> Result<Option<Reply>, PostError> {
     let setting = |name| environment.get(name).unwrap_or_default();
     let url = Url::parse(setting("POST_URL"))
@@ -64,7 +64,7 @@ fn post(environment: &Environment) -> Result<Option<Reply>, PostError> {
     client.send(&request).map(Some).map_err(explain)
 }
 
-/// A header replaces an earlier one of the same name. As in curl, an empty one is not sent.
+/// The request's headers. A header replaces an earlier one of the same name. As in curl, an empty one is not sent.
 fn headers(url: &Url<'_>, lines: &str) -> Result<BTreeMap<String, String>, PostError> {
     let mut headers = BTreeMap::new();
     if let Some(login) = url.login {
@@ -90,9 +90,9 @@ fn bad_argument(why: &str) -> PostError {
     PostError(CurlCode::BadArgument, why.into())
 }
 
-fn explain(failure: Failure) -> PostError {
-    let is_tls = matches!(failure, Failure::Tls(_));
-    let (Failure::Tls(fault) | Failure::Fault(fault)) = failure;
+fn explain(failure: SendFailure) -> PostError {
+    let is_tls = matches!(failure, SendFailure::Tls(_));
+    let (SendFailure::Tls(fault) | SendFailure::Fault(fault)) = failure;
     let no_answer = |why| PostError(CurlCode::NoAnswer, why);
     match fault {
         Fault::Setting(why) if is_tls => PostError(CurlCode::NoTrustStore, why),
@@ -110,7 +110,7 @@ struct Url<'a> {
     /// The scheme, host and port. Only this part may be shown.
     origin: String,
     login: Option<&'a str>,
-    /// With the query.
+    /// The path, with the query.
     path: String,
 }
 
@@ -127,6 +127,6 @@ impl<'a> Url<'a> {
         // ureq would use the default port in place of an invalid one.
         let uri: Uri = format!("{origin}{path}").parse().ok()?;
         let has_valid_port = uri.port().is_some() || uri.host() == Some(server);
-        has_valid_port.then_some(Self { origin, login, path })
+        if has_valid_port { Some(Self { origin, login, path }) } else { None }
     }
 }

@@ -9,10 +9,10 @@ use ureq::{Proxy, ProxyProtocol};
 use super::host;
 use crate::dns::environment::Environment;
 
-/// curl's, for a proxy whose URL has none.
+/// The port of a proxy whose URL has none, as in curl.
 const DEFAULT_PORT: u16 = 1080;
 
-/// The error does not show the value, because it may hold a password.
+/// The proxy for `url`, if any. The error does not show the variable's value, because it may hold a password.
 pub fn for_url(url: &str, environment: &Environment) -> Result<Option<Proxy>, String> {
     let own: &[&str] =
         if url.starts_with("https:") { &["https_proxy", "HTTPS_PROXY"] } else { &["http_proxy"] };
@@ -53,7 +53,7 @@ fn is_excepted(host: &str, exceptions: &str) -> bool {
     }
 }
 
-/// `network` is an address, with or without the length of its prefix.
+/// Whether `address` is in `network`, which is an address with or without the length of its prefix.
 fn is_in_network(address: IpAddr, network: &str) -> Option<bool> {
     let (base, length) = network.split_once('/').unwrap_or((network, "128"));
     let common = match (address, base.parse().ok()?) {

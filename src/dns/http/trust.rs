@@ -1,4 +1,4 @@
-//! Reads the trust store. The variables that name another are curl's.
+//! Reads the trust store. The same variables as in curl select a different one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,9 +9,9 @@ use ureq::tls::{Certificate, PemItem, parse_pem};
 
 use crate::dns::environment::Environment;
 
-/// Debian's bundle has about 220 kB.
+/// The largest file of certificates that is read. Debian's bundle has about 220 kB.
 const FILE_MAX: usize = 4 << 20;
-/// For `SSL_CERT_DIR`. Debian has about 300 entries.
+/// How many files are read from `SSL_CERT_DIR`. Debian has about 300 entries.
 const FILES_MAX: usize = 2_000;
 
 pub fn roots(environment: &Environment) -> Result<Vec<Certificate<'static>>, String> {
@@ -38,7 +38,7 @@ pub fn roots(environment: &Environment) -> Result<Vec<Certificate<'static>>, Str
     Ok(roots)
 }
 
-/// `folders` are separated by colons.
+/// The files in `folders`, which are separated by colons.
 fn files_in(folders: &str) -> Vec<PathBuf> {
     let entries = folders.split(':').filter_map(|folder| fs::read_dir(folder).ok()).flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| path.is_file()).take(FILES_MAX).collect()

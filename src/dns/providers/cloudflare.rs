@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, read_names};
-use crate::dns::api::{Answer, Api};
+use crate::dns::api::{Api, ApiAnswer};
 use crate::dns::environment::Environment;
 use crate::dns::error::{Error, Kind, Result};
 use crate::dns::http::Method;
@@ -45,9 +45,10 @@ pub const PROFILE: Profile = Profile {
     has_proxy: true,
 };
 
-/// In a larger account, it is faster to ask for each name.
+/// The most pages of zones that are listed. In a larger account, it is faster to ask for each name.
 const ZONE_PAGES_MAX: u32 = 10;
-/// Someone else has just added the record, or an earlier run has lost the answer.
+/// The error codes for a record that exists already. Someone else has just added it, or an earlier run has lost the
+/// answer.
 const EXISTS: [&str; 2] = ["81057", "81058"];
 const ZONE_IS_FULL: &str = "81045";
 /// The only TTL that a proxied record can have.
@@ -58,9 +59,9 @@ struct Cloudflare<'a> {
     zone_id: Option<String>,
 }
 
-/// The answer to DELETE does not always have the field.
+/// The field `success` of an answer. The answer to DELETE does not always have it.
 #[derive(Deserialize)]
-struct Verdict {
+struct SuccessFlag {
     success: Option<bool>,
 }
 
@@ -71,7 +72,7 @@ struct List<T> {
     result_info: Option<ResultInfo>,
 }
 
-/// Not every version of the documentation has `total_pages`.
+/// The paging of a list. Not every version of the documentation has `total_pages`.
 #[derive(Deserialize)]
 struct ResultInfo {
     total_pages: Option<u32>,
@@ -153,7 +154,7 @@ impl Provider for Cloudflare<'_> {
         Some(Zone { id: self.zone_id.clone()?, ..Zone::named(name) })
     }
 
-    /// Some tokens may not list zones, but may ask for their own by name.
+    /// Lists the zones. Some tokens may not do that, but may ask for their own by name.
     fn list_zones(&self) -> Result<Vec<Zone>> {
         let mut all = Vec::new();
         for number in 1.. {
@@ -207,7 +208,7 @@ impl Provider for Cloudflare<'_> {
         })
     }
 
-    /// Dead addresses go first where a healthy one stays, which makes room in a full zone.
+    /// Removes dead addresses first from the names that keep a healthy one, which makes room in a full zone.
     fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
         let steps = plan.record_steps(&update.task.wanted.ttl);
         let removals: Vec<_> =
@@ -226,7 +227,7 @@ impl Provider for Cloudflare<'_> {
 }
 
 impl Cloudflare<'_> {
-    /// A new record is proxied if its name is. Otherwise it copies the TTL of another, preferably of its own type.
+    /// Adds a record. It is proxied if its name is. Otherwise it copies the TTL of another, preferably of its own type.
     fn add(&self, update: &mut Update<'_>, name: &str, address: IpAddr, ttl: u32) -> Result<()> {
         let set = Set { name: name.into(), family: Family::of(address) };
         let others = || addresses_of(name, &update.first);
@@ -263,7 +264,7 @@ impl Cloudflare<'_> {
         self.send(Method::Patch, &path, &NewRecord { kind, name: &record.name, content, ttl, proxied: false })
     }
 
-    /// For a full zone in which the name has only dead addresses.
+    /// Gives a dead record the new address. This is for a full zone in which the name has only dead addresses.
     fn overwrite(&self, update: &mut Update<'_>, dead: Record, record: &NewRecord<'_>) -> Result<()> {
         let path = records_path(update.zone);
         match self.send(Method::Patch, &format!("{path}/{}", dead.id), record) {
@@ -323,7 +324,8 @@ impl Cloudflare<'_> {
         Ok(())
     }
 
-    /// Cloudflare keeps nothing of a name whose last record is deleted, as happens with `DNS_ALLOW_EMPTY`.
+    /// Remembers whether a name was proxied. Cloudflare forgets that when the name's last record is deleted, as happens
+    /// with `DNS_ALLOW_EMPTY`.
     fn remember_proxy(&self, name: &str, is_proxied: bool) {
         self.api.account.proxied_names.with(|names: &mut BTreeSet<String>| {
             if is_proxied { names.insert(name.into()) } else { names.remove(name) }
@@ -342,10 +344,10 @@ impl Cloudflare<'_> {
         self.accepted(self.api.ask(Method::Get, path)?)?.parse()
     }
 
-    /// A refusal may come with HTTP 200.
-    fn accepted(&self, answer: Answer) -> Result<Answer> {
+    /// Turns an answer without success into an error, because a refusal may come with HTTP 200.
+    fn accepted(&self, answer: ApiAnswer) -> Result<ApiAnswer> {
         match answer.parse() {
-            Ok(Verdict { success: Some(false) }) => Err(self.api.refusal(&answer)),
+            Ok(SuccessFlag { success: Some(false) }) => Err(self.api.refusal(&answer)),
             _ => Ok(answer),
         }
     }
@@ -394,7 +396,8 @@ fn addresses_of<'r>(name: &'r str, records: &'r [Record]) -> impl Iterator<Item 
     records.iter().filter(move |record| record.name == name && record.family().is_some())
 }
 
-/// A zone that moves between accounts is in both, and only the active one counts.
+/// Picks one of the zones with this name. A zone that moves between accounts is in both, and only the active one
+/// counts.
 fn choose(name: &str, same_name: &[ApiZone]) -> Option<Zone> {
     let mut candidates: Vec<_> =
         same_name.iter().filter(|zone| zone.status.as_deref() == Some("active")).collect();
@@ -418,7 +421,7 @@ fn records_path(zone: &Zone) -> String {
     format!("/zones/{}/dns_records", zone.id)
 }
 
-/// It becomes part of a URL.
+/// Whether `text` is a valid identifier, and so is safe to put into a URL.
 fn is_id(text: &str) -> bool {
     (1..100).contains(&text.len()) && consists_of(text, "")
 }

@@ -60,13 +60,13 @@ struct RecordSet {
     records: Vec<String>,
 }
 
-/// A set without records is deleted.
+/// A set to write. A set without records is deleted.
 #[derive(Serialize)]
 struct NewSet {
     subname: String,
     #[serde(rename = "type")]
     kind: &'static str,
-    /// deSEC checks it against the domain's minimum only if it is sent. A set that exists keeps its own.
+    /// The TTL. deSEC checks it against the domain's minimum only if it is sent. A set that exists keeps its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl: Option<u32>,
     records: Vec<String>,
@@ -181,7 +181,8 @@ impl Provider for Desec<'_> {
 }
 
 impl Desec<'_> {
-    /// Takes only the cursor from each link, so that the token goes to no address but `DESEC_URL`.
+    /// Reads all pages of a list. It takes only the cursor from each link, so that the token goes to no address but
+    /// `DESEC_URL`.
     fn list<T: DeserializeOwned>(&self, path: &str, what: &str) -> Result<Vec<T>> {
         let mut cursor = String::new();
 

@@ -60,7 +60,7 @@ struct Records {
 #[derive(Deserialize)]
 struct ApiRecord {
     id: u64,
-    /// Relative to the zone. The list's filter takes the full name.
+    /// The name, relative to the zone. The list's filter takes the full name.
     name: String,
     #[serde(rename = "type")]
     kind: String,

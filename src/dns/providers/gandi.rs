@@ -121,7 +121,7 @@ impl Provider for Gandi<'_> {
 }
 
 impl Gandi<'_> {
-    /// The list of one name has no further pages.
+    /// Reads the first page of the zone's records, or all records of one name.
     fn read_page(&self, zone: &Zone, name: Option<&str>) -> Result<Page<Record>> {
         let filter = name.map(|name| format!("/{}", zone.relative(name))).unwrap_or_default();
         let answer = self.0.ask(Method::Get, &(records_path(zone) + &filter))?;
@@ -142,7 +142,7 @@ impl Gandi<'_> {
     }
 }
 
-/// A write must spell the label as Gandi has stored it (dnscontrol, providers/gandiv5/gandiv5Provider.go).
+/// The label of a set. A write must spell it as Gandi has stored it (dnscontrol, providers/gandiv5/gandiv5Provider.go).
 fn label<'a>(update: &'a Update<'_>, set: &'a Set) -> &'a str {
     let of_name = update.first.iter().filter(|record| record.name == set.name);
     let stored = of_name.max_by_key(|record| record.is_in(set));

@@ -45,28 +45,28 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
-/// `maxItems` of `set_records`.
+/// The most records in one set: `maxItems` of `set_records` in the API's schema.
 const RECORDS_MAX: usize = 50;
-/// Each question about an action counts for the rate limit.
+/// The pause between questions about an action. Each one counts towards the rate limit.
 const POLL_PAUSE: Duration = Duration::from_secs(3);
 /// The last question is asked this long before the run's time ends.
 const LAST_POLL: Duration = Duration::from_secs(1);
 
 struct Hetzner<'a>(&'a Api<'a>);
 
-/// One action.
+/// A write that starts one action.
 #[derive(Clone)]
 enum Write {
-    /// It leaves the TTL of an existing set alone.
+    /// Changes a set's addresses. An existing set keeps its TTL.
     Records(SetStep),
     Ttl(Set, u32),
 }
 
 /// The writes of one zone.
 #[derive(Default)]
-struct Progress {
+struct ZoneWrites {
     waiting: Vec<Write>,
-    /// With their actions' IDs, the oldest first.
+    /// The writes under way, with their actions' IDs, the oldest first.
     running: VecDeque<(Write, u64)>,
     /// The API has asked to repeat a write.
     is_locked: bool,
@@ -133,13 +133,13 @@ struct WithAction {
 #[derive(Deserialize)]
 struct Action {
     id: u64,
-    status: Status,
+    status: ActionStatus,
     error: Option<ApiError>,
 }
 
 #[derive(Deserialize, PartialEq)]
 #[serde(rename_all = "lowercase")]
-enum Status {
+enum ActionStatus {
     Running,
     Success,
     Error,
@@ -155,7 +155,7 @@ struct WithError {
 struct ApiError {
     code: String,
     message: String,
-    /// Its form depends on the code.
+    /// Further information, whose form depends on the code.
     details: Value,
 }
 
@@ -204,7 +204,7 @@ impl Provider for Hetzner<'_> {
     }
 
     fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
-        let mut progress = Progress { waiting: writes(plan, update.task.wanted), ..Progress::default() };
+        let mut progress = ZoneWrites { waiting: writes(plan, update.task.wanted), ..ZoneWrites::default() };
         self.start_writes(update, &mut progress)?;
 
         while progress.is_locked || !progress.running.is_empty() {
@@ -227,7 +227,8 @@ impl Provider for Hetzner<'_> {
         self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", sets_path(update.zone)))
     }
 
-    /// The API would refuse a larger set, and dead addresses would stay.
+    /// Keeps at most [`RECORDS_MAX`] addresses of each type. The API would refuse a larger set, and dead addresses
+    /// would stay.
     fn cut_to_fit(&self, wanted: &mut Wanted) -> Option<Error> {
         let [ipv4, ipv6] = Family::ALL.map(|family| wanted.of_family(family));
         let count = ipv4.len().max(ipv6.len());
@@ -244,7 +245,7 @@ impl Provider for Hetzner<'_> {
 }
 
 impl Hetzner<'_> {
-    fn start_writes(&self, update: &mut Update<'_>, progress: &mut Progress) -> Result<()> {
+    fn start_writes(&self, update: &mut Update<'_>, progress: &mut ZoneWrites) -> Result<()> {
         progress.is_locked = false;
 
         for write in core::mem::take(&mut progress.waiting) {
@@ -253,7 +254,7 @@ impl Hetzner<'_> {
                 continue;
             }
             match self.send(update, &write) {
-                Ok(action) if action.status == Status::Running => {
+                Ok(action) if action.status == ActionStatus::Running => {
                     progress.running.push_back((write, action.id))
                 }
                 Ok(action) => handle_end(update, &write, action),
@@ -291,10 +292,10 @@ impl Hetzner<'_> {
     }
 
     /// Asks about the oldest actions only, up to the first that still runs.
-    fn poll(&self, update: &mut Update<'_>, progress: &mut Progress) -> Result<()> {
+    fn poll(&self, update: &mut Update<'_>, progress: &mut ZoneWrites) -> Result<()> {
         while let Some((write, id)) = progress.running.front() {
             let action = self.0.get::<WithAction>(&format!("/actions/{id}"))?.action;
-            if action.status == Status::Running {
+            if action.status == ActionStatus::Running {
                 break;
             }
             handle_end(update, write, action);
@@ -304,7 +305,7 @@ impl Hetzner<'_> {
     }
 }
 
-/// The addresses come before the TTLs, because the run may end at any time.
+/// The plan's writes. The addresses come before the TTLs, because the run may end at any time.
 fn writes(plan: &Plan, wanted: &Wanted) -> Vec<Write> {
     let (mut records, mut ttls) = (Vec::new(), Vec::new());
 
@@ -336,7 +337,7 @@ fn with_comments(update: &Update<'_>, set: &Set, addresses: &[IpAddr]) -> Vec<Ap
 }
 
 fn handle_end(update: &mut Update<'_>, write: &Write, action: Action) {
-    if action.status == Status::Success {
+    if action.status == ActionStatus::Success {
         return update.handle_done(write);
     }
     let ApiError { code, message, .. } = action.error.unwrap_or_default();
@@ -346,7 +347,7 @@ fn handle_end(update: &mut Update<'_>, write: &Write, action: Action) {
     )));
 }
 
-/// Another action is running, or the set has changed during the request.
+/// Whether a write was refused because another action is running, or because the set has changed during the request.
 fn is_locked(error: &Error) -> bool {
     error.has_reason("locked") || error.has_reason("conflict")
 }

@@ -24,5 +24,5 @@ pub const ALL: [(&Profile, Connect); 6] = [
     (&powerdns::PROFILE, powerdns::connect),
 ];
 
-/// Checks the provider's own settings. It sends nothing.
+/// Creates a provider's adapter and checks its own settings, without sending anything.
 pub type Connect = for<'a> fn(&'a Api<'a>, &Settings, &Environment) -> Result<Box<dyn Provider + 'a>>;

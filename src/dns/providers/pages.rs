@@ -3,7 +3,7 @@
 use crate::dns::error::{Error, Kind, Result};
 use crate::dns::records::{Record, Zone};
 
-/// Of one list.
+/// The most pages that are read of one list.
 const PAGES_MAX: u32 = 50;
 
 pub struct Page<T> {
@@ -11,7 +11,7 @@ pub struct Page<T> {
     pub has_more: bool,
 }
 
-/// Pages count from 1.
+/// Reads all pages of a list. Pages count from 1.
 pub fn all_pages<T>(what: &str, mut read_page: impl FnMut(u32) -> Result<Page<T>>) -> Result<Vec<T>> {
     let mut all = Vec::new();
     for number in 1..=PAGES_MAX {
@@ -28,7 +28,8 @@ pub fn all_zones(read_page: impl FnMut(u32) -> Result<Page<Zone>>) -> Result<Vec
     all_pages("zones: set DNS_ZONE", read_page)
 }
 
-/// Several names take one request if the whole zone fits on a page. `read_page` takes the name to filter by.
+/// Reads the records of some names. Several names take only one request if the whole zone fits on a page. `read_page`
+/// takes the name to filter by.
 pub fn read_names(
     names: &[String],
     read_page: impl Fn(Option<&str>, u32) -> Result<Page<Record>>,

@@ -170,7 +170,7 @@ impl Provider for PowerDns<'_> {
         Ok(records)
     }
 
-    /// It tries one transaction for all names, and then one for each.
+    /// Tries one transaction for all names, and then one for each.
     fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
         let steps = plan.set_steps(&update.task.wanted.ttl);
         let mut names = update.names.clone();
@@ -202,7 +202,7 @@ impl Provider for PowerDns<'_> {
 }
 
 impl PowerDns<'_> {
-    /// REPLACE would delete the disabled records unless they are sent again.
+    /// Writes `steps` in one transaction. The `disabled` records are sent again, or REPLACE would delete them.
     fn patch(&self, update: &mut Update<'_>, steps: &[SetStep], disabled: &[Record]) -> Result<()> {
         let wanted = update.task.wanted;
         let mut rrsets = Vec::new();
@@ -236,7 +236,8 @@ impl PowerDns<'_> {
         Ok(())
     }
 
-    /// Without a rule, the serial stays, and secondaries miss the change. Zones not made through the API often lack one.
+    /// Gives the zone a rule for its serial if it has none. Without a rule, the serial stays, and secondaries miss the
+    /// change. Zones not made through the API often lack one.
     fn make_serial_increase(&self, update: &Update<'_>) -> Result<()> {
         let path = self.path(update.zone);
         if !self.api.get::<SerialRule>(&format!("{path}?rrsets=false"))?.soa_edit_api.is_empty() {
@@ -257,7 +258,8 @@ impl PowerDns<'_> {
         }
     }
 
-    /// Versions before 5.0 leave these out when asked for one name (PowerDNS issue 11473). A search includes them.
+    /// The disabled records of `names`. Versions before 5.0 leave them out when asked for one name (PowerDNS issue
+    /// 11473). A search includes them.
     fn disabled_records(&self, update: &Update<'_>, names: &[String]) -> Result<Vec<Record>> {
         let mut disabled = Vec::new();
 
@@ -284,7 +286,8 @@ impl PowerDns<'_> {
         self.api.get(&format!("{}/search-data?q={pattern}&object_type=record&max={SEARCH_MAX}", self.base))
     }
 
-    /// A dead address in DNS is worse than a lost disabled record, so a zone that is too large is no error.
+    /// Reads the whole zone for its disabled records. A dead address in DNS is worse than a lost disabled record, so a
+    /// zone that is too large is no error.
     fn all_disabled_records(&self, update: &Update<'_>) -> Result<Vec<Record>> {
         match self.api.get::<ZoneContents>(&self.path(update.zone)) {
             Err(error) if error.kind == Kind::TooLarge => {
@@ -304,7 +307,7 @@ impl PowerDns<'_> {
     }
 }
 
-/// The API refuses the form `::ffff:192.0.2.7`.
+/// An address as a record's content. The API refuses the form `::ffff:192.0.2.7`.
 fn content(address: IpAddr) -> String {
     match address {
         IpAddr::V6(mapped) if mapped.to_ipv4_mapped().is_some() => {

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use core::time::Duration;
 
-use super::Message;
+use super::AlertMessage;
 use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -16,7 +16,7 @@ use crate::text::{alike, duration, rfc3339, visible};
 const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a fault, so picored keeps every server that still answers.";
 const MISSING_TEXT_ADVICE: &str = "Until a server has the text again, picored only checks the status code.";
 
-impl Message<'_> {
+impl AlertMessage<'_> {
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
         let mut groups = Vec::new();
         for item in shown {
@@ -36,8 +36,12 @@ impl Message<'_> {
             lines.push(MISSING_TEXT_ADVICE.into());
         }
 
-        lines.extend(self.unmanaged_records().map(|records| format!("DNS: {}", visible(&records))));
-        lines.extend(self.way_out(shown));
+        if let Some(records) = self.unmanaged_records() {
+            lines.push(format!("DNS: {}", visible(&records)));
+        }
+        if let Some(advice) = self.failed_turn_advice(shown) {
+            lines.push(advice);
+        }
         lines.extend(self.copy_ages(shown));
 
         let published =
@@ -48,7 +52,8 @@ impl Message<'_> {
         lines
     }
 
-    /// Records that may still lead to a server whose failure the message reports. That server may have found them.
+    /// Describes DNS records without failover that may still point to a server whose failure the message reports. The
+    /// failed server's own tags count too, because it may be the one that found them.
     pub(super) fn unmanaged_records(&self) -> Option<String> {
         for item in self.latest.iter().filter(|item| item.is_firing()) {
             let servers = self.publication.servers(self.config, &item.event);
@@ -69,7 +74,10 @@ impl Message<'_> {
         let alarms = shown.iter().filter(|item| item.is_firing());
         let mut groups = Vec::new();
         for server in alarms.flat_map(|item| self.publication.servers(self.config, &item.event)) {
-            let Some(standby) = server.stand_in().filter(|_| server.app.has_copy_ages) else { continue };
+            if !server.app.has_copy_ages {
+                continue;
+            }
+            let Some(standby) = server.stand_in() else { continue };
             let Some(age) = copy_age(standby.instance, self.world.unix_now) else { continue };
 
             let (app, age) = (&server.app.name, duration(Duration::from_secs(age)));
@@ -80,23 +88,17 @@ impl Message<'_> {
     }
 
     /// Names a running server that a failed turn keeps out while its site is down.
-    fn way_out(&self, shown: &[&Item]) -> Option<String> {
-        let is_down = |app: &str| {
-            shown.iter().any(|item| {
-                item.is_firing() && item.event.kind == EventKind::SiteDown && item.event.app_name() == app
-            })
-        };
-        let is_running = |node: &str| self.world.member(node).is_some_and(|member| member.state.is_running());
-
+    fn failed_turn_advice(&self, shown: &[&Item]) -> Option<String> {
         let mut failed = self.outages.iter().filter(|alarm| alarm.is_failed_turn());
-        let alarm = failed.find(|alarm| is_down(alarm.app_name()) && is_running(&alarm.node))?;
+        let alarm = failed
+            .find(|alarm| reports_site_down(shown, alarm.app_name()) && self.world.is_running(&alarm.node))?;
         Some(format!(
             "{} is still out of DNS, because its release or reboot failed. If the site works there, run `picored maint off` on it.",
             visible(&alarm.node)
         ))
     }
 
-    /// Such as `web on par1, since 2026-07-14 09:26:53 UTC: 3/3 failed: HTTP 502`.
+    /// Adds the line about an outage, such as `web on par1, since 2026-07-14 09:26:53 UTC: 3/3 failed: HTTP 502`.
     fn add_outage(&self, groups: &mut Vec<alike::Group>, event: &Occurrence) {
         let Some(outage) = event.dated_outage() else { return };
         let app = event.app_name();
@@ -131,13 +133,13 @@ impl Message<'_> {
         }
     }
 
-    /// With many apps, only the first line with each `key` is shown.
+    /// Adds a line. With many apps, only the first line with each `key` is shown.
     fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
         let key = if self.world.has_many_apps() { key } else { line };
         alike::add(groups, key, &visible(app), line);
     }
 
-    /// Such as `mail: fra1; web: fra1 par1`.
+    /// The published servers of each app, such as `mail: fra1; web: fra1 par1`.
     pub(super) fn published_by_app(&self) -> String {
         let mut parts = Vec::new();
         for app in self.publication.apps(self.config) {
@@ -146,7 +148,7 @@ impl Message<'_> {
         parts.join("; ")
     }
 
-    /// Such as `blog, shop and 62 more: fra1 par1`.
+    /// The published servers, with equal apps together, such as `blog, shop and 62 more: fra1 par1`.
     fn published_by_set(&self) -> String {
         let mut groups = Vec::new();
         for app in self.publication.apps(self.config) {
@@ -158,7 +160,7 @@ impl Message<'_> {
         parts.collect::<Vec<_>>().join("; ")
     }
 
-    /// Such as `fra1 par1 (down, to be removed), not yet nyc1`.
+    /// The published servers of one app, such as `fra1 par1 (down, to be removed), not yet nyc1`.
     fn published(&self, app: &AppDecision) -> String {
         let nodes =
             sorted_set(self.publication.sets_of(app).flatten().map(|address| &*address.node).collect());
@@ -192,7 +194,14 @@ impl Message<'_> {
     }
 }
 
-/// Whether a handler's words have addresses of the site's servers, but of none that the message is about.
+/// Whether the message says that the site `app` is down.
+fn reports_site_down(shown: &[&Item], app: &str) -> bool {
+    shown.iter().any(|item| {
+        item.is_firing() && item.event.kind == EventKind::SiteDown && item.event.app_name() == app
+    })
+}
+
+/// Whether a handler's output has addresses of the site's servers, but of none that the message is about.
 fn is_about_other_servers(words: &str, site: &AppDecision, shown: &[&Item]) -> bool {
     let addrs: Vec<IpAddr> = words.split([' ', ',', ';']).filter_map(|word| word.parse().ok()).collect();
     let mut named = site
@@ -203,7 +212,7 @@ fn is_about_other_servers(words: &str, site: &AppDecision, shown: &[&Item]) -> b
     named.peek().is_some() && !named.any(|server| shown.iter().any(|item| item.event.node == server.node))
 }
 
-/// Such as `2026-07-14 09:26:53`.
+/// A date and time in UTC, such as `2026-07-14 09:26:53`.
 fn date(unix: u64) -> String {
     rfc3339(Duration::from_secs(unix))[..19].replace('T', " ")
 }

@@ -7,7 +7,7 @@ mod next_steps;
 mod sentences;
 mod sites;
 
-use super::Findings;
+use super::OutageFindings;
 use super::batch::{Batch, Item};
 use super::outages::Outages;
 use super::publication::Publication;
@@ -21,15 +21,15 @@ use crate::safety::copies;
 use crate::text::{alike, shortened, visible};
 use sites::Headline;
 
-/// With "picored: " before it, a summary has at most 72 characters.
+/// The longest summary. With "picored: " before it, the subject line has at most 72 characters.
 const SUMMARY_MAX: usize = 63;
-/// A longer domain would push the news out of it.
+/// The longest domain in a summary. A longer one would leave no room to say what has happened.
 const DOMAIN_MAX: usize = 32;
-/// The sentence in a line of `PICORED_SUBJECTS`.
+/// The longest sentence in a line of `PICORED_SUBJECTS`.
 const INCIDENT_TITLE_MAX: usize = 300;
 
 /// What one run reports.
-pub struct Message<'a> {
+pub struct AlertMessage<'a> {
     config: &'a Config,
     world: &'a World<'a>,
     publication: Publication<'a>,
@@ -38,17 +38,17 @@ pub struct Message<'a> {
     batch: &'a Batch,
     /// The last wanted event of each subject, the most urgent first.
     latest: Vec<&'a Item>,
-    naming: Naming,
+    naming: SiteNaming,
 }
 
-/// How a sentence names its sites. A subject has domains, because the app is `web` in every cluster.
+/// How a sentence names its sites. A subject line uses domains, because the app is `web` in every cluster.
 #[derive(Clone, Copy, PartialEq)]
-enum Naming {
+enum SiteNaming {
     Apps,
     Domains,
-    /// Such as `example.com +63`.
+    /// The first domain and the number of the others, such as `example.com +63`.
     FirstDomain,
-    /// The same, but a long domain is cut.
+    /// Like [`SiteNaming::FirstDomain`], but a long domain is shortened.
     ShortDomain,
 }
 
@@ -58,11 +58,11 @@ enum Detail {
     All,
     Cause,
     Fact,
-    /// It leaves out a removal that went well.
+    /// Like [`Detail::Fact`], but without a removal that went well.
     Least,
 }
 
-/// The fields are compared in this order.
+/// How urgent an event is. The fields are compared in this order.
 #[derive(PartialEq, PartialOrd)]
 struct Urgency {
     needs_attention: bool,
@@ -74,9 +74,14 @@ struct Urgency {
     is_site_down: bool,
 }
 
-impl<'a> Message<'a> {
-    /// The handler must want at least one event of `batch`.
-    pub fn new(config: &'a Config, findings: Findings<'a>, log: &'a AlertLog, batch: &'a Batch) -> Self {
+impl<'a> AlertMessage<'a> {
+    /// Prepares the message. The handler must want at least one event of `batch`.
+    pub fn new(
+        config: &'a Config,
+        findings: OutageFindings<'a>,
+        log: &'a AlertLog,
+        batch: &'a Batch,
+    ) -> Self {
         let mut latest: Vec<&Item> = Vec::new();
         for item in batch.wanted() {
             latest.retain(|earlier| !item.event.replaces(&earlier.event));
@@ -84,7 +89,7 @@ impl<'a> Message<'a> {
             latest.insert(position, item);
         }
 
-        let Findings { outages, publication, .. } = findings;
+        let OutageFindings { outages, publication, .. } = findings;
         Self {
             config,
             world: publication.world,
@@ -93,7 +98,7 @@ impl<'a> Message<'a> {
             log,
             batch,
             latest,
-            naming: Naming::Apps,
+            naming: SiteNaming::Apps,
         }
     }
 
@@ -166,10 +171,10 @@ impl<'a> Message<'a> {
         closed
     }
 
-    /// A subject gives up details before it gives up domains.
+    /// The subject line. If it is too long, details are left out first, and then domains.
     fn subject(&self) -> String {
         let mut subject = String::new();
-        for naming in [Naming::Domains, Naming::FirstDomain, Naming::ShortDomain] {
+        for naming in [SiteNaming::Domains, SiteNaming::FirstDomain, SiteNaming::ShortDomain] {
             match (Self { naming, latest: self.latest.clone(), ..*self }).summary() {
                 Ok(whole) => return whole,
                 Err(cut) => subject = cut,
@@ -178,7 +183,8 @@ impl<'a> Message<'a> {
         subject
     }
 
-    /// The first sentence, with as much detail as fits into a subject line. The error is one that had to be cut.
+    /// The first sentence, with as much detail as fits into a subject line. If even the shortest form is too long, the
+    /// error has it cut to fit.
     fn summary(&self) -> Result<String, String> {
         let headlines = self.headlines();
         let mut other_news = self.shown();
@@ -210,7 +216,7 @@ impl<'a> Message<'a> {
 
     /// What a sentence calls the site of `app`.
     fn title(&self, app: &str) -> String {
-        let has_domains = self.naming != Naming::Apps;
+        let has_domains = self.naming != SiteNaming::Apps;
         let handlers =
             self.publication.jobs_of(app).filter(|(handler, _)| has_domains && handler.apps.len() == 1);
         let names = handlers.flat_map(|(handler, _)| &handler.env).find(|(key, _)| **key == *"DNS_NAME");
@@ -220,7 +226,7 @@ impl<'a> Message<'a> {
         visible(&domain.map_or(app.into(), |domain| shortened(domain, DOMAIN_MAX))).into()
     }
 
-    /// The end of a subject about failed servers.
+    /// What the failures mean for the site, to end a subject line. It may be empty.
     fn consequence(&self) -> &'static str {
         let alarms = self.latest.iter().filter(|item| item.is_firing());
         let mut servers = alarms.flat_map(|item| self.publication.servers(self.config, &item.event));
@@ -265,7 +271,8 @@ impl<'a> Message<'a> {
         self.latest.iter().copied().filter(|item| !self.is_implied(&item.event)).collect()
     }
 
-    /// "Off as planned" implies the server's maintenance, and an app that is back implies its server's return.
+    /// Whether another event of this message makes a sentence about `event` redundant. "Down as planned" implies the
+    /// server's maintenance, and an app that is back implies its server's return.
     fn is_implied(&self, event: &Occurrence) -> bool {
         let implied_by = match event.kind {
             EventKind::AppMaint => EventKind::NodeFailed,

@@ -1,6 +1,6 @@
 //! What the recipient of a message should do next.
 
-use super::Message;
+use super::AlertMessage;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::text::visible;
@@ -8,7 +8,7 @@ use crate::view;
 
 const ASK_WHY: &str = "Run `picored why` to see why DNS has not followed.";
 
-impl Message<'_> {
+impl AlertMessage<'_> {
     /// One step for each kind of alarm, the most urgent first. Planned outages and recoveries need none.
     pub(super) fn next_steps(&self) -> Vec<String> {
         let mut steps = Vec::new();
@@ -28,13 +28,13 @@ impl Message<'_> {
         steps
     }
 
-    /// Only a message with `group` has waited for DNS.
+    /// Whether DNS has not followed `event` although the message has waited for it. Only a message with `group` waits.
     fn is_behind(&self, event: &Occurrence) -> bool {
         let servers = self.publication.servers(self.config, event);
         self.config.group.is_some() && servers.iter().any(|server| server.lags() && !server.still_serves())
     }
 
-    /// It has `{node}` and `{app}` left to fill in.
+    /// The advice for an alarm, with the placeholders `{node}` and `{app}`.
     fn step(&self, alarm: &Occurrence) -> &'static str {
         match alarm.kind {
             EventKind::SiteDown if alarm.is_missing_text() => {
@@ -70,7 +70,7 @@ impl Message<'_> {
             EventKind::PrimaryFailing => {
                 "Run `picored promote {app}` on the server whose data you want to keep."
             }
-            // It tests the handlers, the witnesses, the hand-over, the relay and the standby.
+            // `doctor` tests the handlers, the witnesses, the hand-over, the relay and the standby.
             _ => "Run `picored doctor` on {node}.",
         }
     }

@@ -1,11 +1,11 @@
 //! The sentences about servers, such as `web: par1 is down (HTTP 502) and was removed; 2 of 3 servers serve`.
 
-use super::{Detail, Message, Naming};
+use super::{AlertMessage, Detail, SiteNaming};
 use crate::check::cause::Cause;
 use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
 use crate::delivery::event::outages::{with_certificate, without_count};
-use crate::delivery::event::publication::Server;
+use crate::delivery::event::publication::PublishedServer;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::runs::run::join;
@@ -13,15 +13,15 @@ use crate::safety::ranking::Verdict;
 use crate::text::{alike, shortened, visible};
 use crate::view;
 
-/// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
+/// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them in full.
 const CAUSE_MAX: usize = 90;
-/// Every subject has this much room for the names of its sites.
+/// Every subject line has this much room for the names of its sites.
 const NAMES_WIDTH: usize = 16;
 /// Outages whose lengths differ by less than this count as equally long.
 const SAME_LENGTH_SECS: u64 = 30;
 
-impl Message<'_> {
-    /// Sentences that differ only in the app become one, such as `api, web: par1 is down`.
+impl AlertMessage<'_> {
+    /// The sentences about `items`. Sentences that differ only in the app become one, such as `api, web: par1 is down`.
     pub(super) fn sentences(&self, items: &[&Item], detail: Detail) -> Vec<String> {
         let mut groups = Vec::new();
         for item in items.iter().filter(|item| !item.event.kind.is_about_site()) {
@@ -60,10 +60,12 @@ impl Message<'_> {
         }
     }
 
-    fn state_and_dns(&self, event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+    fn state_and_dns(&self, event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
         if server.still_serves() && !event.is_planned() {
             let new_address = self.world.member(&event.node).and_then(view::new_address);
-            if let Some(new) = new_address.filter(|_| server.instance.has_moved()) {
+            if let Some(new) = new_address
+                && server.instance.has_moved()
+            {
                 return format!("an address of {} seems to have changed to {new}", event.node);
             }
 
@@ -75,7 +77,7 @@ impl Message<'_> {
     }
 
     /// A key for sentences that say the same, although their causes and obstacles name the site or its handler.
-    fn loose_key(&self, event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+    fn loose_key(&self, event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
         let app = &server.app.name;
         let state = self.state(event, Detail::Fact) + &self.pattern(app, event.why());
 
@@ -86,7 +88,7 @@ impl Message<'_> {
         }
     }
 
-    /// Such as `par1 is down (HTTP 502)`.
+    /// The sentence about the event's state, such as `par1 is down (HTTP 502)`.
     fn state(&self, event: &Occurrence, detail: Detail) -> String {
         let node = &event.node;
         let cause = short_cause(event);
@@ -165,19 +167,20 @@ impl Message<'_> {
             EventKind::NameRecovered => format!("no domain fails on {node} any more{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
-            // `sites.rs` words these.
+            // `sites.rs` has the sentences for these.
             EventKind::SiteDown | EventKind::SiteOverloaded | EventKind::SiteRecovered => String::new(),
         }
     }
 
-    /// `None` unless it explains an alarm about the app. The server may be better by now, or in a turn.
+    /// The server's current verdict, if that explains an alarm about the app. The server may have recovered by now, or
+    /// in a turn.
     fn verdict(&self, event: &Occurrence) -> Option<Verdict> {
         let app = self.world.app(event.app_name())?;
         let verdict = app.status(app.instance(&event.node)?).verdict;
         (Verdict::Flapping..=Verdict::Down).contains(&verdict).then_some(verdict)
     }
 
-    /// Such as `par1 was down for 3 min (HTTP 502)`.
+    /// The sentence about an outage that is over, such as `par1 was down for 3 min (HTTP 502)`.
     fn past_state(&self, event: &Occurrence, detail: Detail) -> String {
         if self.unreported_alarm(event).unwrap_or(event).is_failed_turn() {
             return format!(
@@ -200,7 +203,8 @@ impl Message<'_> {
         format!("{} {state}{length}{}", event.node, detail.aside(&short_cause(event)))
     }
 
-    /// It is the same for all servers that share the certificate, which thus get one line.
+    /// The sentence about an expiring certificate. It is the same for all servers that share the certificate, so they
+    /// get one line.
     fn expiry(&self, event: &Occurrence, detail: Detail) -> String {
         let nodes = with_certificate(self.world, event.app_name(), event.key()).join(", ");
         let nodes = detail.aside(&shortened(&nodes, CAUSE_MAX));
@@ -212,7 +216,7 @@ impl Message<'_> {
         }
     }
 
-    /// Apps that failed and returned together get the same length, and so the same sentence.
+    /// The length of the outage. Apps that failed and returned together get the same length, and so the same sentence.
     fn shared_outage_secs(&self, event: &Occurrence) -> Option<u64> {
         let own = self.outage_secs(event)?;
         let similar =
@@ -230,7 +234,7 @@ impl Detail {
 }
 
 /// Puts the names of its apps before a sentence.
-fn with_apps(group: alike::Group, naming: Naming) -> String {
+fn with_apps(group: alike::Group, naming: SiteNaming) -> String {
     let mut apps = sorted_set(group.names);
     apps.retain(|app| !app.is_empty());
     let names = alike::few(&apps);
@@ -238,21 +242,24 @@ fn with_apps(group: alike::Group, naming: Naming) -> String {
     if apps.is_empty() {
         return group.text;
     }
-    if matches!(naming, Naming::Apps | Naming::Domains) || apps.len() == 1 || names.len() <= NAMES_WIDTH {
+    if matches!(naming, SiteNaming::Apps | SiteNaming::Domains)
+        || apps.len() == 1
+        || names.len() <= NAMES_WIDTH
+    {
         return format!("{names}: {}", group.text);
     }
 
-    let width = if naming == Naming::ShortDomain { NAMES_WIDTH } else { usize::MAX };
+    let width = if naming == SiteNaming::ShortDomain { NAMES_WIDTH } else { usize::MAX };
     format!("{} +{}: {}", shortened(&apps[0], width), apps.len() - 1, group.text)
 }
 
 /// What has become of the server's addresses. It continues the sentence about its state.
-fn dns_outcome(event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+fn dns_outcome(event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
     let should_go = event.is_alarm() || event.kind == EventKind::NodeLeft;
     if should_go { removal(server, detail) } else { addition(server, detail) }
 }
 
-fn removal(server: &Server<'_>, detail: Detail) -> String {
+fn removal(server: &PublishedServer<'_>, detail: Detail) -> String {
     if server.lags() && !server.is_expected() {
         return format!(" and is STILL PUBLISHED{}", obstacle(server, detail));
     }
@@ -268,7 +275,7 @@ fn removal(server: &Server<'_>, detail: Detail) -> String {
     }
 }
 
-fn addition(server: &Server<'_>, detail: Detail) -> String {
+fn addition(server: &PublishedServer<'_>, detail: Detail) -> String {
     let verdict = server.status().verdict;
     if verdict == Verdict::Maintenance {
         return ", in maintenance".into();
@@ -293,7 +300,7 @@ fn addition(server: &Server<'_>, detail: Detail) -> String {
     if pool.serving < pool.size { format!(" and is published; {pool}") } else { " and is published".into() }
 }
 
-fn obstacle(server: &Server<'_>, detail: Detail) -> String {
+fn obstacle(server: &PublishedServer<'_>, detail: Detail) -> String {
     if detail == Detail::All {
         format!(": {}", shortened(&server.obstacle(), CAUSE_MAX))
     } else {
@@ -312,7 +319,7 @@ pub(super) fn short_cause(event: &Occurrence) -> String {
     shortened(without_count(event.why()), CAUSE_MAX).into()
 }
 
-/// Such as ` after 3 min`, or nothing if the length is unknown.
+/// A phrase such as ` after 3 min`, or nothing if the length is unknown.
 pub(super) fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
     secs.map(|secs| format!(" {preposition} {}", spoken(secs))).unwrap_or_default()
 }

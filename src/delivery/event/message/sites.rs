@@ -3,7 +3,7 @@
 //! Each begins with the state, so that a subject line keeps it however long the names are.
 
 use super::sentences::{duration_phrase, short_cause};
-use super::{Detail, Message};
+use super::{AlertMessage, Detail};
 use crate::delivery::event::batch::Item;
 use crate::delivery::event::filter;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -17,7 +17,7 @@ pub(super) struct Headline<'a> {
     events: Vec<&'a Occurrence>,
 }
 
-/// The most urgent comes first.
+/// What a headline says about its sites. The most urgent comes first.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum News {
     Down,
@@ -33,8 +33,9 @@ enum News {
     Removed,
 }
 
-impl<'a> Message<'a> {
-    /// A site that is still down heads every message about its servers, so that none reads like a failover.
+impl<'a> AlertMessage<'a> {
+    /// The headlines of the message. A site that is still down heads every message about its servers, so that no
+    /// message reads like a successful failover.
     pub(super) fn headlines(&self) -> Vec<Headline<'a>> {
         let mut headlines = Vec::new();
         for item in self.latest.iter().filter(|item| item.event.kind.is_about_site()) {
@@ -122,14 +123,14 @@ impl<'a> Message<'a> {
 }
 
 impl Headline<'_> {
-    /// Whether the sentence accounts for `event`, which is then no further news for the subject line.
+    /// Whether the sentence accounts for `event`, so that the subject line need not count it separately.
     pub(super) fn explains(&self, event: &Occurrence) -> bool {
         let is_alarm = self.news <= News::StillOverloaded;
         (is_alarm || !event.is_alarm())
             && self.events.iter().any(|site| event.is_about_server_of(site.app_name()))
     }
 
-    /// Such as `SITE DOWN` or `3 sites recovered`.
+    /// The start of the sentence, such as `SITE DOWN` or `3 sites recovered`.
     fn label(&self) -> String {
         let state = match self.news {
             News::Down => "down",

@@ -15,7 +15,7 @@ use crate::view;
 /// The causes of one alarm.
 #[derive(Default)]
 pub struct Causes {
-    /// See `Outage::key`.
+    /// Identifies the causes, whatever their wording. See `Outage::key`.
     pub key: String,
     texts: Vec<String>,
 }
@@ -55,7 +55,8 @@ impl Causes {
         Self::plain(announced_cause(world, member, app).as_deref().unwrap_or("its checks fail"))
     }
 
-    /// With many apps, one more handler that fails alike leaves the key as it is.
+    /// The failing dry runs of `member`. With many apps, the key does not change when one more handler fails in the
+    /// same way.
     pub(super) fn of_dry_runs(world: &World<'_>, member: &Member) -> Self {
         let mut groups = Vec::new();
         for (handler, error) in member.tags().each(Name::Retest) {
@@ -74,14 +75,15 @@ impl Causes {
         causes
     }
 
-    /// The key is the Unix time at which the certificate expires.
+    /// An expiring certificate. The key is the Unix time at which it expires.
     pub(super) fn of_certificate(member: &Member, app: &str) -> Self {
         let expiry = member.tags().get(Name::Certificate(app)).unwrap_or_default();
         let date = rfc3339(Duration::from_secs(expiry.parse::<u32>().unwrap_or_default().into()));
         Self { key: expiry.into(), texts: vec![format!("the certificate expires on {}", &date[..10])] }
     }
 
-    /// The key lists the failing `handlers`, if any. With many apps, `*` stands for all that publish addresses.
+    /// The cause of a local alarm. The key lists the failing `handlers`, if any. With many apps, `*` stands for all
+    /// that publish addresses.
     pub(super) fn of_local_state(publication: Publication<'_>, why: &str, handlers: &str) -> Self {
         let others: Vec<&str> = handlers.split(' ').filter(|name| !publication.has_handler(name)).collect();
         let others = others.join(" ");
@@ -102,7 +104,7 @@ impl Causes {
         }
     }
 
-    /// The causes share the room, so that a long one hides no other.
+    /// All causes in one line. They share its maximum length, so that a long cause hides no other.
     pub fn text(&self) -> String {
         let count = self.texts.len();
         if count > 3 {

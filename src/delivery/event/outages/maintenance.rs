@@ -17,7 +17,7 @@ pub const MAINT_ASSUMED: Duration = Duration::from_secs(24 * 3_600);
 
 pub(super) struct Maintenance<'a> {
     world: &'a World<'a>,
-    /// Read on first use, because most passes find no outage.
+    /// The tags `m.NODE` of all running members. They are read on first use, because most passes find no outage.
     withdrawals: OnceCell<Vec<Withdrawal<'a>>>,
 }
 
@@ -33,7 +33,8 @@ impl<'a> Maintenance<'a> {
         Self { world, withdrawals: OnceCell::new() }
     }
 
-    /// A failed member is off by plan if it has the turn to reboot, or if all its apps are in maintenance.
+    /// The maintenance that explains a failed member. The member is down as planned if it has the turn to reboot, or if
+    /// all its apps are in maintenance.
     pub(super) fn of_failed_node(&self, pass: &mut Pass<'_>, member: &Member) -> Option<String> {
         if member.tags().has(Name::Until) && !has_expired(pass, member) {
             return Some(self.of_reboot(member));
@@ -59,11 +60,12 @@ impl<'a> Maintenance<'a> {
         }
     }
 
-    /// For an app that announces `maint` itself.
+    /// Describes the maintenance of an app that `member` itself announces as `maint`.
     pub(super) fn set_locally(&self, member: &Member, app: &str) -> String {
         describe(announced_cause(self.world, member, app))
     }
 
+    /// Describes the maintenance that another node has set for `app` on `member`, if any.
     pub(super) fn set_by_peer(&self, member: &Member, app: &str) -> Option<String> {
         let withdrawals = self.withdrawals.get_or_init(|| withdrawals(self.world));
         let tag =

@@ -20,24 +20,27 @@ use crate::time::Instant;
 pub use causes::{Causes, with_certificate, without_count};
 pub use maintenance::MAINT_ASSUMED;
 use maintenance::Maintenance;
-use turns::{Progress, Turns};
+use turns::{TurnProgress, Turns};
 
+/// The open outages, as one audience sees them.
 #[derive(Clone, Default)]
 pub struct Outages {
     pub audience: Audience,
     open: Vec<OpenOutage>,
     local: Vec<LocalState>,
-    /// Empty for scripts, to which a turn is ordinary maintenance.
+    /// The servers that have a turn. It is empty for scripts, to which a turn is ordinary maintenance.
     turns: Turns,
-    /// Until then a reboot explains why this node has no quorum.
+    /// When this node should have its quorum back after another server's reboot. It raises no alarm before then.
     quorum_due: Option<Instant>,
 }
 
+/// Whom an `event` handler informs.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub enum Audience {
+    /// The handlers without `group`, which act on each event.
     #[default]
     Scripts,
-    /// The handlers with `group`.
+    /// The handlers with `group`, which send messages to people.
     People,
 }
 
@@ -58,8 +61,8 @@ struct LocalState {
     key: Box<str>,
 }
 
-/// What one review works with.
-struct Review<'a, 'pass> {
+/// The input of one call of [`Outages::review`], and the events that it has found so far.
+struct ReviewInProgress<'a, 'pass> {
     pass: &'a mut Pass<'pass>,
     publication: Publication<'a>,
     maintenance: Maintenance<'a>,
@@ -67,7 +70,8 @@ struct Review<'a, 'pass> {
 }
 
 impl Outages {
-    /// Notes the state of one of this node's own subjects. Without a `key`, the first cause stays.
+    /// Notes the state of one of this node's own subjects. If `key` is empty and the state is unchanged, the first
+    /// cause is kept.
     pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         if key.is_empty() && self.local_state(kind.topic(), app).is_some_and(|state| state.kind == kind) {
             return;
@@ -94,7 +98,7 @@ impl Outages {
         events.retain(|event| !self.iter().any(|alarm| event.replaces(alarm)));
         events.extend(self.close_ended(world));
 
-        let mut review = Review { pass, publication, maintenance: Maintenance::new(world), events };
+        let mut review = ReviewInProgress { pass, publication, maintenance: Maintenance::new(world), events };
         for member in world.members {
             self.review_member(&mut review, member);
         }
@@ -102,7 +106,9 @@ impl Outages {
             self.review_local_states(&mut review, me);
         }
         for app in world.apps {
-            review.events.extend(self.review_site(world, app));
+            if let Some(alarm) = self.review_site(world, app) {
+                review.events.push(alarm);
+            }
         }
         review.events
     }
@@ -116,7 +122,7 @@ impl Outages {
         self.quorum_due = due.filter(|&due| lacks_quorum && !pass.has_reached(due));
     }
 
-    fn review_member(&mut self, review: &mut Review<'_, '_>, member: &Member) {
+    fn review_member(&mut self, review: &mut ReviewInProgress<'_, '_>, member: &Member) {
         self.review_subject(review, member, EventKind::NodeFailed, None);
         self.review_subject(review, member, EventKind::RetestFailing, None);
         self.review_subject(review, member, EventKind::PacketLoss, None);
@@ -129,7 +135,7 @@ impl Outages {
         }
     }
 
-    fn review_local_states(&mut self, review: &mut Review<'_, '_>, me: &Member) {
+    fn review_local_states(&mut self, review: &mut ReviewInProgress<'_, '_>, me: &Member) {
         for index in 0..self.local.len() {
             let topic = self.local[index].kind.topic();
             let app = self.local[index].app.clone();
@@ -139,7 +145,7 @@ impl Outages {
 
     fn review_subject(
         &mut self,
-        review: &mut Review<'_, '_>,
+        review: &mut ReviewInProgress<'_, '_>,
         member: &Member,
         topic: EventKind,
         app: Option<&str>,
@@ -150,19 +156,21 @@ impl Outages {
         if kind.is_alarm() {
             let outage = Some(self.describe(review, member, kind, app));
             let alarm = Occurrence { outage, ..Occurrence::new(kind, member, app) };
-            review.events.extend(self.raise(world, alarm));
+            if let Some(new_alarm) = self.raise(world, alarm) {
+                review.events.push(new_alarm);
+            }
         }
     }
 
     /// The outage of an alarm, as if it were new. If a maintenance explains it, that is its cause.
     fn describe(
         &self,
-        review: &mut Review<'_, '_>,
+        review: &mut ReviewInProgress<'_, '_>,
         member: &Member,
         kind: EventKind,
         app: Option<&str>,
     ) -> Outage {
-        let Review { pass, publication, maintenance, .. } = review;
+        let ReviewInProgress { pass, publication, maintenance, .. } = review;
         let world = pass.world;
         let progress = self.turns.progress(member, app);
 
@@ -176,7 +184,7 @@ impl Outages {
         };
         let causes = match (kind, app) {
             (EventKind::NodeFailed, _) if progress.is_some() => Causes::plain("not back from its turn"),
-            (EventKind::AppDown, Some(_)) if progress == Some(Progress::Overdue) => {
+            (EventKind::AppDown, Some(_)) if progress == Some(TurnProgress::Overdue) => {
                 Causes::plain("its checks do not pass").after_turn()
             }
             (EventKind::AppDown, Some(app)) if progress.is_some() => {
@@ -204,7 +212,8 @@ impl Outages {
         }
     }
 
-    /// The loss of the quorum is planned if all failed members are off by plan.
+    /// The maintenance that explains the loss of the quorum. There is none unless all failed members are down as
+    /// planned.
     fn planned_loss_of_quorum(&self) -> Option<String> {
         if !self.of_kind(EventKind::NodeFailed).all(Occurrence::is_planned) {
             return None;
@@ -275,7 +284,8 @@ impl Outages {
         }
     }
 
-    /// The outages of many servers must not crowd out those of their sites.
+    /// Whether another outage can be opened. Sites have a reserve, so that the outages of many servers cannot crowd
+    /// them out.
     fn has_room_for(&self, alarm: &Occurrence) -> bool {
         let reserve = if alarm.kind.is_about_site() { APPS_MAX } else { 0 };
         self.open.len() < OUTAGES_MAX + reserve
@@ -302,7 +312,7 @@ impl Outages {
         self.iter().any(|alarm| *alarm.node == *node && alarm.is_planned())
     }
 
-    /// A turn that is under way may still fail.
+    /// Whether there is no outage, and no turn that could still fail.
     pub fn is_all_well(&self) -> bool {
         self.open.is_empty() && self.turns.is_empty()
     }
@@ -325,8 +335,8 @@ impl OpenOutage {
             self.process_before_cut = process_of(world, &alarm.node);
         }
 
-        // The first cause stays, except that more handlers may fail, a web server may follow its picored, and a
-        // server may turn up at another address.
+        // The first cause is kept, with three exceptions: more handlers may fail, a web server may fail after its
+        // picored, and a server may turn up at another address.
         let is_news = !self.alarm.agrees_with(&alarm);
         let is_explained = self.alarm.why() == NOT_REACHABLE && alarm.why() != ONLY_PICORED_FAILED;
         let cause_may_change =
@@ -342,7 +352,7 @@ impl OpenOutage {
         if is_news { Some(self.alarm.clone()) } else { None }
     }
 
-    /// Gives the next alarm of this outage its start and its cause.
+    /// Copies this outage's start and original cause to its next alarm.
     fn carry_over_to(&self, alarm: &mut Occurrence) {
         // Visitors may have been served until now.
         if self.alarm.is_missing_text() && !alarm.is_missing_text() {
@@ -385,6 +395,7 @@ impl LocalState {
     }
 }
 
+/// The tag `t.start` of `node`, which identifies its process.
 fn process_of(world: &World<'_>, node: &str) -> Option<Box<str>> {
     Some(world.member(node)?.tags().get(Name::Start).unwrap_or_default().into())
 }

@@ -10,7 +10,7 @@ use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::Name;
 
 impl Outages {
-    /// Returns the site's alarm, if that is new.
+    /// Opens or updates the site's outage. Returns its alarm if that says something new.
     pub(super) fn review_site(&mut self, world: &World<'_>, app: &AppDecision) -> Option<Occurrence> {
         let kind = state_of_site(world, app)?;
         let why = match kind {
@@ -42,7 +42,8 @@ impl Outages {
     }
 }
 
-/// `None` leaves the alarm as it is. So a maintenance of all servers neither raises nor ends one.
+/// The event that describes the site's state. `None` leaves the alarm as it is, so a maintenance of all servers neither
+/// raises nor ends one.
 fn state_of_site(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
     match app.site {
         SiteState::Well | SiteState::Degraded => Some(EventKind::SiteRecovered),
@@ -52,7 +53,8 @@ fn state_of_site(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
     }
 }
 
-/// Beside published apps, an unpublished one only watches something, such as the free space on the disks.
+/// Whether the app is a site. If other apps are published and this one is not, it only monitors something, such as the
+/// free space on the disks.
 fn has_visitors(world: &World<'_>, app: &AppDecision) -> bool {
     app.has_jobs || !world.apps.iter().any(|other| other.has_jobs)
 }
@@ -80,7 +82,7 @@ fn why_server_is_down(world: &World<'_>, app: &AppDecision, server: &Instance) -
     }
 }
 
-/// Names one server as an example: `par1 fails 30 % of its checks: HTTP 502`.
+/// The cause of an overload, with one server as an example: `par1 fails 30 % of its checks: HTTP 502`.
 fn why_overloaded(world: &World<'_>, app: &AppDecision) -> Option<String> {
     let server = app.instances.iter().find(|server| app.status(server).verdict.fails_some_requests())?;
     let cause = announced_cause(world, world.member(&server.node)?, &app.name)?;

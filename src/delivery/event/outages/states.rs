@@ -3,7 +3,7 @@
 
 use super::Outages;
 use super::causes::with_certificate;
-use super::turns::Progress;
+use super::turns::TurnProgress;
 use crate::check::AppState;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -45,7 +45,7 @@ impl Outages {
         app: Option<&str>,
     ) -> Option<EventKind> {
         let progress = self.turns.progress(member, app);
-        if progress == Some(Progress::GoesWell) && (app.is_some() || topic == EventKind::NodeFailed) {
+        if progress == Some(TurnProgress::GoesWell) && (app.is_some() || topic == EventKind::NodeFailed) {
             return None;
         }
 

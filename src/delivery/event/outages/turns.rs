@@ -13,7 +13,7 @@ use crate::time::Instant;
 /// How long a server may take to reboot and to pass its checks.
 const RETURN_MAX: Duration = Duration::from_secs(600);
 
-/// Usually one server has a turn, or none.
+/// The servers that have a turn. There is usually at most one.
 #[derive(Clone, Default)]
 pub(super) struct Turns(Vec<ServerInTurn>);
 
@@ -21,13 +21,13 @@ pub(super) struct Turns(Vec<ServerInTurn>);
 struct ServerInTurn {
     node: Rc<str>,
     is_off: bool,
-    /// Set while it is off or waits for its checks.
+    /// When the server has to be back. It is only set while the server is off or waits for its checks.
     due_back: Option<Instant>,
-    progress: Progress,
+    progress: TurnProgress,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Progress {
+pub(super) enum TurnProgress {
     GoesWell,
     Overdue,
     Failed,
@@ -53,25 +53,26 @@ impl Turns {
         };
 
         let progress = if due_back.is_some_and(|due| pass.has_reached(due)) {
-            Progress::Overdue
+            TurnProgress::Overdue
         } else if stage == Stage::Failed && !is_off {
-            Progress::Failed
+            TurnProgress::Failed
         } else {
-            Progress::GoesWell
+            TurnProgress::GoesWell
         };
         ServerInTurn { node: member.name.clone(), is_off, due_back, progress }
     }
 
-    /// A server that boots too late has its alarm, and gets new time for its checks.
+    /// The deadline that an earlier pass has set. A server that boots too late already has its alarm, so it gets a new
+    /// deadline for its checks.
     fn earlier_deadline(&self, member: &Member) -> Option<Instant> {
         let before = self.find(member)?;
         let boots_late =
-            before.is_off && before.progress == Progress::Overdue && member.state == State::Alive;
+            before.is_off && before.progress == TurnProgress::Overdue && member.state == State::Alive;
         if boots_late { None } else { before.due_back }
     }
 
-    /// `None` if the server has no turn, or `app` is no part of it.
-    pub(super) fn progress(&self, member: &Member, app: Option<&str>) -> Option<Progress> {
+    /// How the server's turn is going. `None` if it has no turn, or if the turn does not include `app`.
+    pub(super) fn progress(&self, member: &Member, app: Option<&str>) -> Option<TurnProgress> {
         let server = self.find(member)?;
         match app {
             Some(app) if !TurnTag::of(member)?.has_app(app) => None,

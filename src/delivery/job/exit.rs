@@ -1,0 +1,85 @@
+//! What a job does when its run has ended.
+
+use super::{CurrentRun, Job};
+use crate::delivery::inputs::config::{Config, Mode};
+use crate::delivery::records::record::Said;
+use crate::delivery::runs::context::Outbox;
+use crate::delivery::runs::output::{LastRun, ReportKind};
+use crate::delivery::runs::retry::{FAILURES_MAX, RunResult};
+use crate::time::Instant;
+
+impl Job {
+    /// Updates the record and the retry state with the result of the current run.
+    pub(in crate::delivery) fn handle_exit(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        result: RunResult,
+        out: &mut Outbox,
+    ) {
+        let Some(current) = self.current.take() else { return };
+        let succeeded = result == RunResult::Success;
+
+        // A retry or the next `picored1` call continues this run's work, so it needs no new debounce.
+        if current.call.is_some() || !succeeded {
+            self.due_since = self.state.last.as_ref().map(|last| last.started);
+        }
+        if result == RunResult::Failure && config.mode == Mode::Sync {
+            let is_postponed = self.state.postpone(now, config, current.removes, out);
+            if is_postponed {
+                return;
+            }
+        }
+        self.keep_last_line(&current, succeeded);
+
+        // All failed calls of one round share a backoff and count as one failure.
+        let is_in_backoff = self.has_failed_calls() && self.state.retry.retry_at > Some(now);
+        if let (Some(calls), Some(call)) = (&mut self.calls, &current.call) {
+            calls.handle_exit(call, succeeded);
+        }
+        match result {
+            RunResult::Success => self.succeed(now, config, &current, out),
+            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, out),
+            RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
+        }
+    }
+
+    /// Keeps the last line that the run has printed, for `status`, the alerts and the peers.
+    fn keep_last_line(&mut self, current: &CurrentRun, succeeded: bool) {
+        let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
+        let changed = if succeeded && (current.has_change || self.said.is_none()) {
+            text.as_str().into()
+        } else {
+            self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default()
+        };
+        let number = current.on_success.generation;
+        let node = (*self.replica.me).into();
+        self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
+    }
+
+    fn succeed(&mut self, now: Instant, config: &Config, current: &CurrentRun, out: &mut Outbox) {
+        self.state.report_end(now, config, out);
+        self.merge(now, config, &current.on_success, out);
+        self.is_confirmed = true;
+
+        if self.has_sync_started() && self.record().change_to(&current.desired).is_empty() {
+            self.manual = None;
+        }
+        if !self.has_failed_calls() {
+            self.state.retry.succeeded();
+        }
+    }
+
+    fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        self.state.fail(now, config, result, out);
+        // A paused node only runs again if no other node could do it either.
+        if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
+            out.report(config, Some(&self.app), ReportKind::Failing);
+        }
+    }
+
+    /// Whether a `picored1` call of the current round has failed.
+    fn has_failed_calls(&self) -> bool {
+        self.calls.as_ref().is_some_and(|calls| calls.has_failed())
+    }
+}
