@@ -2,7 +2,6 @@
 
 use crate::agent::inputs::own_hand_over::{Fault, Finding};
 use crate::control::children::proof::ProofMessage;
-pub use crate::control::children::proof::RENEWAL_FAULT;
 use crate::delivery::{AppDecision, EventKind};
 use crate::tags::{Entry, Name, from_text};
 use crate::text::visible;

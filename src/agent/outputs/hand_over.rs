@@ -5,7 +5,6 @@ use core::time::Duration;
 
 use crate::agent::OwnApp;
 use crate::control::children::marks::SiteMarks;
-pub use crate::control::children::marks::{PRIMARY, READ_ONLY};
 use crate::control::children::proof::{ProofMessage, SiteProof};
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;

@@ -12,9 +12,9 @@ use crate::safety::hand_over::Mark;
 use crate::text::printable;
 
 /// The end of the line which says that an app's writes must be refused.
-pub const READ_ONLY: &str = "\tread-only";
+const READ_ONLY: &str = "\tread-only";
 /// The end of the line which says that this server is an app's primary.
-pub const PRIMARY: &str = "\tprimary";
+const PRIMARY: &str = "\tprimary";
 
 /// What this server's web server should do with the visitors of one app.
 #[derive(Debug, PartialEq)]

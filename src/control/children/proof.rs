@@ -13,7 +13,7 @@ use crate::safety::hand_over::Protection;
 /// The end of the line which says that an app's test write was refused.
 const REFUSES_WRITES: &str = "\tread-only";
 /// The start of a line that names a [`FailingServer`].
-pub const RENEWAL_FAULT: &str = "\trenewal\t";
+const RENEWAL_FAULT: &str = "\trenewal\t";
 
 /// The result of testing one app's hand-over on this server.
 #[derive(Debug, PartialEq)]
