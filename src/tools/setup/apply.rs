@@ -3,12 +3,11 @@
 
 use core::time::Duration;
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -25,6 +24,8 @@ use crate::control::{Request, TestResult};
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::text::visible;
+use crate::tools::host::file::{Access, Owner, Replacement};
+use crate::tools::host::program::all_output;
 use crate::tools::lookup::{self, Client};
 use crate::tools::standby;
 
@@ -56,7 +57,7 @@ pub fn note(work: &Work) -> Result<(), String> {
     let path = Path::new(&work.state_file);
     let saved = fs::read_to_string(path).ok().filter(|text| Saved::parse(text).is_ok());
     let text = saved.map_or(OF_NEWCOMER.into(), |text| with_member(&text, "is_newcomer", "true"));
-    write_private(path, &text, path.parent().and_then(owner_of))
+    write_private(path, &text, path.parent().map_or(Owner::ThisProcess, owner_of))
 }
 
 /// Gives a new server the number of the last release, so that its copy of the sites counts as current. Call it once the
@@ -142,7 +143,7 @@ pub fn test_alerts(work: &Work) -> Result<Done, String> {
 fn send_test_alert(program: &str, handler: &str) -> Result<String, String> {
     let result = retry(ALERT_PATIENCE, || {
         let (Ok(said) | Err(said)) =
-            output_of(Command::new(program).args(["test-handler", handler, "--send", "--json"]), "");
+            all_output(Command::new(program).args(["test-handler", handler, "--send", "--json"]), "");
         let mut results = said.lines().filter_map(|line| json::read::<TestResult>(line).ok());
         results.find(|result| !result.handler.is_empty()).ok_or(said.clone())
     })?;
@@ -163,14 +164,14 @@ fn perform(run: &LastRun, program: &str) -> Result<(), String> {
 
     let mut command = Command::new(program);
     command.args([LAST_RUN, EARLIER]);
-    if let Some((user, group)) = owner {
-        command.uid(user).gid(group);
+    if let Owner::Given { uid, gid } = owner {
+        command.uid(uid).gid(gid);
     }
     let (name, addresses) = (&run.name, Vec::from_iter(&run.kept));
     let request =
         json!({ "handler": name.handler, "app": name.app, "names": name.dns, "addresses": addresses });
 
-    match output_of(&mut command, &json::text(&request)) {
+    match all_output(&mut command, &json::text(&request)) {
         Err(why) if !is_right_already(run) => Err(why),
         _ => Ok(()),
     }
@@ -187,23 +188,10 @@ fn is_right_already(run: &LastRun) -> bool {
     })
 }
 
-/// Both results are what it has printed.
-fn output_of(command: &mut Command, input: &str) -> Result<String, String> {
-    let mut run = || {
-        let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
-        child.wait_with_output()
-    };
-    let output = run().map_err(|error| files::reason(&error))?;
-
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
-    if output.status.success() { Ok(said) } else { Err(said) }
-}
-
-/// The user ID and the group ID of the folder.
-fn owner_of(folder: &Path) -> Option<(u32, u32)> {
-    fs::metadata(folder).ok().map(|found| (found.uid(), found.gid()))
+/// The owner of a folder, or this process's user if the folder is missing.
+fn owner_of(folder: &Path) -> Owner {
+    fs::metadata(folder)
+        .map_or(Owner::ThisProcess, |found| Owner::Given { uid: found.uid(), gid: found.gid() })
 }
 
 /// Writes `entries` to `path` as JSON, or removes the file if there are none.
@@ -216,25 +204,14 @@ fn write_note(path: &str, entries: &[impl Serialize]) -> Result<(), String> {
     if read_text(path.as_ref()).as_ref() == Ok(&text) {
         Ok(())
     } else {
-        write_private(path.as_ref(), &text, None)
+        write_private(path.as_ref(), &text, Owner::ThisProcess)
     }
 }
 
-/// It replaces the file, because the undo keeps a link to the old one.
-fn write_private(path: &Path, text: &str, owner: Option<(u32, u32)>) -> Result<(), String> {
-    let part = PathBuf::from(format!("{}.part", path.display()));
-    let write = || -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?;
-        let _ = fs::remove_file(&part);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fchown(&file, owner.map(|(user, _)| user), owner.map(|(_, group)| group))?;
-        fs::rename(&part, path)
-    };
-
-    write().map_err(|error| {
-        let _ = fs::remove_file(&part);
-        format!("cannot write {}: {}", path.display(), files::reason(&error))
-    })
+/// Writes a private file. It replaces the file instead of overwriting it, because the undo keeps a link to the old one.
+fn write_private(path: &Path, text: &str, owner: Owner) -> Result<(), String> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path));
+    let written =
+        created.and_then(|()| Replacement::of(path, Access::Private).owned_by(owner).write(text.as_bytes()));
+    written.map_err(|error| format!("cannot write {}: {}", path.display(), files::reason(&error)))
 }

@@ -1,13 +1,14 @@
 //! Paths, free space and small files.
 
-use std::fs::{self, File, Metadata};
-use std::io::{self, Write};
+use std::fs::{self, Metadata};
+use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use crate::driver::disk::files;
+use crate::tools::host::file::{Access, Replacement};
 use crate::tools::host::users;
 
 /// The bytes that a copy leaves free, so that the site and picored can still write.
@@ -25,17 +26,10 @@ pub fn error(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {}", path.display(), files::reason(&error))
 }
 
+/// Replaces a private file, and creates its folder if that is missing.
 pub fn replace(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), String> {
-    let part = path.with_extension(format!("picored-{}", std::process::id()));
-    let write = || {
-        fs::create_dir_all(path.parent().unwrap_or(path))?;
-        let mut file = File::create(&part)?;
-        file.write_all(content.as_ref())?;
-        file.sync_all()?;
-        fs::rename(&part, path)?;
-        File::open(path.parent().unwrap_or(path))?.sync_all()
-    };
-    write().inspect_err(|_| drop(fs::remove_file(&part))).map_err(error(path))
+    fs::create_dir_all(path.parent().unwrap_or(path)).map_err(error(path))?;
+    Replacement::of(path, Access::Private).beside_other_writers().write(content.as_ref()).map_err(error(path))
 }
 
 /// A temporary folder that is empty at first, and is removed when it is dropped. Creating it clears what a killed process has

@@ -7,7 +7,6 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +18,7 @@ use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::safety::Waiver;
 use crate::tools::host::page::Page;
+use crate::tools::host::program;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::answer_of;
 use crate::tools::web::names::names_of_app;
@@ -78,11 +78,7 @@ struct SharedName<'a> {
 
 /// Finds the names whose certificates this server renews over HTTP. Only root can read the files of some ACME clients.
 pub fn find() -> Vec<Renewal> {
-    let done =
-        Command::new("/bin/sh").args(["-c", include_str!("acme-clients.sh")]).current_dir("/").output();
-    let printed = done.map(|done| done.stdout).unwrap_or_default();
-
-    String::from_utf8_lossy(&printed)
+    program::script_output(include_str!("acme-clients.sh"))
         .lines()
         .filter_map(parse_renewal)
         .chain(WebServers::find(None).renewals())

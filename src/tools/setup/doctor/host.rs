@@ -4,7 +4,6 @@ use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::Command;
 
 use rustix::fs::{Access, access};
 use rustix::process::geteuid;
@@ -13,7 +12,7 @@ use super::report::{Report, Test};
 use crate::config::Config;
 use crate::driver::disk::files;
 use crate::tools::commands::client;
-use crate::tools::host::users;
+use crate::tools::host::{program, users};
 
 /// Reports the supervisor, and switches this process to the daemon's user. `named` is the value of `--user`. Returns
 /// the user that the tests now run as, or `None` if the switch has failed.
@@ -75,9 +74,7 @@ fn is_ignored_by_cron(table: &Path) -> bool {
 /// Runs the shell `command` with the functions of `supervisor.sh`. Returns the first line of its output.
 fn ask(command: &str) -> String {
     let script = [include_str!("../../../../scripts/lib/supervisor.sh"), command].concat();
-    let done = Command::new("/bin/sh").args(["-c", &script]).current_dir("/").output();
-    let printed = done.map(|done| done.stdout).unwrap_or_default();
-    String::from_utf8_lossy(&printed).lines().next().unwrap_or_default().into()
+    program::script_output(&script).lines().next().unwrap_or_default().into()
 }
 
 /// Checks the permissions of the folder into which deploy will install the programs. deploy names it in a variable,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::traces::Traces;
+use crate::tools::host::program;
 use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
@@ -262,13 +263,7 @@ pub fn present_flaws(table: impl IntoIterator<Item = (Flaw, bool)>) -> Vec<Flaw>
 
 /// Runs a program of the host, and returns all that it has printed: as `Ok` if it has succeeded, and otherwise as `Err`.
 pub fn run(words: &[&str]) -> Result<String, String> {
-    let done = Command::new(words[0])
-        .args(&words[1..])
-        .current_dir("/")
-        .output()
-        .map_err(|error| format!("{}: {error}", words[0]))?;
-    let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).trim_end().to_owned();
-    if done.status.success() { Ok(said) } else { Err(said) }
+    program::all_output(Command::new(words[0]).args(&words[1..]).current_dir("/"), "")
 }
 
 /// The first three numbers in a text.
