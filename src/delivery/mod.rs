@@ -401,9 +401,10 @@ impl Delivery {
 
     /// The name of the handler in mode `fence` that makes this server refuse visitors.
     pub fn closed_door(&self) -> Option<&str> {
-        let is_closed =
-            |handler: &&Handler| matches!(&handler.work, ModeState::Fence(fence) if fence.is_closed());
-        self.handlers.iter().find(is_closed).map(|handler| &*handler.config.name)
+        self.handlers.iter().find_map(|handler| match &handler.work {
+            ModeState::Fence(fence) if fence.is_closed() => Some(&*handler.config.name),
+            _ => None,
+        })
     }
 
     /// Whether a run is under way that is not stuck.
@@ -426,10 +427,15 @@ impl Delivery {
     /// Whether a leaving node still has events for its `serf` handlers.
     pub fn has_leave_events(&self) -> bool {
         let is_collecting = self.members.as_ref().is_some_and(|members| members.deadline().is_some());
-        let has_events =
-            |it: &Handler| matches!(&it.work, ModeState::Serf(queue) if is_collecting || !queue.is_empty());
-        self.shutdown == ShutdownState::Leaving
-            && self.handlers.iter().any(|handler| handler.starts_runs(self.shutdown) && has_events(handler))
+        if self.shutdown != ShutdownState::Leaving {
+            return false;
+        }
+        self.handlers.iter().any(|handler| match &handler.work {
+            ModeState::Serf(queue) => {
+                handler.starts_runs(self.shutdown) && (is_collecting || !queue.is_empty())
+            }
+            _ => false,
+        })
     }
 
     /// This node's `h.*` tags.
@@ -444,13 +450,15 @@ impl Delivery {
         let longest = Tag { state: Availability::Running, number: NUMBER_MAX, hash: Hash::Of(u32::MAX) };
         let mut tags = Vec::new();
         for config in configs.iter().filter(|config| config.place.is_one()) {
-            let mut add =
-                |app, tag: Tag| tags.push(Name::Handler(&tag::key(&config.name, app)).with(&tag.to_string()));
             match config.mode {
-                Mode::Sync | Mode::Picored1 => config.apps.iter().for_each(|app| add(Some(&**app), longest)),
+                Mode::Sync | Mode::Picored1 => {
+                    tags.extend(config.apps.iter().map(|app| tag_entry(config, Some(app), longest)));
+                }
                 Mode::Fence => {}
-                Mode::Event => add(None, longest),
-                Mode::Serf => add(None, Tag { number: 0, hash: Hash::Nothing, ..longest }),
+                Mode::Event => tags.push(tag_entry(config, None, longest)),
+                Mode::Serf => {
+                    tags.push(tag_entry(config, None, Tag { number: 0, hash: Hash::Nothing, ..longest }))
+                }
             }
         }
         tags
@@ -519,6 +527,11 @@ fn add_failure(causes: &mut Causes, config: &Config, for_app: &str, state: &RunS
     if !is_listed {
         causes.add(&config.name, format!("{}{for_app} keeps failing: {}", config.name, state.last_failure));
     }
+}
+
+/// The name and value of a handler's tag.
+fn tag_entry(config: &Config, app: Option<&str>, tag: Tag) -> Entry {
+    Name::Handler(&tag::key(&config.name, app)).with(&tag.to_string())
 }
 
 /// The handlers that one node runs for the whole cluster.

@@ -11,8 +11,8 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::dns::account::Account;
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
-use crate::dns::http::{Client, Fault, Method, REPLY_MAX, Reply, Request};
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::http::{HttpClient, HttpFault, HttpReply, HttpRequest, Method, REPLY_MAX};
 use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
@@ -28,13 +28,13 @@ pub struct Api<'a> {
     pub profile: &'static Profile,
     settings: &'a Settings,
     pub account: &'a Account,
-    client: Client<'a>,
+    client: HttpClient<'a>,
     deadline: Mutex<Instant>,
 }
 
 /// A reply with a status of 2xx.
 pub struct ApiAnswer {
-    pub reply: Reply,
+    pub reply: HttpReply,
     /// The request as messages name it, such as `GET /zones`.
     request: String,
     title: &'static str,
@@ -48,7 +48,7 @@ impl<'a> Api<'a> {
         account: &'a Account,
     ) -> Self {
         let deadline = Mutex::new(Instant::now() + settings.timeout);
-        Self { profile, settings, account, client: Client::new(&settings.url, environment), deadline }
+        Self { profile, settings, account, client: HttpClient::new(&settings.url, environment), deadline }
     }
 
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
@@ -70,7 +70,7 @@ impl<'a> Api<'a> {
         let Profile { token_setting, title, .. } = self.profile;
 
         match self.ask(Method::Delete, path) {
-            Err(error) if error.kind != Kind::Refused || error.status.is_none() => Err(error),
+            Err(error) if error.kind != ErrorClass::Refused || error.status.is_none() => Err(error),
             Err(error) if !error.is_not_found() => {
                 Ok(format!("could not determine whether {token_setting} may write: {}", error.message))
             }
@@ -110,7 +110,7 @@ impl<'a> Api<'a> {
         let name = format!("{} {}", method.as_str(), path.split('?').next().unwrap_or(path));
         let timeout = self.time_left();
         if timeout.is_zero() {
-            return Err(self.explain(Fault::TimedOut, &name));
+            return Err(self.explain(HttpFault::TimedOut, &name));
         }
 
         self.account.handle_request(method);
@@ -121,7 +121,7 @@ impl<'a> Api<'a> {
         if body.is_some() {
             headers.push(("Content-Type", "application/json"));
         }
-        let request = Request { method, path, headers, body, timeout };
+        let request = HttpRequest { method, path, headers, body, timeout };
         let reply = self.client.send(&request).map_err(|fault| self.explain(fault, &name))?;
 
         let answer = ApiAnswer { reply, request: name, title: self.profile.title };
@@ -144,7 +144,7 @@ impl<'a> Api<'a> {
         let told_wait = if matches!(reply.status, 400 | 403 | 429) { reply.retry_after() } else { None };
         let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
         let retry_after = match told_wait {
-            None if kind == Kind::OutOfTime => Some(RETRY_AFTER_DEFAULT),
+            None if kind == ErrorClass::OutOfTime => Some(RETRY_AFTER_DEFAULT),
             told_wait => told_wait,
         };
 
@@ -162,7 +162,7 @@ impl<'a> Api<'a> {
                 self.account.limit_text(),
                 wait.as_secs()
             ),
-            None if kind == Kind::OutOfTime => format!("; {} is reached", self.account.limit_text()),
+            None if kind == ErrorClass::OutOfTime => format!("; {} is reached", self.account.limit_text()),
             None if (300..400).contains(&reply.status) => {
                 format!(", a redirect, which is not followed; is {} the API's address?", self.settings.url)
             }
@@ -171,10 +171,10 @@ impl<'a> Api<'a> {
 
         let error =
             Error { status: Some(reply.status), reasons, retry_after, ..Error::new(kind, cause + &meaning) };
-        if kind == Kind::Unauthorized { error.with_advice(self.profile.token_advice) } else { error }
+        if kind == ErrorClass::Unauthorized { error.with_advice(self.profile.token_advice) } else { error }
     }
 
-    fn reasons(&self, reply: &Reply) -> Vec<String> {
+    fn reasons(&self, reply: &HttpReply) -> Vec<String> {
         let mut reasons = Vec::new();
         for reason in (self.profile.reasons)(&reply.body).unwrap_or_default() {
             let reason = if reason.contains(&self.settings.token) {
@@ -189,29 +189,29 @@ impl<'a> Api<'a> {
         reasons
     }
 
-    fn explain(&self, fault: Fault, request: &str) -> Error {
+    fn explain(&self, fault: HttpFault, request: &str) -> Error {
         let (title, secs) = (self.profile.title, self.settings.timeout.as_secs());
         match fault {
-            Fault::TimedOut => Error::new(
-                Kind::OutOfTime,
+            HttpFault::TimedOut => Error::new(
+                ErrorClass::OutOfTime,
                 format!("out of time: DNS_TIMEOUT ({secs} s) expired before {title} answered {request}"),
             ),
-            Fault::Closed => Error::new(
-                Kind::Unavailable,
+            HttpFault::Closed => Error::new(
+                ErrorClass::Unavailable,
                 format!(
                     "{title} closed the connection without an answer to {request}; does it allow this server's address?"
                 ),
             ),
-            Fault::TooLarge => Error::new(
-                Kind::TooLarge,
+            HttpFault::TooLarge => Error::new(
+                ErrorClass::TooLarge,
                 format!("the answer to {request} is larger than {} MiB", REPLY_MAX >> 20),
             ),
-            Fault::Untrusted(why) => Error::refused(format!(
+            HttpFault::Untrusted(why) => Error::refused(format!(
                 "the certificate of {title} is not trusted ({why}): are ca-certificates installed and is the clock right?"
             )),
-            Fault::Setting(why) => Error::setting(why),
-            Fault::Unreachable(why) => {
-                Error::new(Kind::Unavailable, format!("cannot reach {title}: {why} ({request})"))
+            HttpFault::Setting(why) => Error::setting(why),
+            HttpFault::Unreachable(why) => {
+                Error::new(ErrorClass::Unavailable, format!("cannot reach {title}: {why} ({request})"))
             }
         }
     }
@@ -228,7 +228,7 @@ impl ApiAnswer {
             };
             let Self { reply, request, title } = self;
             Error::new(
-                Kind::Unavailable,
+                ErrorClass::Unavailable,
                 format!("{title} answers with HTTP {}, {flaw} ({request})", reply.status),
             )
         })
@@ -237,21 +237,21 @@ impl ApiAnswer {
 
 /// Classifies a refusal. The status alone is not enough: a rate limit or a bad token may come as 400, and a full zone
 /// as 403.
-fn kind_of(status: u16, reasons: &str, has_retry_after: bool) -> Kind {
+fn kind_of(status: u16, reasons: &str, has_retry_after: bool) -> ErrorClass {
     let reasons = reasons.to_ascii_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|word| reasons.contains(word));
 
     match status {
         _ if has_retry_after || mentions(&["throttl", "rate limit", "rate_limit", "rate-limit"]) => {
-            Kind::OutOfTime
+            ErrorClass::OutOfTime
         }
-        429 => Kind::OutOfTime,
-        409 | 423 | 500 => Kind::Busy,
-        408 | 425 | 501.. => Kind::Unavailable,
-        300..=399 => Kind::Refused,
-        _ if mentions(&["quota", "limit_exceeded"]) => Kind::Refused,
-        401 | 403 => Kind::Unauthorized,
-        _ if mentions(&["authoriz", "authentic", "token"]) => Kind::Unauthorized,
-        _ => Kind::Refused,
+        429 => ErrorClass::OutOfTime,
+        409 | 423 | 500 => ErrorClass::Busy,
+        408 | 425 | 501.. => ErrorClass::Unavailable,
+        300..=399 => ErrorClass::Refused,
+        _ if mentions(&["quota", "limit_exceeded"]) => ErrorClass::Refused,
+        401 | 403 => ErrorClass::Unauthorized,
+        _ if mentions(&["authoriz", "authentic", "token"]) => ErrorClass::Unauthorized,
+        _ => ErrorClass::Refused,
     }
 }

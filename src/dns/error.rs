@@ -6,7 +6,7 @@ pub type Result<T> = core::result::Result<T, Error>;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Error {
-    pub kind: Kind,
+    pub kind: ErrorClass,
     /// The message. It begins with the cause, in the provider's words if possible, because an alert may show only the
     /// beginning.
     pub message: String,
@@ -21,7 +21,7 @@ pub struct Error {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Kind {
+pub enum ErrorClass {
     Refused,
     /// The token is the cause of the refusal.
     Unauthorized,
@@ -37,17 +37,17 @@ pub enum Kind {
 }
 
 impl Error {
-    pub fn new(kind: Kind, message: impl Into<String>) -> Self {
+    pub fn new(kind: ErrorClass, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { kind, message, advice: Vec::new(), status: None, reasons: Vec::new(), retry_after: None }
     }
 
     pub fn refused(message: impl Into<String>) -> Self {
-        Self::new(Kind::Refused, message)
+        Self::new(ErrorClass::Refused, message)
     }
 
     pub fn setting(message: impl Into<String>) -> Self {
-        Self::new(Kind::BadSetting, message)
+        Self::new(ErrorClass::BadSetting, message)
     }
 
     pub fn with_advice(mut self, advice: &'static str) -> Self {
@@ -60,24 +60,24 @@ impl Error {
     /// The handler's exit code. All but 1 are from sysexits.h.
     pub fn exit_code(&self) -> u8 {
         match self.kind {
-            Kind::Refused | Kind::Unauthorized => 1,
-            Kind::BadAddresses => 65,
-            Kind::Busy | Kind::Unavailable | Kind::OutOfTime | Kind::TooLarge => 75,
-            Kind::BadSetting => 78,
+            ErrorClass::Refused | ErrorClass::Unauthorized => 1,
+            ErrorClass::BadAddresses => 65,
+            ErrorClass::Busy | ErrorClass::Unavailable | ErrorClass::OutOfTime | ErrorClass::TooLarge => 75,
+            ErrorClass::BadSetting => 78,
         }
     }
 
     pub fn is_refusal(&self) -> bool {
-        matches!(self.kind, Kind::Refused | Kind::Unauthorized)
+        matches!(self.kind, ErrorClass::Refused | ErrorClass::Unauthorized)
     }
 
     pub fn is_not_found(&self) -> bool {
-        self.kind == Kind::Refused && self.status == Some(404)
+        self.kind == ErrorClass::Refused && self.status == Some(404)
     }
 
     /// Whether the run should go on with its other writes.
     pub fn affects_one_write(&self) -> bool {
-        self.status.is_some() && matches!(self.kind, Kind::Refused | Kind::Busy)
+        self.status.is_some() && matches!(self.kind, ErrorClass::Refused | ErrorClass::Busy)
     }
 
     pub fn has_reason(&self, reason: &str) -> bool {

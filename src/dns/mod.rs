@@ -25,14 +25,14 @@ use crate::driver::disk::files::DNS_PROGRAM;
 use crate::driver::os::exit;
 
 use environment::Environment;
-use report::Report;
+use report::RunReport;
 
 /// Returns the exit code.
 pub fn main() -> u8 {
     let word = std::env::args_os().nth(1).unwrap_or_default();
     if let Some((profile, connect)) = providers::ALL.into_iter().find(|(profile, _)| word == profile.name) {
         let environment = Environment::of_process();
-        let report = Report::new(profile, &environment);
+        let report = RunReport::new(profile, &environment);
         return report.finish(run::run(profile, connect, &environment, &report));
     }
 

@@ -9,20 +9,20 @@ use crate::tools::lookup::providers::PROXY_TTL;
 use crate::tools::lookup::{Client, Kinds};
 
 use crate::dns::account;
-use crate::dns::plan::{Plan, Step, Wanted, plan};
+use crate::dns::plan::{WantedRecords, WritePlan, WriteStep, plan};
 use crate::dns::profile::Profile;
 use crate::dns::records::{Family, Record, normal};
-use crate::dns::report::Report;
+use crate::dns::report::RunReport;
 use crate::dns::settings::Settings;
 
 /// How the name servers' answers compare with the wanted addresses.
 #[derive(Default)]
-pub struct Survey {
+pub struct NameServerSurvey {
     /// The names of `DNS_NAME` that are not known to be right.
     pub open: Vec<String>,
     /// The records of the names that are known to be wrong.
     records: Vec<Record>,
-    plan: Plan,
+    plan: WritePlan,
 }
 
 enum NameAnswer {
@@ -33,8 +33,8 @@ enum NameAnswer {
     Unknown,
 }
 
-impl Survey {
-    pub fn new(profile: &Profile, settings: &Settings, wanted: &Wanted) -> Self {
+impl NameServerSurvey {
+    pub fn new(profile: &Profile, settings: &Settings, wanted: &WantedRecords) -> Self {
         let mut client = Client::for_time(settings.timeout / 5);
         let mut survey = Self::default();
 
@@ -48,7 +48,7 @@ impl Survey {
         survey
     }
 
-    fn compare(&mut self, name: &str, owner: String, records: Vec<Record>, wanted: &Wanted) {
+    fn compare(&mut self, name: &str, owner: String, records: Vec<Record>, wanted: &WantedRecords) {
         match plan(&owner, core::slice::from_ref(&owner), &records, wanted) {
             Ok(plan) if plan.changes.is_empty() => {}
             Ok(plan) => {
@@ -69,7 +69,7 @@ impl Survey {
     }
 
     /// Reports what a real run would change.
-    pub fn pretend(&self, wanted: &Wanted, report: &Report) {
+    pub fn pretend(&self, wanted: &WantedRecords, report: &RunReport) {
         let mut records = self.records.clone();
         for step in self.plan.set_steps(&wanted.ttl) {
             step.apply(&mut records);
@@ -82,7 +82,7 @@ fn ask(
     client: &mut Client,
     profile: &Profile,
     settings: &Settings,
-    wanted: &Wanted,
+    wanted: &WantedRecords,
     name: &str,
 ) -> NameAnswer {
     let kinds =

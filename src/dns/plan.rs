@@ -1,16 +1,16 @@
 //! Decides what to write, from the records that a zone has and the addresses that it should have. It does no I/O.
 //!
-//! A name never loses its last address, whichever write fails: see [`Step::is_allowed`].
+//! A name never loses its last address, whichever write fails: see [`WriteStep::is_allowed`].
 
 use core::net::IpAddr;
 use core::ops::RangeInclusive;
 
-use crate::dns::error::{Error, Kind, Result};
-use crate::dns::records::{Data, Family, Record, Set, ancestors, words};
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::records::{Family, Record, RecordData, Set, ancestors, words};
 
 /// The records that each name should have.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct WantedRecords {
     /// The addresses, sorted. The list is empty only with `DNS_ALLOW_EMPTY`.
     pub addresses: Vec<IpAddr>,
     /// The types that are managed.
@@ -27,15 +27,15 @@ pub struct Ttl {
 }
 
 #[derive(Debug, Default)]
-pub struct Plan {
-    pub changes: Vec<Change>,
+pub struct WritePlan {
+    pub changes: Vec<SetDifference>,
     /// The names that cannot have addresses in this zone.
-    pub obstacles: Vec<Obstacle>,
+    pub obstacles: Vec<NameObstacle>,
 }
 
 /// A set that differs from what is wanted.
 #[derive(Debug)]
-pub struct Change {
+pub struct SetDifference {
     pub set: Set,
     pub current: Vec<Record>,
     wanted: Vec<IpAddr>,
@@ -44,15 +44,15 @@ pub struct Change {
 }
 
 #[derive(Debug, PartialEq)]
-pub enum Obstacle {
+pub enum NameObstacle {
     Alias { name: String, target: String },
     Delegated { name: String, zone: String },
 }
 
 /// One write.
-pub trait Step {
+pub trait WriteStep {
     /// Whether the write is safe now. An address may only be removed from a name that already has a wanted one.
-    fn is_allowed(&self, records: &[Record], wanted: &Wanted) -> bool;
+    fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool;
     /// Makes the same change in our copy of the records.
     fn apply(&self, records: &mut Vec<Record>);
 }
@@ -84,8 +84,8 @@ pub enum SetStep {
 
 /// Compares the `records` of `names` with what is wanted. `records` must include those of the names between each name
 /// and the zone.
-pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &Wanted) -> Result<Plan> {
-    let mut plan = Plan::default();
+pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &WantedRecords) -> Result<WritePlan> {
+    let mut plan = WritePlan::default();
 
     for name in names {
         if let Some(obstacle) = obstacle(zone, name, records) {
@@ -93,7 +93,7 @@ pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &Wanted) -
             continue;
         }
         for &family in &wanted.families {
-            let change = Change::of(Set { name: name.clone(), family }, records, wanted);
+            let change = SetDifference::of(Set { name: name.clone(), family }, records, wanted);
             if change.moves_addresses() || change.new_ttl.is_some() {
                 refuse_private(&change, wanted)?;
                 plan.changes.push(change);
@@ -103,26 +103,27 @@ pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &Wanted) -
     Ok(plan)
 }
 
-fn obstacle(zone: &str, name: &str, records: &[Record]) -> Option<Obstacle> {
+fn obstacle(zone: &str, name: &str, records: &[Record]) -> Option<NameObstacle> {
     if let Some(target) = alias_of(name, records) {
-        return Some(Obstacle::Alias { name: name.into(), target: target.into() });
+        return Some(NameObstacle::Alias { name: name.into(), target: target.into() });
     }
-    let is_zone =
-        |owner: &&str| records.iter().any(|record| record.name == *owner && record.data == Data::NameServer);
+    let is_zone = |owner: &&str| {
+        records.iter().any(|record| record.name == *owner && record.data == RecordData::NameServer)
+    };
     let other = ancestors(name).take_while(|&owner| owner != zone).find(is_zone)?;
-    Some(Obstacle::Delegated { name: name.into(), zone: other.into() })
+    Some(NameObstacle::Delegated { name: name.into(), zone: other.into() })
 }
 
 pub fn alias_of<'a>(name: &str, records: &'a [Record]) -> Option<&'a str> {
     records.iter().find_map(|record| match &record.data {
-        Data::Alias(target) if record.name == name => Some(target.as_str()),
+        RecordData::Alias(target) if record.name == name => Some(target.as_str()),
         _ => None,
     })
 }
 
 /// Refuses to replace public addresses with only private ones, which is all that a server behind a NAT knows. If the
 /// name already has a private address, the operator evidently wants that.
-fn refuse_private(change: &Change, wanted: &Wanted) -> Result<()> {
+fn refuse_private(change: &SetDifference, wanted: &WantedRecords) -> Result<()> {
     let remaining = if change.wanted.is_empty() { &wanted.addresses } else { &change.wanted };
     let current = change.current_addresses();
     let was_public = !current.is_empty() && !current.iter().copied().any(is_private);
@@ -134,7 +135,7 @@ fn refuse_private(change: &Change, wanted: &Wanted) -> Result<()> {
             "refused, nothing was sent: {set} is {current}, and only private addresses would remain ({remaining}). \
              Set \"publish\" in each server's configuration, or set DNS_PRIVATE=1"
         );
-        return Err(Error::new(Kind::BadAddresses, text));
+        return Err(Error::new(ErrorClass::BadAddresses, text));
     }
     Ok(())
 }
@@ -145,7 +146,7 @@ fn is_private(address: IpAddr) -> bool {
     crate::view::is_private(address) && !address.is_loopback()
 }
 
-impl Wanted {
+impl WantedRecords {
     pub fn of_family(&self, family: Family) -> Vec<IpAddr> {
         self.addresses.iter().copied().filter(|&address| Family::of(address) == family).collect()
     }
@@ -169,8 +170,8 @@ impl Ttl {
     }
 }
 
-impl Change {
-    fn of(set: Set, records: &[Record], wanted: &Wanted) -> Self {
+impl SetDifference {
+    fn of(set: Set, records: &[Record], wanted: &WantedRecords) -> Self {
         let current: Vec<Record> = records.iter().filter(|record| record.is_in(&set)).cloned().collect();
         // Visitors of a proxied name get the proxy's TTL.
         let is_proxied = records.iter().any(|record| record.name == set.name && record.is_proxied);
@@ -201,7 +202,7 @@ impl Change {
     }
 }
 
-impl Plan {
+impl WritePlan {
     /// The writes for single records: all additions, then all removals, then the TTLs.
     pub fn record_steps(&self, ttl: &Ttl) -> Vec<RecordStep> {
         let (mut additions, mut removals, mut ttls) = (Vec::new(), Vec::new(), Vec::new());
@@ -240,8 +241,8 @@ impl Plan {
     }
 }
 
-impl Step for RecordStep {
-    fn is_allowed(&self, records: &[Record], wanted: &Wanted) -> bool {
+impl WriteStep for RecordStep {
+    fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool {
         let Self::Remove(record) = self else { return true };
         records.iter().any(|other| other.is_same(record))
             && wanted.may_remove_from(&record.name, record.family(), records)
@@ -282,8 +283,8 @@ impl SetStep {
     }
 }
 
-impl Step for SetStep {
-    fn is_allowed(&self, records: &[Record], wanted: &Wanted) -> bool {
+impl WriteStep for SetStep {
+    fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool {
         let Self::Delete(set) = self else { return true };
         wanted.may_remove_from(&set.name, Some(set.family), records)
     }
@@ -308,8 +309,8 @@ mod tests {
     const NAME: &str = "www.a.test";
     const POOL: [&str; 5] = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "2001:db8::2"];
 
-    fn wanted(addresses: &[&str]) -> Wanted {
-        Wanted {
+    fn wanted(addresses: &[&str]) -> WantedRecords {
+        WantedRecords {
             addresses: addresses.iter().map(|text| text.parse().unwrap()).collect(),
             families: Family::ALL.into(),
             ttl: Ttl { secs: 60, kept: 60..=60 },
@@ -321,12 +322,12 @@ mod tests {
         addresses.iter().map(|text| Record::of_address(NAME, text.parse().unwrap(), Some(ttl))).collect()
     }
 
-    fn planned(records: &[Record], wanted: &Wanted) -> Result<Plan> {
+    fn planned(records: &[Record], wanted: &WantedRecords) -> Result<WritePlan> {
         plan("a.test", &[NAME.into()], records, wanted)
     }
 
     /// The API refuses the steps whose bit is set in `failures`.
-    fn carry_out(steps: &[impl Step], mut records: Vec<Record>, wanted: &Wanted, failures: u16) {
+    fn carry_out(steps: &[impl WriteStep], mut records: Vec<Record>, wanted: &WantedRecords, failures: u16) {
         let healthy: Vec<_> =
             records.iter().filter(|record| wanted.has(record)).map(Record::address).collect();
 
@@ -361,7 +362,7 @@ mod tests {
     fn private_addresses_replace_only_a_set_that_has_one() {
         let private = wanted(&["10.0.0.2"]);
         let refusal = planned(&records(&["192.0.2.1"], 60), &private).unwrap_err();
-        assert_eq!(refusal.kind, Kind::BadAddresses);
+        assert_eq!(refusal.kind, ErrorClass::BadAddresses);
 
         assert_eq!(planned(&records(&["192.0.2.1", "10.0.0.1"], 60), &private).unwrap().changes.len(), 1);
         assert_eq!(planned(&[], &private).unwrap().changes.len(), 1);

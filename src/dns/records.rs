@@ -32,7 +32,7 @@ pub struct Set {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     pub name: String,
-    pub data: Data,
+    pub data: RecordData,
     /// The TTL in seconds. `None` means the zone's default.
     pub ttl: Option<u32>,
     /// The record's identifier in the API's URLs. It is empty if the API has given none.
@@ -44,7 +44,7 @@ pub struct Record {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Data {
+pub enum RecordData {
     /// An A or AAAA record. The address is `None` if the API's text is not a valid one.
     Address(Family, Option<IpAddr>),
     /// A CNAME, with its target as the API gives it, which may be relative to the zone.
@@ -105,30 +105,30 @@ impl fmt::Display for Set {
 }
 
 impl Record {
-    pub fn new(name: &str, data: Data, ttl: Option<u32>) -> Self {
+    pub fn new(name: &str, data: RecordData, ttl: Option<u32>) -> Self {
         Self { name: normal(name), data, ttl, id: String::new(), is_proxied: false, comment: String::new() }
     }
 
     pub fn of_address(name: &str, address: IpAddr, ttl: Option<u32>) -> Self {
-        Self::new(name, Data::Address(Family::of(address), Some(address)), ttl)
+        Self::new(name, RecordData::Address(Family::of(address), Some(address)), ttl)
     }
 
     /// Reads a record. Returns `None` for a type that does not matter here, such as TXT.
     pub fn parse(name: &str, kind: &str, value: &str, ttl: Option<u32>) -> Option<Self> {
         let data = match kind {
-            "CNAME" => Data::Alias(value.to_ascii_lowercase()),
-            "NS" => Data::NameServer,
-            _ => Data::Address(Family::parse(kind)?, value.parse().ok()),
+            "CNAME" => RecordData::Alias(value.to_ascii_lowercase()),
+            "NS" => RecordData::NameServer,
+            _ => RecordData::Address(Family::parse(kind)?, value.parse().ok()),
         };
         Some(Self::new(name, data, ttl))
     }
 
     pub fn family(&self) -> Option<Family> {
-        if let Data::Address(family, _) = self.data { Some(family) } else { None }
+        if let RecordData::Address(family, _) = self.data { Some(family) } else { None }
     }
 
     pub fn address(&self) -> Option<IpAddr> {
-        if let Data::Address(_, address) = self.data { address } else { None }
+        if let RecordData::Address(_, address) = self.data { address } else { None }
     }
 
     /// Whether both are the same record, perhaps before and after a change of its settings.

@@ -10,7 +10,7 @@ use crate::delivery::RETRY_AFTER;
 use crate::text::cut;
 
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::records::{Record, normal, words};
@@ -27,7 +27,7 @@ const SECRET_MIN: usize = 12;
 
 /// Collects the changes and prints the result. The zones' threads update it after each write, so that it is complete
 /// even if a signal ends the run.
-pub struct Report {
+pub struct RunReport {
     handler: &'static str,
     token: String,
     is_dry_run: bool,
@@ -40,13 +40,13 @@ pub struct Report {
 }
 
 /// The result of a successful run.
-pub enum Outcome {
+pub enum RunOutcome {
     Compared,
     /// The account had no requests to spare.
     NotCompared,
 }
 
-impl Report {
+impl RunReport {
     pub fn new(profile: &Profile, environment: &Environment) -> Self {
         let mut names = Vec::new();
         for name in environment.list("DNS_NAME").into_iter().map(normal) {
@@ -77,13 +77,15 @@ impl Report {
     }
 
     /// Prints the last line. Returns the exit code.
-    pub fn finish(&self, result: Result<Outcome>) -> u8 {
+    pub fn finish(&self, result: Result<RunOutcome>) -> u8 {
         let (changes, names) = (self.changes_text(), words(&self.names));
         let line = match result {
             Err(error) => return self.fail(&error, &changes),
-            Ok(Outcome::NotCompared) => format!("not compared, to keep requests for a failover: {names}"),
-            Ok(Outcome::Compared) if changes.is_empty() => format!("unchanged: {names} already up to date"),
-            Ok(Outcome::Compared) => changes,
+            Ok(RunOutcome::NotCompared) => format!("not compared, to keep requests for a failover: {names}"),
+            Ok(RunOutcome::Compared) if changes.is_empty() => {
+                format!("unchanged: {names} already up to date")
+            }
+            Ok(RunOutcome::Compared) => changes,
         };
         let _ = writeln!(io::stdout(), "{line}");
         0
@@ -149,21 +151,21 @@ pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
     let errors = || failures.iter().map(|(_, error)| error);
     let first = errors().next()?;
 
-    let kind = if errors().any(|error| error.kind == Kind::OutOfTime) {
-        Kind::OutOfTime
+    let kind = if errors().any(|error| error.kind == ErrorClass::OutOfTime) {
+        ErrorClass::OutOfTime
     } else if errors().all(|error| error.exit_code() == first.exit_code()) {
         first.kind
     } else if errors().all(|error| error.exit_code() != 75) {
-        Kind::Refused
+        ErrorClass::Refused
     } else {
-        Kind::Unavailable
+        ErrorClass::Unavailable
     };
     let waits: Option<Vec<_>> = errors().map(|error| error.retry_after).collect();
     let retry_after = waits.and_then(|waits| waits.into_iter().max());
 
     // A refused token comes first, because it may explain the other failures.
     let mut failures = Vec::from_iter(failures);
-    failures.sort_by_key(|(_, error)| error.kind != Kind::Unauthorized);
+    failures.sort_by_key(|(_, error)| error.kind != ErrorClass::Unauthorized);
     let texts = Vec::from_iter(failures.iter().map(|(name, error)| (name, &error.message)));
     let causes = Vec::from_iter(grouped(&texts).map(|(names, text)| format!("{text} (affects {names})")));
 

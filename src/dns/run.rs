@@ -7,16 +7,16 @@ use crate::tools::lookup::limits::{Cost, count_domains};
 use crate::dns::account::{self, Account, Occasion, Priority};
 use crate::dns::api::Api;
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
-use crate::dns::name_servers::Survey;
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::name_servers::NameServerSurvey;
 use crate::dns::parallel;
 use crate::dns::profile::Profile;
 use crate::dns::providers::Connect;
 use crate::dns::records::Zone;
-use crate::dns::report::{self, Outcome, Report};
+use crate::dns::report::{self, RunOutcome, RunReport};
 use crate::dns::settings::{self, Settings};
 use crate::dns::update::{Task, update};
-use crate::dns::zones::{self, Finder};
+use crate::dns::zones::{self, ZoneFinder};
 
 struct HandlerRun<'a> {
     profile: &'static Profile,
@@ -39,8 +39,8 @@ pub fn run(
     profile: &'static Profile,
     connect: Connect,
     environment: &Environment,
-    report: &Report,
-) -> Result<Outcome> {
+    report: &RunReport,
+) -> Result<RunOutcome> {
     let settings = &Settings::read(profile, environment)?;
     let account = &Account::open(profile, settings, environment);
     let api = &Api::new(profile, settings, environment, account);
@@ -48,10 +48,7 @@ pub fn run(
     let mut wanted = settings::wanted(profile, environment, &settings.names)?;
     let excess = provider.cut_to_fit(&mut wanted);
 
-    // Each side of a split publishes only its own servers, and only one side can have most of them.
-    let count = |name| environment.list(name).len();
-    let may_have_rival =
-        count("PICORED_ALL_NODES") == 0 || 2 * count("PICORED_UP_NODES") <= count("PICORED_ALL_NODES");
+    let may_have_rival = may_have_rival(environment);
     let saves_requests = environment.get("PICORED_REASON").is_some() && account.is_tight();
     let task =
         Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
@@ -64,7 +61,7 @@ pub fn run(
 
     let interrupted = || {
         let text = "interrupted by a signal; if the run needs more time, raise the handler's \"timeout\"";
-        report.finish(Err(Error::new(Kind::Unavailable, text)))
+        report.finish(Err(Error::new(ErrorClass::Unavailable, text)))
     };
     let outcome = parallel::until_signal(|| run.start(), interrupted);
     account.release();
@@ -77,7 +74,7 @@ pub fn run(
 }
 
 impl HandlerRun<'_> {
-    fn start(&self) -> Result<Outcome> {
+    fn start(&self) -> Result<RunOutcome> {
         match Occasion::of(self.environment) {
             Occasion::Work(priority) if self.task.settings.is_dry_run => self.dry_run(priority),
             Occasion::Work(priority) => self.change(priority),
@@ -85,7 +82,7 @@ impl HandlerRun<'_> {
         }
     }
 
-    fn change(&self, priority: Priority) -> Result<Outcome> {
+    fn change(&self, priority: Priority) -> Result<RunOutcome> {
         let names = &self.task.settings.names;
         let moved =
             self.environment.list("PICORED_ADD").len() + self.environment.list("PICORED_REMOVE").len();
@@ -95,14 +92,14 @@ impl HandlerRun<'_> {
         self.update_all(priority)
     }
 
-    fn dry_run(&self, priority: Priority) -> Result<Outcome> {
+    fn dry_run(&self, priority: Priority) -> Result<RunOutcome> {
         let Task { settings, wanted, report, .. } = self.task;
         let zones = domains(&settings.names);
 
         if let Err(wait) = self.account.admit(priority, Cost { reads: zones, writes: zones }) {
             // An operator still wants to know what would change.
             if priority != Priority::Routine {
-                Survey::new(self.profile, settings, wanted).pretend(wanted, report);
+                NameServerSurvey::new(self.profile, settings, wanted).pretend(wanted, report);
             }
             return Err(wait);
         }
@@ -111,15 +108,15 @@ impl HandlerRun<'_> {
 
     /// Makes a resync. The name servers are asked instead of the API only if there are no requests left for routine
     /// work.
-    fn resync(&self, occasion: Occasion) -> Result<Outcome> {
+    fn resync(&self, occasion: Occasion) -> Result<RunOutcome> {
         if self.account.admit(Priority::Routine, cost_of_reading(&self.task.settings.names)).is_ok() {
             return self.update_all(Priority::Routine);
         }
 
-        let survey = Survey::new(self.profile, self.task.settings, self.task.wanted);
+        let survey = NameServerSurvey::new(self.profile, self.task.settings, self.task.wanted);
         if survey.open.is_empty() {
             self.account.set_false_alarm(None);
-            return Ok(Outcome::Compared);
+            return Ok(RunOutcome::Compared);
         }
 
         let admit = |priority| self.account.admit(priority, cost_of_reading(&survey.open));
@@ -127,20 +124,20 @@ impl HandlerRun<'_> {
             // While a server is out, the difference is probably its address.
             admit(if occasion == Occasion::Repair { Priority::Failover } else { Priority::Setup })?;
         } else if occasion == Occasion::Resync || admit(Priority::Setup).is_err() {
-            return Ok(Outcome::NotCompared);
+            return Ok(RunOutcome::NotCompared);
         }
 
         let has_differed = self.update(&survey.open)?;
         self.account.set_false_alarm(if has_differed { None } else { survey.difference() });
-        Ok(Outcome::Compared)
+        Ok(RunOutcome::Compared)
     }
 
-    fn update_all(&self, priority: Priority) -> Result<Outcome> {
+    fn update_all(&self, priority: Priority) -> Result<RunOutcome> {
         let result = self.update(&self.task.settings.names);
         if priority == Priority::Routine {
             self.account.handle_turn();
         }
-        result.map(|_| Outcome::Compared)
+        result.map(|_| RunOutcome::Compared)
     }
 
     /// Finds the zones of `names` and updates them. Returns whether any zone differed from what is wanted.
@@ -166,7 +163,7 @@ impl HandlerRun<'_> {
         self.failure(failures.collect()).map_or(Ok(has_differed), Err)
     }
 
-    fn find_zones(&self, names: &[String], finder: &Finder<'_>) -> Result<Vec<ZoneGroup>> {
+    fn find_zones(&self, names: &[String], finder: &ZoneFinder<'_>) -> Result<Vec<ZoneGroup>> {
         if let Some(zone) = &self.task.settings.zone {
             return Ok(vec![ZoneGroup { zone: finder.given(zone), names: names.into() }]);
         }
@@ -184,8 +181,8 @@ impl HandlerRun<'_> {
         Ok(groups)
     }
 
-    fn finder(&self, since: Duration) -> Finder<'_> {
-        Finder::new(self.profile, self.task.provider, &self.account.zones, since)
+    fn finder(&self, since: Duration) -> ZoneFinder<'_> {
+        ZoneFinder::new(self.profile, self.task.provider, &self.account.zones, since)
     }
 
     /// Updates the zones in parallel. Each run begins with a different zone, so that runs that are cut short reach all
@@ -206,7 +203,7 @@ impl HandlerRun<'_> {
         }
 
         let error = report::joined(&failures)?;
-        if error.kind == Kind::OutOfTime && self.task.report.postponement(&error).is_none() {
+        if error.kind == ErrorClass::OutOfTime && self.task.report.postponement(&error).is_none() {
             let advice = "If many zones need more time, raise DNS_TIMEOUT and the handler's \"timeout\".";
             return Some(error.with_advice(advice));
         }
@@ -218,6 +215,14 @@ impl ZoneGroup {
     fn label(&self) -> String {
         self.zone.as_ref().map_or_else(|_| self.names.join(" "), |zone| zone.name.clone())
     }
+}
+
+/// Whether the other side of a split may be writing the same records. Each side publishes only its own servers, and
+/// only one side can have most of them.
+fn may_have_rival(environment: &Environment) -> bool {
+    let all = environment.list("PICORED_ALL_NODES").len();
+    let published = environment.list("PICORED_UP_NODES").len();
+    all == 0 || 2 * published <= all
 }
 
 fn cost_of_reading(names: &[String]) -> Cost {

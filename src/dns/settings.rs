@@ -7,8 +7,8 @@ use core::time::Duration;
 use crate::text::shortened;
 
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
-use crate::dns::plan::{Ttl, Wanted};
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::plan::{Ttl, WantedRecords};
 use crate::dns::profile::{ExistingTtl, Profile};
 use crate::dns::records::{Family, is_inside, normal, words};
 
@@ -52,7 +52,7 @@ impl Settings {
     }
 }
 
-pub fn wanted(profile: &Profile, environment: &Environment, names: &[String]) -> Result<Wanted> {
+pub fn wanted(profile: &Profile, environment: &Environment, names: &[String]) -> Result<WantedRecords> {
     let ttl = ttl(profile, environment)?;
     let families = families(environment)?;
     let mut addresses = addresses(environment)?;
@@ -63,9 +63,9 @@ pub fn wanted(profile: &Profile, environment: &Environment, names: &[String]) ->
         let text = format!(
             "refused: no address to publish for {names} (types {types}). DNS_ALLOW_EMPTY=1 would delete the records"
         );
-        return Err(Error::new(Kind::BadAddresses, text));
+        return Err(Error::new(ErrorClass::BadAddresses, text));
     }
-    Ok(Wanted { addresses, families, ttl, allows_private: environment.is_on("DNS_PRIVATE") })
+    Ok(WantedRecords { addresses, families, ttl, allows_private: environment.is_on("DNS_PRIVATE") })
 }
 
 pub fn quoted(text: &str) -> String {
@@ -227,7 +227,7 @@ fn addresses(environment: &Environment) -> Result<Vec<IpAddr>> {
             let Some(address) = word.parse::<IpAddr>().ok().filter(|address| !address.is_unspecified())
             else {
                 let text = format!("refused, nothing was sent: not an address: {}", quoted(word));
-                return Err(Error::new(Kind::BadAddresses, text));
+                return Err(Error::new(ErrorClass::BadAddresses, text));
             };
             addresses.push(address);
         }

@@ -2,10 +2,10 @@
 
 use crate::tools::lookup::parents;
 
-use crate::dns::error::{Error, Kind, Result};
-use crate::dns::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::plan::{NameObstacle, WantedRecords, WritePlan, WriteStep, alias_of, plan};
 use crate::dns::records::{Record, Zone, normal, words};
-use crate::dns::report::Report;
+use crate::dns::report::RunReport;
 use crate::dns::settings::Settings;
 
 /// An adapter for one API.
@@ -29,7 +29,7 @@ pub trait Provider: Sync {
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>>;
 
     /// Carries out the plan, and tells `update` of each write that has succeeded or failed.
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()>;
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()>;
 
     /// Finds out whether the token may write, without changing anything. Returns a line that says so.
     fn test_token(&self, update: &Update<'_>) -> Result<String>;
@@ -40,7 +40,7 @@ pub trait Provider: Sync {
     }
 
     /// Leaves out the addresses that the provider has no room for. Returns the error that the run should end with.
-    fn cut_to_fit(&self, _wanted: &mut Wanted) -> Option<Error> {
+    fn cut_to_fit(&self, _wanted: &mut WantedRecords) -> Option<Error> {
         None
     }
 }
@@ -50,8 +50,8 @@ pub trait Provider: Sync {
 pub struct Task<'a> {
     pub provider: &'a dyn Provider,
     pub settings: &'a Settings,
-    pub wanted: &'a Wanted,
-    pub report: &'a Report,
+    pub wanted: &'a WantedRecords,
+    pub report: &'a RunReport,
     /// Whether the records are read again after a write, to confirm it.
     pub reads_again: bool,
 }
@@ -160,7 +160,7 @@ impl<'a> Update<'a> {
     }
 
     /// Sends the steps that are allowed, one after the other.
-    pub fn send_each<S: Step>(
+    pub fn send_each<S: WriteStep>(
         &mut self,
         steps: &[S],
         send: impl Fn(&mut Self, &S) -> Result<()>,
@@ -176,11 +176,11 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    pub fn allows(&self, step: &impl Step) -> bool {
+    pub fn allows(&self, step: &impl WriteStep) -> bool {
         step.is_allowed(&self.records, self.task.wanted)
     }
 
-    pub fn handle_done(&mut self, step: &impl Step) {
+    pub fn handle_done(&mut self, step: &impl WriteStep) {
         step.apply(&mut self.records);
         self.report_changes();
     }
@@ -203,17 +203,17 @@ impl<'a> Update<'a> {
         result
     }
 
-    fn plan(&self) -> Result<Plan> {
+    fn plan(&self) -> Result<WritePlan> {
         plan(&self.zone.name, &self.names, &self.records, self.task.wanted)
     }
 
-    fn pretend(&mut self, plan: &Plan) {
+    fn pretend(&mut self, plan: &WritePlan) {
         for step in plan.set_steps(&self.task.wanted.ttl) {
             self.handle_done(&step);
         }
     }
 
-    fn write(&mut self, plan: &Plan) -> Result<()> {
+    fn write(&mut self, plan: &WritePlan) -> Result<()> {
         let mut rest = self.write_once(plan)?;
         // Both sides of a split can write at once, each deleting the records that the other kept. Resolvers cache the
         // empty answer, so this cannot wait for the retry.
@@ -225,7 +225,7 @@ impl<'a> Update<'a> {
     }
 
     /// Carries out the plan once. Returns what is left to do.
-    fn write_once(&mut self, plan: &Plan) -> Result<Plan> {
+    fn write_once(&mut self, plan: &WritePlan) -> Result<WritePlan> {
         let provider = self.task.provider;
         provider.write(self, plan)?;
 
@@ -237,17 +237,20 @@ impl<'a> Update<'a> {
         self.plan()
     }
 
-    fn has_empty_name(&self, rest: &Plan) -> bool {
+    fn has_empty_name(&self, rest: &WritePlan) -> bool {
         let has_address =
             |name: &str| self.records.iter().any(|record| record.name == name && record.family().is_some());
         rest.changes.iter().any(|change| !has_address(&change.set.name))
     }
 
-    fn failure(&self, rest: &Plan) -> Error {
+    fn failure(&self, rest: &WritePlan) -> Error {
         if !self.troubles.is_empty() {
-            let is_temporary = self.troubles.iter().any(|trouble| trouble.kind == Kind::Busy);
+            let is_temporary = self.troubles.iter().any(|trouble| trouble.kind == ErrorClass::Busy);
             let texts: Vec<&str> = self.troubles.iter().map(|trouble| trouble.message.as_str()).collect();
-            return Error::new(if is_temporary { Kind::Busy } else { Kind::Refused }, texts.join("; "));
+            return Error::new(
+                if is_temporary { ErrorClass::Busy } else { ErrorClass::Refused },
+                texts.join("; "),
+            );
         }
 
         let mut text = "the API accepted the changes, but these records still differ".to_owned();
@@ -256,7 +259,7 @@ impl<'a> Update<'a> {
                 if change.current.is_empty() { "none".into() } else { words(change.current_addresses()) };
             text += &format!(", {}: {current}", change.set);
         }
-        Error::new(Kind::Unavailable, text)
+        Error::new(ErrorClass::Unavailable, text)
     }
 
     fn report_changes(&self) {
@@ -265,14 +268,14 @@ impl<'a> Update<'a> {
         }
     }
 
-    fn explain(&self, obstacle: &Obstacle) -> String {
+    fn explain(&self, obstacle: &NameObstacle) -> String {
         match obstacle {
-            Obstacle::Alias { name, target } => format!(
+            NameObstacle::Alias { name, target } => format!(
                 "there is a CNAME at {name}; a name with a CNAME cannot have A or AAAA records, so add its target {} to \
                  DNS_NAME, or delete the CNAME",
                 if target.contains('.') { normal(target) } else { self.zone.absolute(target) }
             ),
-            Obstacle::Delegated { name, zone } => {
+            NameObstacle::Delegated { name, zone } => {
                 let advice = match self.task.settings.zone {
                     Some(_) => "set DNS_ZONE to it, or leave DNS_ZONE out",
                     None => "the key does not reach that zone, so the name needs a handler of its own",

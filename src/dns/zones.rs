@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use crate::dns::account::{self, Store};
-use crate::dns::error::{Kind, Result};
+use crate::dns::account::{self, SharedFile};
+use crate::dns::error::{ErrorClass, Result};
 use crate::dns::parallel::{self, lock};
 use crate::dns::profile::{Lookup, Profile};
 use crate::dns::records::{Zone, ancestors};
@@ -19,10 +19,10 @@ pub const AGE_MAX: Duration = Duration::from_secs(60);
 /// How long an answer is used in a failover, which must not write to a zone that has just moved.
 pub const FAILOVER_AGE_MAX: Duration = Duration::from_secs(5);
 
-pub struct Finder<'a> {
+pub struct ZoneFinder<'a> {
     profile: &'a Profile,
     provider: &'a dyn Provider,
-    store: &'a Store,
+    store: &'a SharedFile,
     /// An answer from before this time is not used.
     since: Duration,
     has_used_memory: AtomicBool,
@@ -39,8 +39,13 @@ struct Memory {
     by_name: BTreeMap<String, (Duration, Option<Zone>)>,
 }
 
-impl<'a> Finder<'a> {
-    pub fn new(profile: &'a Profile, provider: &'a dyn Provider, store: &'a Store, since: Duration) -> Self {
+impl<'a> ZoneFinder<'a> {
+    pub fn new(
+        profile: &'a Profile,
+        provider: &'a dyn Provider,
+        store: &'a SharedFile,
+        since: Duration,
+    ) -> Self {
         Self {
             profile,
             provider,
@@ -63,7 +68,7 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Finds the zone of each name. `listed` is the result of [`Finder::list`].
+    /// Finds the zone of each name. `listed` is the result of [`ZoneFinder::list`].
     pub fn find(&self, names: &[String], listed: &[Zone]) -> Vec<Result<Zone>> {
         parallel::each(names, self.profile.zones_at_once, 0, |name| self.find_one(name, listed))
     }
@@ -109,7 +114,7 @@ impl<'a> Finder<'a> {
 
         // If the API has refused to answer, the zone may well exist. But a refusal may also just mean that `com` is not
         // a valid zone.
-        let cause = refusals.into_iter().find(|error| error.kind == Kind::Unauthorized || !is_answered);
+        let cause = refusals.into_iter().find(|error| error.kind == ErrorClass::Unauthorized || !is_answered);
         Err(match cause {
             Some(refusal) => refusal.with_advice(self.profile.zone_advice),
             None => self.profile.unknown_zone("for the name"),

@@ -17,13 +17,10 @@ pub struct Audiences {
 impl Audiences {
     /// Keeps one list of outages for each audience in `configs`. A new audience starts with a copy of the other's.
     pub fn reconfigure(&mut self, configs: &[Config]) {
-        let has = |audience| {
-            configs.iter().any(|config| config.mode == Mode::Event && Audience::of(config) == audience)
-        };
         let scripts = self.of(Audience::Scripts).copy_for(Audience::Scripts);
         let people = self.of(Audience::People).copy_for(Audience::People);
 
-        match (has(Audience::Scripts), has(Audience::People)) {
+        match (has_handler_for(configs, Audience::Scripts), has_handler_for(configs, Audience::People)) {
             (true, true) => *self = Self { main: scripts, second: Some(people) },
             (true, false) => *self = Self { main: scripts, second: None },
             (false, true) => *self = Self { main: people, second: None },
@@ -55,4 +52,8 @@ impl Audiences {
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Outages> {
         core::iter::once(&mut self.main).chain(&mut self.second)
     }
+}
+
+fn has_handler_for(configs: &[Config], audience: Audience) -> bool {
+    configs.iter().any(|config| config.mode == Mode::Event && Audience::of(config) == audience)
 }

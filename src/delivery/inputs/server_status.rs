@@ -136,15 +136,14 @@ impl AppDecision {
         }
 
         let running = || self.instances.iter().filter(|server| server.member.is_running());
-        let data = |server: &&Instance| (!server.stage.lacks_data(), server.copied_at);
-        let newest = self.instances.iter().max_by_key(data)?;
+        let newest = with_newest_data(self.instances.iter())?;
         let older = primary
             .or_else(|| running().find(|server| server.stage.lacks_data() && server.node != newest.node));
         Some(Vacancy {
             app: &self.name,
             older: older.map(|server| &*server.node),
             newest: &newest.node,
-            reporter: &running().max_by_key(data)?.node,
+            reporter: &with_newest_data(running())?.node,
         })
     }
 
@@ -237,6 +236,11 @@ impl AppDecision {
             (_, false) => Verdict::Dead,
         }
     }
+}
+
+/// The server with the latest copy of the data. Those that lack data come last.
+fn with_newest_data<'a>(servers: impl Iterator<Item = &'a Instance>) -> Option<&'a Instance> {
+    servers.max_by_key(|server| (!server.stage.lacks_data(), server.copied_at))
 }
 
 fn cause_of(instance: &Instance) -> VerdictCause<'_> {

@@ -1,7 +1,7 @@
 //! The Audit rule: after a successful run, the name servers are asked whether visitors get what it has published.
 //!
 //! A child asks them (`tools/workers/audit.rs`). This file decides when, and when their difference is a fault.
-//! The child also is_check_due for *unmanaged* records, which get no failover. They are a fault at once.
+//! The child also looks for *unmanaged* records, which get no failover. They are a fault at once.
 
 use core::net::IpAddr;
 use core::time::Duration;

@@ -36,11 +36,15 @@ fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRu
 /// The wait for a running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as
 /// intended, unless the member has an app that is unknown here: it may be the same app under another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
-    let lacks_app = |member: &&Member| {
-        let apps =
-            || tag::jobs_of(member).filter(|(handler, _)| **handler == *config.name).map(|(_, app)| app);
-        apps().all(|other| other != app) && apps().any(|other| is_new || !config.has_app(other))
-    };
-    let member = world.others().filter(|member| member.state.is_running()).find(lacks_app)?;
+    let mut running = world.others().filter(|member| member.state.is_running());
+    let member = running.find(|member| {
+        apps_of(member, config).all(|other| other != app)
+            && apps_of(member, config).any(|other| is_new || !config.has_app(other))
+    })?;
     Some(FirstRunWait::MissingApp { node: member.name.clone() })
+}
+
+/// The apps for which `member` announces the handler.
+fn apps_of<'a>(member: &'a Member, config: &Config) -> impl Iterator<Item = &'a str> {
+    tag::jobs_of(member).filter(|(handler, _)| **handler == *config.name).map(|(_, app)| app)
 }

@@ -74,10 +74,10 @@ impl AlertLog {
         let mut new_alerts = peer.alerts.clone();
         new_alerts.retain(|alert| !self.alerts.contains(alert) && !self.has_superseded(alert, own_runs));
 
-        let is_own_alarm =
-            |alert: &SentAlert| *alert.sender == *me && alert.event.is_alarm() && alert.event.kind.is_local();
         self.alerts.retain(|alert| {
-            is_own_alarm(alert) || peer.alerts.contains(alert) || !peer.has_superseded(alert, peer_runs)
+            alert.is_local_alarm_of(me)
+                || peer.alerts.contains(alert)
+                || !peer.has_superseded(alert, peer_runs)
         });
         for alert in new_alerts {
             self.insert(alert);
@@ -92,12 +92,9 @@ impl AlertLog {
     /// Whether this node has forgotten that it sent `alert`: its log lacks the alert, and still has an earlier one that
     /// the alert would have replaced.
     pub fn has_forgotten(&self, alert: &SentAlert) -> bool {
-        let is_replaced = |own: &SentAlert| {
-            own.sender == alert.sender
-                && own.run.number < alert.run.number
-                && alert.event.replaces(&own.event)
-        };
-        alert.is_confirmed() && !self.alerts.contains(alert) && self.iter().any(is_replaced)
+        alert.is_confirmed()
+            && !self.alerts.contains(alert)
+            && self.iter().any(|earlier| alert.replaces_own(earlier))
     }
 
     /// Adds `alert` in the order of the runs. A full log drops its oldest recovery, or else its oldest entry.
@@ -196,6 +193,18 @@ impl SentAlert {
 
     fn is_confirmed_recovery(&self) -> bool {
         self.is_confirmed() && !self.event.is_alarm()
+    }
+
+    /// Whether this is an alarm that `node` has sent about its own state.
+    fn is_local_alarm_of(&self, node: &str) -> bool {
+        *self.sender == *node && self.event.is_alarm() && self.event.kind.is_local()
+    }
+
+    /// Whether this alert replaces `earlier`, which came from an earlier run of the same node.
+    fn replaces_own(&self, earlier: &Self) -> bool {
+        earlier.sender == self.sender
+            && earlier.run.number < self.run.number
+            && self.event.replaces(&earlier.event)
     }
 
     fn is_retry_of(&self, earlier: &Self) -> bool {

@@ -45,17 +45,25 @@ objects! {
     }
 }
 
-/// `node` is the node that wrote the file.
+/// Converts the handlers' part of the file. `node` is the node that wrote it.
 pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
-    let convert = |old: OldHandler| SavedHandler {
-        name: old.name,
-        kind: old.kind,
-        jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
-        queue: old.queue.map(OldQueue::convert),
-        retest: None,
-    };
     let handlers: Option<Vec<OldHandler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
-    Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), ..Saved::default() })
+    Ok(Saved {
+        handlers: handlers.into_iter().flatten().map(|old| old.convert(node)).collect(),
+        ..Saved::default()
+    })
+}
+
+impl OldHandler {
+    fn convert(self, node: &str) -> SavedHandler {
+        SavedHandler {
+            name: self.name,
+            kind: self.kind,
+            jobs: self.jobs.into_iter().map(|job| job.convert(node)).collect(),
+            queue: self.queue.map(OldQueue::convert),
+            retest: None,
+        }
+    }
 }
 
 impl OldJob {

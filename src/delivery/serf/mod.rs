@@ -183,12 +183,14 @@ fn environment(config: &Config, world: &World<'_>, call: &MemberBatch, generatio
 
 /// Serf's name for a tag's variable: upper case, with `_` for everything but ASCII letters and digits.
 fn tag_variable(tag: &str) -> String {
-    let fit = |c: char| {
-        let mut upper = c.to_uppercase();
-        match (upper.next(), upper.next()) {
-            (Some(c), None) if c.is_ascii_alphanumeric() => c,
-            _ => '_',
-        }
-    };
-    format!("SERF_TAG_{}", tag.chars().map(fit).collect::<String>())
+    format!("SERF_TAG_{}", tag.chars().map(variable_char).collect::<String>())
+}
+
+/// What one character of a tag's name becomes in the name of its variable.
+fn variable_char(c: char) -> char {
+    let mut upper = c.to_uppercase();
+    match (upper.next(), upper.next()) {
+        (Some(upper), None) if upper.is_ascii_alphanumeric() => upper,
+        _ => '_',
+    }
 }

@@ -56,7 +56,7 @@ pub struct Budget {
 
 /// What this server has done with the account. Times are since 1970.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Usage {
+pub struct AccountUsage {
     /// When requests were made and what they cost, the oldest first.
     log: Vec<(Duration, Cost)>,
     /// When each run that is under way began, and what it expected to spend.
@@ -76,7 +76,7 @@ pub struct Wait {
     pub limit: &'static Limit,
 }
 
-impl Usage {
+impl AccountUsage {
     /// Drops what no longer counts, and what lies in the future because the clock was set back.
     pub fn forget_old(&mut self, now: Duration, limits: &[Limit]) {
         let longest = limits.iter().map(Limit::window).max().unwrap_or_default();
@@ -110,10 +110,10 @@ impl Usage {
 }
 
 impl Budget {
-    /// The longest wait that a limit imposes on a run. `task` names it among [`Usage::turns`].
+    /// The longest wait that a limit imposes on a run. `task` names it among [`AccountUsage::turns`].
     pub fn wait(
         &self,
-        usage: &Usage,
+        usage: &AccountUsage,
         now: Duration,
         priority: Priority,
         task: &str,
@@ -131,11 +131,11 @@ impl Budget {
     }
 
     /// Whether requests are scarce: this server has spent over half of its routine part of some limit.
-    pub fn is_tight(&self, usage: &Usage, now: Duration) -> bool {
+    pub fn is_tight(&self, usage: &AccountUsage, now: Duration) -> bool {
         self.limits.iter().any(|limit| self.is_tight_at(usage, now, limit))
     }
 
-    fn is_tight_at(&self, usage: &Usage, now: Duration, limit: &Limit) -> bool {
+    fn is_tight_at(&self, usage: &AccountUsage, now: Duration, limit: &Limit) -> bool {
         self.part(limit, Priority::Routine)
             .is_some_and(|part| f64::from(usage.spent(now, limit)) > part / 2.0)
     }
@@ -164,7 +164,7 @@ fn is_within(now: Duration, at: Duration, age: Duration) -> bool {
 
 /// How long until `cost` fits into this server's `part` of the limit. A run that needs more than the whole `part` waits
 /// until none of it is in use.
-fn wait_for_room(usage: &Usage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
+fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
     let mut room = part - f64::from(limit.counted(cost));
     for (at, spent) in usage.log.iter().rev().filter(|(_, spent)| limit.counted(*spent) > 0) {
         let counts_for = (*at + ENTRY_LENGTH + limit.window()).saturating_sub(now);
@@ -184,7 +184,7 @@ fn wait_for_room(usage: &Usage, now: Duration, limit: &Limit, part: f64, cost: C
 
 /// How long until it is the task's turn again. It waits until the `part` has had room for all tasks once, or the same
 /// ones would always come first.
-fn wait_for_turn(usage: &Usage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
+fn wait_for_turn(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
     let Some((last, _)) = usage.turns.get(task) else { return Duration::ZERO };
     let all: u32 = usage.turns.values().map(|(_, cost)| limit.counted(*cost)).sum();
     (*last + limit.window().mul_f64(ROUND_SLACK * f64::from(all) / part)).saturating_sub(now)
@@ -223,7 +223,12 @@ mod tests {
 
     /// Plays one server's resyncs, every ten minutes, and its daily dry runs. Returns what it has spent, and how often a
     /// task had to wait.
-    fn routine(budget: &Budget, usage: &mut Usage, resyncs: u64, dry_runs: u64) -> (Vec<(u64, Cost)>, u32) {
+    fn routine(
+        budget: &Budget,
+        usage: &mut AccountUsage,
+        resyncs: u64,
+        dry_runs: u64,
+    ) -> (Vec<(u64, Cost)>, u32) {
         let mut due: Vec<u64> = (0..resyncs + dry_runs).map(|task| 65 * task).collect();
         let (mut spent, mut waits) = (Vec::new(), 0);
 
@@ -251,7 +256,7 @@ mod tests {
     #[test]
     fn a_few_sites_ask_the_api_every_time() {
         for provider in ["cloudflare", "digitalocean", "gandi", "hetzner"] {
-            assert_eq!(routine(&budget(provider, 3), &mut Usage::default(), 8, 8).1, 0, "{provider}");
+            assert_eq!(routine(&budget(provider, 3), &mut AccountUsage::default(), 8, 8).1, 0, "{provider}");
         }
     }
 
@@ -259,7 +264,7 @@ mod tests {
     #[test]
     fn routine_work_takes_a_quarter_at_most_and_starves_no_site() {
         for provider in ["cloudflare", "desec", "digitalocean", "gandi", "hetzner"] {
-            let (budget, mut usage) = (budget(provider, 3), Usage::default());
+            let (budget, mut usage) = (budget(provider, 3), AccountUsage::default());
             let (spent, _) = routine(&budget, &mut usage, 21, 64);
 
             // Three single requests in one second are more than a quarter of deSEC's ten.
@@ -274,7 +279,7 @@ mod tests {
 
     #[test]
     fn each_priority_goes_on_where_the_lower_ones_wait() {
-        let (budget, mut usage) = (budget("cloudflare", 1), Usage::default());
+        let (budget, mut usage) = (budget("cloudflare", 1), AccountUsage::default());
         let mut spent = 0;
 
         for (priority, total) in [
@@ -297,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_run_larger_than_the_part_starts_once_nothing_is_in_use() {
-        let (budget, mut usage) = (budget("digitalocean", 16), Usage::default());
+        let (budget, mut usage) = (budget("digitalocean", 16), AccountUsage::default());
         let large = Cost { reads: 30, writes: 60 };
         assert!(budget.wait(&usage, secs(0), Priority::Setup, "", large).is_none());
 
@@ -308,7 +313,7 @@ mod tests {
 
     #[test]
     fn runs_that_begin_together_leave_room_for_each_other() {
-        let (budget, mut usage) = (budget("digitalocean", 3), Usage::default());
+        let (budget, mut usage) = (budget("digitalocean", 3), AccountUsage::default());
         let cost = Cost { reads: 1, writes: 6 };
         while budget.wait(&usage, secs(0), Priority::Setup, "", cost).is_none() {
             usage.reserved.insert(usage.reserved.len().to_string(), (secs(0), cost));
@@ -321,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_set_back_blocks_nothing_for_long() {
-        let (budget, mut usage) = (budget("desec", 1), Usage::default());
+        let (budget, mut usage) = (budget("desec", 1), AccountUsage::default());
         usage.spend(secs(DAY), Cost { reads: 2_000, writes: 0 });
         usage.pause(secs(DAY), secs(DAY));
 

@@ -15,15 +15,15 @@ use std::time::{Instant, SystemTime};
 use crate::tools::lookup::limits::{self, Cost};
 
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::http::Method;
 use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
 pub use budget::Priority;
-use budget::{Budget, Usage, Wait};
+use budget::{AccountUsage, Budget, Wait};
 pub use occasion::Occasion;
-pub use store::Store;
+pub use store::SharedFile;
 
 /// A run sleeps through a wait up to this long, and ends if it is longer.
 const SLEEP_MAX: Duration = Duration::from_secs(2);
@@ -33,10 +33,10 @@ const WRITE: Cost = Cost { reads: 0, writes: 1 };
 pub struct Account {
     profile: &'static Profile,
     budget: Budget,
-    usage: Store,
-    pub zones: Store,
+    usage: SharedFile,
+    pub zones: SharedFile,
     /// The names at Cloudflare whose last record was proxied when this server deleted it.
-    pub proxied_names: Store,
+    pub proxied_names: SharedFile,
     /// Identifies this handler among those of the account. Its dry runs count as a separate task.
     task: String,
     /// The requests that this run has made.
@@ -52,7 +52,7 @@ impl Account {
         // Several nodes may share a machine.
         let key = hash((&settings.url, &settings.token, environment.get("PICORED_SELF")));
         let store =
-            |kind: &str| Store::new(folder.as_deref(), &format!("{}-{key:016x}.{kind}", profile.name));
+            |kind: &str| SharedFile::new(folder.as_deref(), &format!("{}-{key:016x}.{kind}", profile.name));
 
         Self {
             profile,
@@ -81,7 +81,13 @@ impl Account {
         }
     }
 
-    fn try_to_admit(&self, usage: &mut Usage, now: Duration, priority: Priority, cost: Cost) -> Result<()> {
+    fn try_to_admit(
+        &self,
+        usage: &mut AccountUsage,
+        now: Duration,
+        priority: Priority,
+        cost: Cost,
+    ) -> Result<()> {
         let title = self.profile.title;
         let paused = usage.pause_left(now);
 
@@ -98,7 +104,7 @@ impl Account {
             }
         };
         let message = format!("nothing was sent: {why}; the whole wait is {} s", wait.as_secs_f64().ceil());
-        Err(Error { retry_after: Some(wait), ..Error::new(Kind::OutOfTime, message) })
+        Err(Error { retry_after: Some(wait), ..Error::new(ErrorClass::OutOfTime, message) })
     }
 
     /// Drops the run's reservation, once it makes no more requests.
@@ -153,8 +159,8 @@ impl Account {
         self.with_usage(|usage, now| usage.turns.insert(self.task.clone(), (now, *lock(&self.spent))));
     }
 
-    fn with_usage<R>(&self, change: impl FnOnce(&mut Usage, Duration) -> R) -> R {
-        self.usage.with(|usage: &mut Usage| {
+    fn with_usage<R>(&self, change: impl FnOnce(&mut AccountUsage, Duration) -> R) -> R {
+        self.usage.with(|usage: &mut AccountUsage| {
             let now = now();
             usage.forget_old(now, self.budget.limits);
             change(usage, now)

@@ -22,9 +22,9 @@ const ROOM_MIN: u64 = 512 << 10;
 
 /// One shared JSON file. Without a path, each use begins with the default value.
 #[derive(Default)]
-pub struct Store(Option<PathBuf>);
+pub struct SharedFile(Option<PathBuf>);
 
-impl Store {
+impl SharedFile {
     pub fn new(folder: Option<&Path>, name: &str) -> Self {
         Self(folder.map(|folder| folder.join(name)))
     }
@@ -53,14 +53,17 @@ pub fn folder(tmpdir: Option<&str>) -> Option<PathBuf> {
     for place in tmpdir.into_iter().chain(["/dev/shm", "/tmp", "/var/tmp"]) {
         let folder = Path::new(place).join(format!("picored-accounts-{user}"));
         let _ = DirBuilder::new().mode(0o700).create(&folder);
-        // Another user could make it first, and name the wrong zones in it.
-        let is_private =
-            |found: fs::Metadata| found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0;
-        if fs::symlink_metadata(&folder).is_ok_and(is_private) && has_room(&folder) {
+        if is_private(&folder, user) && has_room(&folder) {
             return Some(folder);
         }
     }
     None
+}
+
+/// Whether only `user` can access the folder. Another user could have created it first, and put wrong zones into it.
+fn is_private(folder: &Path, user: u32) -> bool {
+    fs::symlink_metadata(folder)
+        .is_ok_and(|found| found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0)
 }
 
 /// Whether the folder has [`ROOM_MIN`] free. A tmpfs without a size limit reports no blocks at all.

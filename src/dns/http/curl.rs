@@ -3,10 +3,10 @@
 use std::io::{self, Read, Write};
 use std::process::{Child, Command, Stdio};
 
-use super::{Fault, REPLY_MAX, Reply, Request};
+use super::{HttpFault, HttpReply, HttpRequest, REPLY_MAX};
 
 /// Sends the request. Returns `None` if curl is not installed.
-pub fn send(url: &str, request: &Request<'_>) -> Option<Result<Reply, Fault>> {
+pub fn send(url: &str, request: &HttpRequest<'_>) -> Option<Result<HttpReply, HttpFault>> {
     // All options go to standard input, because any user can read a process's arguments.
     let mut command = Command::new("curl");
     command.args(["-q", "-K", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -14,11 +14,11 @@ pub fn send(url: &str, request: &Request<'_>) -> Option<Result<Reply, Fault>> {
     match command.spawn() {
         Ok(child) => Some(exchange(child, &options(url, request))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => Some(Err(Fault::Unreachable(format!("cannot start curl: {error}")))),
+        Err(error) => Some(Err(HttpFault::Unreachable(format!("cannot start curl: {error}")))),
     }
 }
 
-fn options(url: &str, request: &Request<'_>) -> String {
+fn options(url: &str, request: &HttpRequest<'_>) -> String {
     let mut options = vec![
         ("proto", "=http,https".to_owned()),
         ("max-time", request.timeout.as_secs_f64().ceil().to_string()),
@@ -26,7 +26,9 @@ fn options(url: &str, request: &Request<'_>) -> String {
         ("url", format!("{url}{}", request.path)),
     ];
     options.extend(request.headers.iter().map(|(name, value)| ("header", format!("{name}: {value}"))));
-    options.extend(request.body.map(|body| ("data-raw", body.into())));
+    if let Some(body) = request.body {
+        options.push(("data-raw", body.into()));
+    }
 
     let mut text = "silent\nshow-error\ngloboff\ninclude\nsuppress-connect-headers\n".to_owned();
     for (name, value) in options {
@@ -35,7 +37,7 @@ fn options(url: &str, request: &Request<'_>) -> String {
     text
 }
 
-fn exchange(mut child: Child, options: &str) -> Result<Reply, Fault> {
+fn exchange(mut child: Child, options: &str) -> Result<HttpReply, HttpFault> {
     let (mut input, output) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
     // If this fails, curl has ended, and says why.
     let _ = input.write_all(options.as_bytes());
@@ -44,24 +46,25 @@ fn exchange(mut child: Child, options: &str) -> Result<Reply, Fault> {
     // Closing the pipe ends a curl that has more to write.
     let mut bytes = Vec::new();
     let read = output.take(REPLY_MAX as u64 + 1).read_to_end(&mut bytes);
-    let ended = read.and(child.wait_with_output()).map_err(|error| Fault::Unreachable(error.to_string()))?;
+    let ended =
+        read.and(child.wait_with_output()).map_err(|error| HttpFault::Unreachable(error.to_string()))?;
     let said = String::from_utf8_lossy(&ended.stderr).lines().next().unwrap_or("curl has failed").to_owned();
 
     // curl(1), "Exit codes".
     match ended.status.code() {
-        _ if bytes.len() > REPLY_MAX => Err(Fault::TooLarge),
-        Some(0) => parse(&bytes).ok_or(Fault::Unreachable("curl printed no HTTP reply".into())),
-        Some(1..=4) => Err(Fault::Setting(said)),
-        Some(77) => Err(Fault::Setting(format!("{said}. Are ca-certificates installed?"))),
-        Some(28) => Err(Fault::TimedOut),
-        Some(51 | 60) => Err(Fault::Untrusted(said)),
-        Some(52) => Err(Fault::Closed),
-        _ => Err(Fault::Unreachable(said)),
+        _ if bytes.len() > REPLY_MAX => Err(HttpFault::TooLarge),
+        Some(0) => parse(&bytes).ok_or(HttpFault::Unreachable("curl printed no HTTP reply".into())),
+        Some(1..=4) => Err(HttpFault::Setting(said)),
+        Some(77) => Err(HttpFault::Setting(format!("{said}. Are ca-certificates installed?"))),
+        Some(28) => Err(HttpFault::TimedOut),
+        Some(51 | 60) => Err(HttpFault::Untrusted(said)),
+        Some(52) => Err(HttpFault::Closed),
+        _ => Err(HttpFault::Unreachable(said)),
     }
 }
 
 /// Parses curl's output. curl prints the head of HTTP/2 as text too, which a parser for HTTP/1 would refuse.
-fn parse(mut bytes: &[u8]) -> Option<Reply> {
+fn parse(mut bytes: &[u8]) -> Option<HttpReply> {
     loop {
         let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
         let head = String::from_utf8_lossy(&bytes[..end]);
@@ -71,7 +74,7 @@ fn parse(mut bytes: &[u8]) -> Option<Reply> {
         if status >= 200 {
             let fields = head.lines().filter_map(|line| line.split_once(':'));
             let headers = fields.map(|(name, value)| (name.into(), value.into())).collect();
-            return Some(Reply { status, headers, body: bytes.into() });
+            return Some(HttpReply { status, headers, body: bytes.into() });
         }
     }
 }

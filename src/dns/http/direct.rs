@@ -11,7 +11,7 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, AsSendBody, Error, Timeout};
 
 use super::eyeballs::HappyEyeballs;
-use super::{Fault, REPLY_MAX, Reply, Request, proxy, trust};
+use super::{HttpFault, HttpReply, HttpRequest, REPLY_MAX, proxy, trust};
 use crate::dns::environment::Environment;
 
 /// How long an idle connection is kept. A server may close it just as a request is sent. Apache does so after 5 s, and
@@ -32,8 +32,8 @@ pub struct Direct<'a> {
 #[derive(Clone)]
 pub enum SendFailure {
     /// No TLS session could be set up.
-    Tls(Fault),
-    Fault(Fault),
+    Tls(HttpFault),
+    Fault(HttpFault),
 }
 
 impl<'a> Direct<'a> {
@@ -41,7 +41,7 @@ impl<'a> Direct<'a> {
         Self { url, environment, agent: OnceLock::new() }
     }
 
-    pub fn send(&self, request: &Request<'_>) -> Result<Reply, SendFailure> {
+    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, SendFailure> {
         let agent = self.agent()?;
         let mut head =
             http::Request::builder().method(request.method.as_str()).uri([self.url, request.path].concat());
@@ -63,12 +63,13 @@ impl<'a> Direct<'a> {
 
     fn new_agent(&self) -> Result<Agent, SendFailure> {
         let proxy = proxy::for_url(self.url, self.environment)
-            .map_err(|why| SendFailure::Fault(Fault::Setting(why)))?;
+            .map_err(|why| SendFailure::Fault(HttpFault::Setting(why)))?;
         let has_tls_proxy =
             proxy.as_ref().is_some_and(|proxy| proxy.protocol() == ureq::ProxyProtocol::Https);
         let mut roots = Vec::new();
         if self.url.starts_with("https:") || has_tls_proxy {
-            roots = trust::roots(self.environment).map_err(|why| SendFailure::Tls(Fault::Setting(why)))?;
+            roots =
+                trust::roots(self.environment).map_err(|why| SendFailure::Tls(HttpFault::Setting(why)))?;
         }
 
         let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(crate::https::provider::provider());
@@ -91,12 +92,12 @@ fn run(
     agent: &Agent,
     request: http::Result<http::Request<impl AsSendBody>>,
     timeout: Duration,
-) -> Result<Reply, Error> {
+) -> Result<HttpReply, Error> {
     let request = agent.configure_request(request?).timeout_global(Some(timeout)).build();
     let (head, body) = agent.run(request)?.into_parts();
 
     let text = |value: &http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    Ok(Reply {
+    Ok(HttpReply {
         status: head.status.as_u16(),
         headers: head.headers.iter().map(|(name, value)| (name.to_string(), text(value))).collect(),
         body: body.into_with_config().limit(REPLY_MAX as u64).read_to_vec()?,
@@ -108,16 +109,16 @@ fn explain(error: Error) -> SendFailure {
         Error::Rustls(error) => return explain_tls(&error),
         Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(error) => return explain_tls(error),
-            None if error.kind() == ErrorKind::UnexpectedEof => Fault::Closed,
-            None => Fault::Unreachable(error_text(&error)),
+            None if error.kind() == ErrorKind::UnexpectedEof => HttpFault::Closed,
+            None => HttpFault::Unreachable(error_text(&error)),
         },
-        Error::Timeout(Timeout::Connect) => Fault::Unreachable("the connection timed out".into()),
-        Error::Timeout(_) => Fault::TimedOut,
-        Error::BodyExceedsLimit(_) => Fault::TooLarge,
+        Error::Timeout(Timeout::Connect) => HttpFault::Unreachable("the connection timed out".into()),
+        Error::Timeout(_) => HttpFault::TimedOut,
+        Error::BodyExceedsLimit(_) => HttpFault::TooLarge,
         Error::Http(_) | Error::BadUri(_) => {
-            Fault::Setting("the setting that ends in _URL is not a valid URL".into())
+            HttpFault::Setting("the setting that ends in _URL is not a valid URL".into())
         }
-        error => Fault::Unreachable(error.to_string()),
+        error => HttpFault::Unreachable(error.to_string()),
     };
     SendFailure::Fault(fault)
 }
@@ -127,13 +128,15 @@ fn explain_tls(error: &rustls::Error) -> SendFailure {
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
 
     match error {
-        InvalidCertificate(why) => SendFailure::Tls(Fault::Untrusted(why.to_string())),
+        InvalidCertificate(why) => SendFailure::Tls(HttpFault::Untrusted(why.to_string())),
         PeerIncompatible(_) | AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) => {
-            SendFailure::Tls(Fault::Unreachable(
+            SendFailure::Tls(HttpFault::Unreachable(
                 "its TLS version or cipher is too old, and curl is not installed".into(),
             ))
         }
-        InvalidMessage(_) => SendFailure::Fault(Fault::Unreachable("this port does not speak TLS".into())),
-        error => SendFailure::Fault(Fault::Unreachable(error.to_string())),
+        InvalidMessage(_) => {
+            SendFailure::Fault(HttpFault::Unreachable("this port does not speak TLS".into()))
+        }
+        error => SendFailure::Fault(HttpFault::Unreachable(error.to_string())),
     }
 }

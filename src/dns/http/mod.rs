@@ -20,13 +20,13 @@ use crate::dns::environment::Environment;
 /// The largest reply that is read. It has room for a zone of ten thousand records.
 pub const REPLY_MAX: usize = 4 << 20;
 
-pub struct Client<'a> {
+pub struct HttpClient<'a> {
     url: &'a str,
     #[cfg(feature = "https")]
     direct: direct::Direct<'a>,
 }
 
-pub struct Request<'a> {
+pub struct HttpRequest<'a> {
     pub method: Method,
     pub path: &'a str,
     pub headers: Vec<(&'a str, &'a str)>,
@@ -43,7 +43,7 @@ pub enum Method {
     Delete,
 }
 
-pub struct Reply {
+pub struct HttpReply {
     pub status: u16,
     headers: Vec<(String, String)>,
     pub body: Vec<u8>,
@@ -51,7 +51,7 @@ pub struct Reply {
 
 /// Why there is no reply.
 #[derive(Clone, Debug)]
-pub enum Fault {
+pub enum HttpFault {
     TimedOut,
     Closed,
     TooLarge,
@@ -60,7 +60,7 @@ pub enum Fault {
     Unreachable(String),
 }
 
-impl<'a> Client<'a> {
+impl<'a> HttpClient<'a> {
     #[cfg(feature = "https")]
     pub fn new(url: &'a str, environment: &'a Environment) -> Self {
         Self { url, direct: direct::Direct::new(url, environment) }
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
     }
 
     #[cfg(feature = "https")]
-    pub fn send(&self, request: &Request<'_>) -> Result<Reply, Fault> {
+    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
         match self.direct.send(request) {
             Ok(reply) => Ok(reply),
             Err(direct::SendFailure::Fault(fault)) => Err(fault),
@@ -82,9 +82,9 @@ impl<'a> Client<'a> {
     }
 
     #[cfg(not(feature = "https"))]
-    pub fn send(&self, request: &Request<'_>) -> Result<Reply, Fault> {
+    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
         let missing = "curl is not installed, and this build has no TLS of its own (apt-get install curl ca-certificates)";
-        curl::send(self.url, request).unwrap_or(Err(Fault::Setting(missing.into())))
+        curl::send(self.url, request).unwrap_or(Err(HttpFault::Setting(missing.into())))
     }
 }
 
@@ -100,7 +100,7 @@ impl Method {
     }
 }
 
-impl Reply {
+impl HttpReply {
     pub fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.trim())

@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use ureq::http::{HeaderName, Uri};
 
 use super::direct::{Direct, SendFailure};
-use super::{Fault, Method, REPLY_MAX, Reply, Request};
+use super::{HttpFault, HttpReply, HttpRequest, Method, REPLY_MAX};
 use crate::config::url::credentials;
 use crate::dns::environment::Environment;
 use crate::driver::os::exit;
@@ -39,7 +39,7 @@ pub fn main() -> u8 {
 }
 
 /// Sends the request. A dry run only checks the settings and the trust store, and returns no reply.
-fn post(environment: &Environment) -> Result<Option<Reply>, PostError> {
+fn post(environment: &Environment) -> Result<Option<HttpReply>, PostError> {
     let setting = |name| environment.get(name).unwrap_or_default();
     let url = Url::parse(setting("POST_URL"))
         .ok_or_else(|| PostError(CurlCode::BadUrl, "it is not a valid URL".into()))?;
@@ -54,7 +54,7 @@ fn post(environment: &Environment) -> Result<Option<Reply>, PostError> {
     }
 
     let body = io::read_to_string(io::stdin()).map_err(|_| bad_argument("the message is not UTF-8"))?;
-    let request = Request {
+    let request = HttpRequest {
         method: Method::Post,
         path: &url.path,
         headers: headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
@@ -79,7 +79,7 @@ fn headers(url: &Url<'_>, lines: &str) -> Result<BTreeMap<String, String>, PostE
     Ok(headers)
 }
 
-fn describe(reply: &Reply) -> String {
+fn describe(reply: &HttpReply) -> String {
     let body = String::from_utf8_lossy(&reply.body);
     let wait = reply.header("Retry-After").unwrap_or_default();
     let moved = reply.header("Location").and_then(Url::parse).map(|url| url.origin).unwrap_or_default();
@@ -95,14 +95,14 @@ fn explain(failure: SendFailure) -> PostError {
     let (SendFailure::Tls(fault) | SendFailure::Fault(fault)) = failure;
     let no_answer = |why| PostError(CurlCode::NoAnswer, why);
     match fault {
-        Fault::Setting(why) if is_tls => PostError(CurlCode::NoTrustStore, why),
+        HttpFault::Setting(why) if is_tls => PostError(CurlCode::NoTrustStore, why),
         // The URL and the headers have been checked already.
-        Fault::Setting(why) => PostError(CurlCode::BadProxy, why),
-        Fault::Untrusted(why) => PostError(CurlCode::Untrusted, why),
-        Fault::Unreachable(why) => no_answer(why),
-        Fault::TimedOut => no_answer("the request timed out".into()),
-        Fault::Closed => no_answer("the server closed the connection".into()),
-        Fault::TooLarge => no_answer(format!("the reply is larger than {} MiB", REPLY_MAX >> 20)),
+        HttpFault::Setting(why) => PostError(CurlCode::BadProxy, why),
+        HttpFault::Untrusted(why) => PostError(CurlCode::Untrusted, why),
+        HttpFault::Unreachable(why) => no_answer(why),
+        HttpFault::TimedOut => no_answer("the request timed out".into()),
+        HttpFault::Closed => no_answer("the server closed the connection".into()),
+        HttpFault::TooLarge => no_answer(format!("the reply is larger than {} MiB", REPLY_MAX >> 20)),
     }
 }
 

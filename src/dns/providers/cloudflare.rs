@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::pages::{Page, read_names};
 use crate::dns::api::{Api, ApiAnswer};
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::http::Method;
-use crate::dns::plan::{Plan, RecordStep};
+use crate::dns::plan::{RecordStep, WritePlan};
 use crate::dns::profile::{ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Family, Record, Set, Zone};
 use crate::dns::settings::{Settings, consists_of, quoted};
@@ -209,7 +209,7 @@ impl Provider for Cloudflare<'_> {
     }
 
     /// Removes dead addresses first from the names that keep a healthy one, which makes room in a full zone.
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let steps = plan.record_steps(&update.task.wanted.ttl);
         let removals: Vec<_> =
             steps.iter().filter(|step| matches!(step, RecordStep::Remove(_))).cloned().collect();
@@ -270,7 +270,7 @@ impl Cloudflare<'_> {
         match self.send(Method::Patch, &format!("{path}/{}", dead.id), record) {
             Ok(()) => update.handle_done(&RecordStep::Remove(dead)),
             // A proxy before the API may not know PATCH.
-            Err(error) if error.status.is_some() && error.kind != Kind::OutOfTime => {
+            Err(error) if error.status.is_some() && error.kind != ErrorClass::OutOfTime => {
                 self.remove(update, &dead)?;
                 update.handle_done(&RecordStep::Remove(dead));
                 self.send(Method::Post, &path, record)?;
@@ -307,17 +307,17 @@ impl Cloudflare<'_> {
         let is_proxied = |record: &Record| record.is_proxied || record.id.is_empty();
         // A wanted record comes first, because another handler may be deleting those of the other type right now.
         let others = addresses_of(name, &records).filter(|other| !other.is_same(leaving));
-        let heir = others.max_by_key(|other| (update.task.wanted.has(other), is_proxied(other)));
-        let Some(heir) = heir.filter(|heir| !is_proxied(heir)) else { return Ok(()) };
-        let Some(address) = heir.address() else { return Ok(()) };
+        let successor = others.max_by_key(|other| (update.task.wanted.has(other), is_proxied(other)));
+        let Some(successor) = successor.filter(|successor| !is_proxied(successor)) else { return Ok(()) };
+        let Some(address) = successor.address() else { return Ok(()) };
 
-        let path = format!("{}/{}", records_path(update.zone), heir.id);
+        let path = format!("{}/{}", records_path(update.zone), successor.id);
         self.send(Method::Patch, &path, &NewRecord::proxied(name, address)).map_err(|mut error| {
             error.message += &format!("; {name} keeps its old record until {address} is proxied");
             error
         })?;
 
-        for record in update.records.iter_mut().filter(|record| record.is_same(heir)) {
+        for record in update.records.iter_mut().filter(|record| record.is_same(successor)) {
             record.is_proxied = true;
         }
         update.task.report.note(&format!("{name} is proxied, so the record of {address} now is too"));

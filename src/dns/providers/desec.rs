@@ -12,7 +12,7 @@ use crate::dns::api::Api;
 use crate::dns::environment::Environment;
 use crate::dns::error::Result;
 use crate::dns::http::Method;
-use crate::dns::plan::Plan;
+use crate::dns::plan::WritePlan;
 use crate::dns::profile::{ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Record, Set, Zone};
 use crate::dns::settings::{Settings, consists_of};
@@ -130,7 +130,7 @@ impl Provider for Desec<'_> {
         Ok(records)
     }
 
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let steps = plan.set_steps(&update.task.wanted.ttl);
         let mut sets = Vec::new();
         for step in &steps {

@@ -9,7 +9,7 @@ use crate::dns::api::Api;
 use crate::dns::environment::Environment;
 use crate::dns::error::Result;
 use crate::dns::http::Method;
-use crate::dns::plan::{Plan, RecordStep};
+use crate::dns::plan::{RecordStep, WritePlan};
 use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Family, Record, Zone};
 use crate::dns::settings::Settings;
@@ -127,7 +127,7 @@ impl Provider for DigitalOcean<'_> {
         })
     }
 
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let path = records_path(update.zone);
 
         update.send_each(&plan.record_steps(&update.task.wanted.ttl), |update, step| match step {

@@ -9,7 +9,7 @@ use crate::dns::api::Api;
 use crate::dns::environment::Environment;
 use crate::dns::error::Result;
 use crate::dns::http::Method;
-use crate::dns::plan::{Plan, SetStep};
+use crate::dns::plan::{SetStep, WritePlan};
 use crate::dns::profile::{ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Record, Set, Zone};
 use crate::dns::settings::Settings;
@@ -100,7 +100,7 @@ impl Provider for Gandi<'_> {
         Ok(records)
     }
 
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let ttl = &update.task.wanted.ttl;
 
         update.send_each(&plan.set_steps(ttl), |update, step| {

@@ -14,9 +14,9 @@ use serde_json::Value;
 use super::pages::{Page, all_zones, read_names};
 use crate::dns::api::Api;
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::http::Method;
-use crate::dns::plan::{Plan, SetStep, Step, Wanted};
+use crate::dns::plan::{SetStep, WantedRecords, WritePlan, WriteStep};
 use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Family, Record, Set, Zone};
 use crate::dns::settings::Settings;
@@ -203,7 +203,7 @@ impl Provider for Hetzner<'_> {
         })
     }
 
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let mut progress = ZoneWrites { waiting: writes(plan, update.task.wanted), ..ZoneWrites::default() };
         self.start_writes(update, &mut progress)?;
 
@@ -229,18 +229,19 @@ impl Provider for Hetzner<'_> {
 
     /// Keeps at most [`RECORDS_MAX`] addresses of each type. The API would refuse a larger set, and dead addresses
     /// would stay.
-    fn cut_to_fit(&self, wanted: &mut Wanted) -> Option<Error> {
+    fn cut_to_fit(&self, wanted: &mut WantedRecords) -> Option<Error> {
         let [ipv4, ipv6] = Family::ALL.map(|family| wanted.of_family(family));
         let count = ipv4.len().max(ipv6.len());
         wanted.addresses =
             [ipv4, ipv6].into_iter().flat_map(|all| all.into_iter().take(RECORDS_MAX)).collect();
 
-        (count > RECORDS_MAX).then(|| {
-            Error::refused(format!(
-                "{count} records are too many: Hetzner allows {RECORDS_MAX} of a type for a name, so the rest is left \
-                 out. Set the app's \"publish_max\" to {RECORDS_MAX}"
-            ))
-        })
+        if count <= RECORDS_MAX {
+            return None;
+        }
+        Some(Error::refused(format!(
+            "{count} records are too many: Hetzner allows {RECORDS_MAX} of a type for a name, so the rest is left \
+             out. Set the app's \"publish_max\" to {RECORDS_MAX}"
+        )))
     }
 }
 
@@ -306,7 +307,7 @@ impl Hetzner<'_> {
 }
 
 /// The plan's writes. The addresses come before the TTLs, because the run may end at any time.
-fn writes(plan: &Plan, wanted: &Wanted) -> Vec<Write> {
+fn writes(plan: &WritePlan, wanted: &WantedRecords) -> Vec<Write> {
     let (mut records, mut ttls) = (Vec::new(), Vec::new());
 
     for step in plan.set_steps(&wanted.ttl) {
@@ -314,7 +315,9 @@ fn writes(plan: &Plan, wanted: &Wanted) -> Vec<Write> {
             records.push(Write::Records(step));
             continue;
         };
-        ttls.extend(ttl.map(|ttl| Write::Ttl(set.clone(), ttl)));
+        if let Some(ttl) = ttl {
+            ttls.push(Write::Ttl(set.clone(), ttl));
+        }
         if plan.changes.iter().any(|change| change.set == set && change.moves_addresses()) {
             records.push(Write::Records(SetStep::Replace { set, addresses, ttl: None }));
         }
@@ -324,16 +327,17 @@ fn writes(plan: &Plan, wanted: &Wanted) -> Vec<Write> {
     [records, ttls].concat()
 }
 
+/// The records to write for `addresses`. An address that was in the set before keeps its comment.
 fn with_comments(update: &Update<'_>, set: &Set, addresses: &[IpAddr]) -> Vec<ApiRecord> {
-    let comment = |address: IpAddr| {
-        let old =
-            update.first.iter().find(|record| record.is_in(set) && record.address() == Some(address))?;
-        Some(old.comment.clone()).filter(|comment| !comment.is_empty())
-    };
     addresses
         .iter()
-        .map(|&address| ApiRecord { value: address.to_string(), comment: comment(address) })
+        .map(|&address| ApiRecord { value: address.to_string(), comment: old_comment(update, set, address) })
         .collect()
+}
+
+fn old_comment(update: &Update<'_>, set: &Set, address: IpAddr) -> Option<String> {
+    let old = update.first.iter().find(|record| record.is_in(set) && record.address() == Some(address))?;
+    if old.comment.is_empty() { None } else { Some(old.comment.clone()) }
 }
 
 fn handle_end(update: &mut Update<'_>, write: &Write, action: Action) {
@@ -361,7 +365,7 @@ fn unfinished(update: &Update<'_>) -> Error {
     for trouble in &update.troubles {
         text += &format!(". {}", trouble.message);
     }
-    Error::new(Kind::Unavailable, text)
+    Error::new(ErrorClass::Unavailable, text)
 }
 
 impl Write {
@@ -373,8 +377,8 @@ impl Write {
     }
 }
 
-impl Step for Write {
-    fn is_allowed(&self, records: &[Record], wanted: &Wanted) -> bool {
+impl WriteStep for Write {
+    fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool {
         let Self::Records(step) = self else { return true };
         step.is_allowed(records, wanted)
     }

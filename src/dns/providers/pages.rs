@@ -1,6 +1,6 @@
 //! Reads lists that come in pages.
 
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::records::{Record, Zone};
 
 /// The most pages that are read of one list.
@@ -37,7 +37,7 @@ pub fn read_names(
     if names.len() > 1 {
         match read_page(None, 1) {
             Ok(zone) if !zone.has_more => return Ok(zone.items),
-            Err(error) if error.kind != Kind::TooLarge => return Err(error),
+            Err(error) if error.kind != ErrorClass::TooLarge => return Err(error),
             _ => {}
         }
     }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::dns::api::Api;
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, Kind, Result};
+use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::http::Method;
-use crate::dns::plan::{Plan, SetStep};
+use crate::dns::plan::{SetStep, WritePlan};
 use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
-use crate::dns::records::{Data, Record, Zone, normal};
+use crate::dns::records::{Record, RecordData, Zone, normal};
 use crate::dns::settings::{Settings, consists_of, quoted};
 use crate::dns::update::{Provider, Update};
 
@@ -161,7 +161,7 @@ impl Provider for PowerDns<'_> {
         for name in names {
             // The server answers from the longest zone, even if ours does not delegate to it.
             if *name != zone.name && !name.contains('*') && self.find_zone(name)?.is_some() {
-                records.push(Record::new(name, Data::NameServer, None));
+                records.push(Record::new(name, RecordData::NameServer, None));
             }
             // Servers before 4.7 ignore rrset_name and answer with the whole zone.
             let contents: ZoneContents = self.api.get(&format!("{}?rrset_name={name}.", self.path(zone)))?;
@@ -171,7 +171,7 @@ impl Provider for PowerDns<'_> {
     }
 
     /// Tries one transaction for all names, and then one for each.
-    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let steps = plan.set_steps(&update.task.wanted.ttl);
         let mut names = update.names.clone();
         names.retain(|name| steps.iter().any(|step| step.set().name == *name));
@@ -213,13 +213,14 @@ impl PowerDns<'_> {
                 .iter()
                 .filter(|record| record.is_in(set) && !wanted.has(record))
                 .filter_map(Record::address);
-            let all = step
-                .addresses()
-                .iter()
-                .map(|&address| (address, false))
-                .chain(kept.map(|address| (address, true)));
-            let records: Vec<_> =
-                all.map(|(address, disabled)| ApiRecord { content: content(address), disabled }).collect();
+
+            let mut records = Vec::new();
+            for &address in step.addresses() {
+                records.push(ApiRecord { content: content(address), disabled: false });
+            }
+            for address in kept {
+                records.push(ApiRecord { content: content(address), disabled: true });
+            }
 
             let change = if records.is_empty() {
                 SetChange::Delete
@@ -290,7 +291,7 @@ impl PowerDns<'_> {
     /// zone that is too large is no error.
     fn all_disabled_records(&self, update: &Update<'_>) -> Result<Vec<Record>> {
         match self.api.get::<ZoneContents>(&self.path(update.zone)) {
-            Err(error) if error.kind == Kind::TooLarge => {
+            Err(error) if error.kind == ErrorClass::TooLarge => {
                 let loss = "so those of the updated names are not kept";
                 update.task.report.note(&format!(
                     "{} is too large to search for disabled records, {loss}",
