@@ -36,7 +36,8 @@ situations! {
     a_server_joins, "fra1=203.0.113.10" =>
         another_home_page_is_refused, a_blocked_web_port_is_not_published, the_newcomer_gets_the_last_release;
     the_web_servers_get_the_line, "fra1=203.0.113.10,par1=198.51.100.7" =>
-        the_hand_over_works_once_all_have_it;
+        the_hand_over_works_once_all_have_it, only_a_changed_file_reloads_the_web_server,
+        a_web_server_that_fails_its_test_keeps_its_files;
     a_server_leaves, NODES =>
         a_name_that_leaves_with_it_loses_its_address, it_joins_the_retired_ones_of_the_file;
     a_server_changes, "fra1=203.0.113.10" =>
@@ -113,6 +114,31 @@ fn the_hand_over_works_once_all_have_it(operator: &Operator) {
     for server in ["fra1", "par1"].map(|name| operator.net.at(name)) {
         assert_eq!(status(server)["apps"][0]["hand_over"], "on");
     }
+}
+
+fn only_a_changed_file_reloads_the_web_server(operator: &Operator) {
+    let fra1 = operator.net.at("fra1");
+    fra1.run("echo >>/etc/picored-web/plan.json");
+    let said = operator.succeeds();
+    assert!(said.contains("/etc/picored-web") && !said.contains("test and reload"));
+
+    fra1.run("echo '# edited' >>/etc/picored-web/nginx.conf");
+    assert_eq!(operator.succeeds().matches("test and reload nginx").count(), 1);
+    fra1.run("cd /etc/picored-web; ! grep -q '# edited' nginx.conf && ! ls | grep -e .old$ -e .new$");
+}
+
+/// Only the exit codes differ: a broken web server does not hold up a deploy.
+fn a_web_server_that_fails_its_test_keeps_its_files(operator: &Operator) {
+    let fra1 = operator.net.at("fra1");
+    fra1.run("echo '# edited' >>/etc/picored-web/nginx.conf; echo 'nonsense;' >>/etc/nginx/nginx.conf");
+
+    let (code, said) = operator.sets_up();
+    assert!(
+        said.contains("nginx was not reloaded, and keeps its old files") && said.contains("nonsense"),
+        "{said}"
+    );
+    assert_eq!(code, if operator.way == Way::Install { 2 } else { 0 }, "{said}");
+    fra1.run("grep -q '# edited' /etc/picored-web/nginx.conf");
 }
 
 /// Its web server still answers, so its address has stayed in DNS.

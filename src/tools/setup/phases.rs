@@ -12,8 +12,10 @@ use super::broken::{self, CheckResults, ServerBefore};
 use super::plan::{self, admission, members};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
+use crate::tools::web;
 use crate::tools::web::includes::Files;
 use crate::tools::web::report::{self, HandOverReport};
+use crate::tools::web::update::{self, WebUpdate};
 
 pub const SETUP: &str = "__setup";
 /// It changes with each release in which a step or its JSON changes.
@@ -25,6 +27,21 @@ objects! {
         lines: String,
         files: Files,
     }
+
+    /// The arguments of [`update::plan`].
+    struct WantedWebFiles {
+        files: Files,
+        sites: Option<web::facts::survey::Survey>,
+        token: String,
+    }
+}
+
+/// The reply of `web-plan`.
+#[derive(Serialize)]
+struct PlannedWebFiles {
+    /// The line for the operator. It is `None` if nothing changes.
+    step: Option<String>,
+    update: WebUpdate,
 }
 
 pub fn run(step: &str) -> Result<String, String> {
@@ -58,6 +75,11 @@ pub fn run(step: &str) -> Result<String, String> {
         "verify-handlers" => serve(|expected| Ok(verify::handlers(&expected))),
         "verify-dns" => serve(|expected| Ok(verify::dns(&expected))),
 
+        "web-plan" => serve(|WantedWebFiles { files, sites, token }| {
+            let update = update::plan(&files, sites.as_ref(), &token);
+            Ok(PlannedWebFiles { step: update.step_for_deploy(), update })
+        }),
+        "web-apply" => serve(|planned| Ok(update::apply(&planned))),
         "web-test" => serve(|request| Ok(hand_over::test(request))),
         "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report::for_deploy(&reports))),
         _ => Err(format!("there is no step {step}")),

@@ -11,3 +11,4 @@ pub mod renewals;
 pub mod report;
 mod request;
 pub mod servers;
+pub mod update;

@@ -1,7 +1,7 @@
 """Keeps the files that web servers include current, and tells the operator if renewals would fail.
 
 `picored __renewals` finds a server's ACME clients, and tests the relay with real requests. `picored __web-files` makes
-the files.
+the files. src/tools/web/update.rs finds out what changes, and puts that into effect.
 """
 
 from __future__ import annotations
@@ -18,11 +18,9 @@ from ..program import Program
 from ..ssh.cluster import Cluster, at_once
 from ..ssh.server import Server
 from ..wanted import CONFIG, Files
+from . import phases
 from .preflight import Line, has_failed
 
-FOLDER = "/etc/picored-acme"
-# No web server reads these two.
-LEARNED = "/etc/picored-web/learned.json"
 PLAN = "/etc/picored-web/plan.json"
 RENDER = "__web-files"
 UNKNOWN_COMMAND = 64
@@ -32,39 +30,30 @@ RELOAD_SECS = 3
 # The survey of a server that shares no name.
 ALONE: Any = {"renewals": [], "names": [], "peers": [], "token": ""}
 WEB_FOLDER = "/etc/picored-web"
-PURPOSES = {FOLDER: "the relay for certificates", WEB_FOLDER: "the hand-over"}
 
 
 @dataclass
 class Update:
     server: Server
+    # The files that change.
     files: Files
-    token: str
-    # The web servers that include one of the files.
-    reloads: list[str]
-    # A new file that makes the web server keep its connections.
-    pools_file: str = ""
-
-    def line(self) -> str:
-        reloads = "".join(f"; test and reload {name}" for name in self.reloads)
-        parts = [f"{PURPOSES[folder]} in {folder}" for folder in folders_of(self.files)]
-        parts += [f"{self.pools_file}, which keeps connections to the other servers"] if self.pools_file else []
-        return "write " + " and ".join(parts) + reloads
+    # `WebUpdate` in src/tools/web/update.rs.
+    planned: Any
+    # The line for the operator. It is `None` if nothing changes.
+    step: str | None
 
     def apply(self) -> list[str]:
         """Returns the failure, if any. A broken web server must not hold up a change to failover."""
         for path, content in self.files.items():
             self.server.call("stage_relay", path, data=content)
-        code, said = self.server.attempt("apply_relay", " ".join(self.reloads), self.pools_file, *self.files)
-        if FOLDER in folders_of(self.files):
-            self.server.call("keep_only_token", self.token)
+        try:
+            applied = phases.run(self.server, "web-apply", self.planned)
+        except phases.Refusal as error:
+            return [f"{self.server.name}: {error}"]
 
-        line = f"{self.server.name}: {said.decode(errors='replace').strip()}"
-        if code:
-            return [line]
-        if said.strip():
-            say(line)
-        return []
+        for note in applied["notes"]:
+            say(f"{self.server.name}: {note}")
+        return [f"{self.server.name}: {applied['failure']}"] if applied["failure"] else []
 
 
 class Relay:
@@ -86,7 +75,7 @@ class Relay:
         self.survey()
         self.sites = ask_all(self.cluster.servers, "hand_over", "survey", STAGED)
         updates = at_once(self.update_for, self.cluster.servers) + at_once(self.last_update_for, leaving)
-        self.updates = [update for update in updates if update.files or update.pools_file]
+        self.updates = [update for update in updates if update.step]
 
     def survey(self) -> None:
         self.sharing = ask_all(self.cluster.servers, "renewals", STAGED)
@@ -104,15 +93,11 @@ class Relay:
 
     def difference(self, server: Server, renewals: Any, sites: Any) -> Update:
         wanted = self.render(server, renewals, sites)
-        present = server.read(list(wanted))
-        changed = {path: content for path, content in wanted.items() if present.get(path) != content}
-        pools_file = (sites or {}).get("pools_file") or ""
-        folders = folders_of(changed) if set(changed) - {LEARNED, PLAN} else []
-        folders = unique([*folders, WEB_FOLDER]) if pools_file else folders
-        users = server.call("relay_users", *folders).split() if folders else []
-        return Update(server, changed, renewals["token"], users, pools_file)
+        reply = phases.run(server, "web-plan", {"files": wanted, "sites": sites, "token": renewals["token"]})
+        changed = {path: wanted[path].encode() for path in reply["update"]["paths"]}
+        return Update(server, changed, reply["update"], reply["step"])
 
-    def render(self, server: Server, renewals: Any, sites: Any) -> Files:
+    def render(self, server: Server, renewals: Any, sites: Any) -> dict[str, str]:
         if not sites and not self.surveys:
             return {}
         everywhere = {"all_renewals": list(self.sharing.values()), "all_sites": list(self.sites.values())}
@@ -127,12 +112,12 @@ class Relay:
             return {}
         if code:
             raise Failure(f"{server.name}: {said.decode(errors='replace').strip()}")
-        return {path: text.encode() for path, text in json.loads(said).items()}
+        return dict(json.loads(said))
 
     def steps(self) -> list[str]:
         alike: dict[str, list[str]] = {}
         for update in self.updates:
-            alike.setdefault(update.line(), []).append(update.server.name)
+            alike.setdefault(str(update.step), []).append(update.server.name)
         return [f"{', '.join(names)}: {line}" for line, names in alike.items()]
 
     def write_ahead(self, options: Options) -> None:
@@ -154,7 +139,9 @@ class Relay:
         with contextlib.suppress(Failure):
             if not options.is_confirmed:
                 confirm(f"Write {WEB_FOLDER}, so that the web servers can include it?")
-            at_once(lambda update: replace(update, reloads=[], pools_file="").apply(), first)
+            at_once(
+                lambda one: replace(one, planned={key: one.planned[key] for key in ("paths", "token")}).apply(), first
+            )
             say(f"{', '.join(update.server.name for update in first)}: wrote {WEB_FOLDER}")
 
     def without_certificate(self, reports: dict[str, list[Line]]) -> list[str]:
@@ -232,7 +219,7 @@ class Relay:
 
         if not self.updates:
             return
-        has_reloads = any(update.reloads for update in self.updates)
+        has_reloads = any(update.planned["reloads"] for update in self.updates)
         self.failures = [failure for failures in at_once(Update.apply, self.updates) for failure in failures]
         self.updates = []
         if self.surveys:
@@ -269,7 +256,3 @@ class Relay:
 def ask_all(servers: list[Server], *words: str) -> dict[str, Any]:
     answers = at_once(lambda server: (server.name, server.objects(*words)), servers)
     return {name: objects[0] for name, objects in answers if objects}
-
-
-def folders_of(files: Files) -> list[str]:
-    return [folder for folder in PURPOSES if any(path.startswith(f"{folder}/") for path in files)]

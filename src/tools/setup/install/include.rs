@@ -4,7 +4,7 @@ use std::fs;
 
 use super::shell::Shell;
 use super::terminal::{self, say};
-use super::web::{RELOAD_TIME, WebUpdate};
+use super::web::{RELOAD_TIME, WebFiles};
 use crate::check::attempt::HttpTarget;
 use crate::config::Config;
 use crate::tools::host::page::Page;
@@ -38,13 +38,13 @@ pub fn offer(plan: &Plan) -> Vec<SiteEdit> {
 }
 
 /// Returns the web server's files as they are with the line. There is at least one edit. After an error, the operator's files are as before.
-pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebFiles, String> {
     let name = &edits[0].web_server;
     let before = Answers::of(Some(config), Some(plan));
-    let result = write_with_line(shell, config, edits).and_then(|update| before.compare().map(|()| update));
+    let result = write_with_line(shell, config, edits).and_then(|files| before.compare().map(|()| files));
 
     match result {
-        Ok(update) => shell.call(&["keep_edits"]).map(|_| update),
+        Ok(files) => shell.call(&["keep_edits"]).map(|_| files),
         Err(why) => match shell.call(&["undo_edits"]) {
             Ok(_) => Err(format!("the line was taken out of {name} again: {why}")),
             Err(also) => Err(format!("{why}\nThe line could not be taken out of {name} again: {also}")),
@@ -70,14 +70,14 @@ pub fn take_out(
     }
 }
 
-fn write_with_line(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebUpdate, String> {
+fn write_with_line(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebFiles, String> {
     write(shell, edits)?;
 
     // What the web server gets from picored depends on the blocks that have the line.
-    let mut update = WebUpdate::plan(config, CONFIG, false)?;
-    update.reload(&edits[0].web_server);
-    let apply = update.stage(shell)?;
-    shell.run(&apply).map(|_| update)
+    let mut files = WebFiles::plan(config, CONFIG, false)?;
+    files.update.add_reload(&edits[0].web_server);
+    files.write(shell)?;
+    Ok(files)
 }
 
 fn write_without_line(shell: &mut Shell, line: &LineRemoval) -> Result<(), String> {

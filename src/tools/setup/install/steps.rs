@@ -11,7 +11,7 @@ use super::shell::command_line;
 use super::sources::Sources;
 use super::terminal::{self, say};
 use super::wanted::Wanted;
-use super::web::WebUpdate;
+use super::web::{self, WebFiles};
 use super::{include, outcome, setup_folder};
 use crate::text::alike;
 use crate::tools::setup::doctor::Test;
@@ -56,7 +56,7 @@ struct Install<'a> {
     options: &'a Options,
     server: Server,
     wanted: Wanted,
-    web: WebUpdate,
+    web: WebFiles,
     plan: Plan,
     work: Work,
     /// It changes a setting or a secret of a running server. The others' tags do not show whether they have each of those.
@@ -108,7 +108,7 @@ impl<'a> Install<'a> {
 
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
-        let web = WebUpdate::plan(
+        let web = WebFiles::plan(
             &wanted.config,
             &format!("{CONFIG}.new"),
             !options.is_confirmed && terminal::exists(),
@@ -189,7 +189,7 @@ impl<'a> Install<'a> {
 
         self.server.shell.begin_changes();
         let apply = self.web.stage(&mut self.server.shell)?;
-        if let Err(why) = self.server.shell.run(&apply) {
+        if let Err(why) = self.server.shell.run(&apply).and_then(|output| web::show_applied(&output)) {
             say(&why);
         }
         self.web.show_preparations();
@@ -229,7 +229,7 @@ impl<'a> Install<'a> {
         steps.extend(
             retired.map(|former| format!("retire {} from DNS, because it has left \"nodes\"", former.name)),
         );
-        steps.extend(self.web.steps());
+        steps.extend(self.web.update.steps_for_install());
         for app in &self.wanted.config.agent.apps {
             if awaits_first_copy(&self.wanted.config, &app.check.name) {
                 let data = app.policy.copied().join(", ");
@@ -269,16 +269,16 @@ impl<'a> Install<'a> {
 
         // One step, so that no interruption comes between the two.
         let go_live = command_line(&[&["go_live", &work.supervisor], &paths[..]].concat());
-        match shell.run(&format!("{go_live}; {apply_web_files}")) {
-            Ok(said) => {
-                said.lines().filter(|line| line.starts_with("Note:")).for_each(say);
-                shell.call(&["widen_sandbox"]).map(drop).map_err(Stop::Unfinished)
-            }
-            Err(why) if shell.call(&["is_live"]).is_ok() => Err(Stop::Unfinished(format!(
-                "it is installed, but {why}\nRepair that web server, and install again."
-            ))),
-            Err(why) => Err(Stop::Unchanged(why)),
+        let applied = match shell.run(&format!("{go_live}; {apply_web_files}")) {
+            Ok(output) => web::show_applied(&output),
+            Err(why) if shell.call(&["is_live"]).is_ok() => Err(why),
+            Err(why) => return Err(Stop::Unchanged(why)),
+        };
+        if let Err(why) = applied {
+            let next = "Repair that web server, and install again.";
+            return Err(Stop::Unfinished(format!("it is installed, but {why}\n{next}")));
         }
+        shell.call(&["widen_sandbox"]).map(drop).map_err(Stop::Unfinished)
     }
 
     /// `--yes` agrees to no edit of the operator's own files.

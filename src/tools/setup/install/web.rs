@@ -1,7 +1,6 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
 use core::time::Duration;
-use std::fs;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -12,28 +11,25 @@ use crate::config::Config;
 use crate::encoding::json;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
-use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::learned::Renewals;
 use crate::tools::web::facts::plan::Plan;
 use crate::tools::web::facts::survey::Survey;
 use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::includes::{self, Files};
-use crate::tools::web::render::relay;
 use crate::tools::web::renewals;
 use crate::tools::web::report::{LineAdvice, warning};
 use crate::tools::web::servers::WebServers;
+use crate::tools::web::update::{self, AppliedUpdate, WebUpdate};
 
 /// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 
-pub struct WebUpdate {
+/// The web server's files as `install` wants them.
+pub struct WebFiles {
     sites: Option<Survey>,
     renewals: Renewals,
-    changed: Files,
-    /// The running web servers that include one of those.
-    reloads: Vec<String>,
-    /// See [`Survey::pools_file`]. It may be empty.
-    pools_file: String,
+    wanted: Files,
+    pub update: WebUpdate,
 }
 
 /// The part of `__renewals` with the result of its test.
@@ -42,52 +38,18 @@ struct RelayTest {
     faults: Vec<renewals::Fault>,
 }
 
-impl WebUpdate {
+impl WebFiles {
     /// `file` has the `config`. It changes nothing.
     pub fn plan(config: &Config, file: &str, may_ask: bool) -> Result<Self, String> {
         let sites = survey(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
-        let renewals = json::read(&renewals::list(file.as_ref())?).unwrap_or_default();
-        let mut changed = includes::alone(&renewals, sites.as_ref());
-        changed.retain(|path, text| fs::read_to_string(path).ok().as_ref() != Some(text));
-
-        let pools_file = sites.as_ref().and_then(|sites| sites.pools_file.as_ref()?.to_str());
-        let pools_file = pools_file.unwrap_or_default().to_owned();
-        let mut update = Self { sites, renewals, changed, reloads: Vec::new(), pools_file };
-
-        // No web server reads the plan.
-        let is_plan_alone = update.changed.keys().all(|path| path.ends_with("/plan.json"));
-        let mut folders = if is_plan_alone { Vec::new() } else { update.folders() };
-        folders.extend((!update.pools_file.is_empty()).then_some(FOLDER));
-        update.reloads = update.web_servers().users(&folders);
-        Ok(update)
-    }
-
-    fn web_servers(&self) -> WebServers {
-        WebServers::find(self.sites().and_then(Plan::addr))
-    }
-
-    pub fn reload(&mut self, web_server: &str) {
-        if self.reloads.iter().all(|name| name != web_server) {
-            self.reloads.push(web_server.into());
-        }
+        let renewals: Renewals = json::read(&renewals::list(file.as_ref())?).unwrap_or_default();
+        let wanted = includes::alone(&renewals, sites.as_ref());
+        let update = update::plan(&wanted, sites.as_ref(), &renewals.token);
+        Ok(Self { sites, renewals, wanted, update })
     }
 
     pub fn sites(&self) -> Option<&Plan> {
         self.sites.as_ref().map(|survey| &survey.plan)
-    }
-
-    fn folders(&self) -> Vec<&'static str> {
-        let has_change = |folder: &&str| self.changed.keys().any(|path| path.starts_with(folder));
-        [FOLDER, relay::FOLDER].into_iter().filter(has_change).collect()
-    }
-
-    /// The lines for the plan.
-    pub fn steps(&self) -> Vec<String> {
-        let mut paths = self.folders();
-        paths.extend(Some(&*self.pools_file).filter(|file| !file.is_empty()));
-
-        let write = (!paths.is_empty()).then(|| format!("write {} for the web server", paths.join(", ")));
-        write.into_iter().chain(self.reloads.iter().map(|name| format!("test and reload {name}"))).collect()
     }
 
     /// Says what would break once DNS has several servers.
@@ -106,33 +68,31 @@ impl WebUpdate {
     /// A web server whose configuration was copied from another server cannot start without the files. One in a container
     /// may also need them to get its first certificate.
     pub fn is_awaited(&self) -> bool {
-        let (folders, web_servers) = (self.folders(), self.web_servers());
+        let (folders, web_servers) =
+            (self.update.folders(), WebServers::find(self.sites().and_then(Plan::addr)));
         let has_container = self.sites().is_some_and(|plan| plan.container.is_some());
 
         (has_container && !folders.is_empty() && !Path::new(CONFIG).exists())
             || folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
     }
 
-    /// Stages the files, and returns the commands that put them into effect.
+    /// Stages the files, and returns the command that puts them into effect. [`show_applied`] reads its output.
     pub fn stage(&self, shell: &mut Shell) -> Result<String, String> {
         if let Some(Survey { plan, .. }) = &self.sites {
             let folders =
                 [&plan.marks].into_iter().chain(&plan.marks_in_memory).filter_map(|path| path.to_str());
             shell.call(&Vec::from_iter(["make_marks"].into_iter().chain(folders)))?;
         }
-        for (path, text) in &self.changed {
-            shell.stage("stage_web_file", path, text)?;
+        for path in &self.update.paths {
+            shell.stage("stage_web_file", path, &self.wanted[path])?;
         }
+        Ok(command_line(&["apply_web_files", &json::text(&self.update)]))
+    }
 
-        let reloads = self.reloads.join(" ");
-        let mut apply = vec!["apply_relay", &reloads, &self.pools_file];
-        apply.extend(self.changed.keys().map(String::as_str));
-
-        let mut commands = command_line(&apply);
-        if self.folders().contains(&relay::FOLDER) {
-            commands += &format!("; {}", command_line(&["keep_only_token", &self.renewals.token]));
-        }
-        Ok(commands)
+    /// Stages the files, and puts them into effect at once.
+    pub fn write(&self, shell: &mut Shell) -> Result<(), String> {
+        let apply = self.stage(shell)?;
+        show_applied(&shell.run(&apply)?)
     }
 
     /// Whether this server renews a certificate over HTTP.
@@ -144,7 +104,7 @@ impl WebUpdate {
     /// server `awaits_peer`, so they are not reported then.
     pub fn report(&self, awaits_peer: bool) {
         let Some(Survey { plan, lines, preparations, .. }) = &self.sites else { return };
-        if !self.reloads.is_empty() {
+        if !self.update.reloads.is_empty() {
             std::thread::sleep(RELOAD_TIME);
         }
 
@@ -158,6 +118,17 @@ impl WebUpdate {
             report_relay();
         }
     }
+}
+
+/// Prints the notes of `__setup web-apply`, and returns its failure. Its reply is the last line of the shell's `output`.
+pub fn show_applied(output: &str) -> Result<(), String> {
+    let reply = output.lines().next_back().unwrap_or_default();
+    let AppliedUpdate { notes, failure } =
+        json::read(reply).map_err(|_| format!("the web server's files may be unfinished: {output}"))?;
+    for note in &notes {
+        say(note);
+    }
+    failure.map_or(Ok(()), Err)
 }
 
 fn choose_hand_over(caveat: &str) -> bool {

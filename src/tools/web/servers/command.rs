@@ -1,6 +1,9 @@
-//! `picored __web-server STEP [ARGUMENT...]`: what the shell of install and deploy asks of a web server.
+//! `picored __web-server STEP [ARGUMENT...]`: what install and deploy ask of a web server.
+//!
+//! Only a released deploy uses the steps `users` and `add-pools`.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use super::adapter::Reloaded;
 use super::{ADAPTERS, WebServers};
@@ -17,14 +20,13 @@ const DROP_IN_TEXT: &str = "# picored has written this. It reads the web server'
 pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
     let words = Vec::from_iter(args.map(|word| word.to_string_lossy().into_owned()));
     let plan = Plan::read_in(FOLDER).unwrap_or_default();
-    let find = || WebServers::find(plan.as_ref().and_then(Plan::addr));
 
     match Vec::from_iter(words.iter().map(String::as_str))[..] {
         ["users", ref folders @ ..] => {
             return Ok(find().users(folders).iter().flat_map(|name| [name, "\n"]).collect());
         }
-        ["reload", name] => return reload(&find(), name),
-        ["add-pools", file] => find().each().try_for_each(|server| server.add_pools(file.as_ref()))?,
+        ["reload", name] => return Ok(reload(name)?.map(|note| note + "\n").unwrap_or_default()),
+        ["add-pools", file] => add_pools(file.as_ref())?,
         ["follow-marks"] => plan.iter().try_for_each(|plan| follow_marks(plan, FOLDER))?,
         ["widen-sandbox"] if plan.as_ref().is_some_and(|plan| plan.container.is_some()) => {
             sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
@@ -40,15 +42,26 @@ pub fn follow_marks(plan: &Plan, folder: &str) -> Result<(), String> {
     ADAPTERS.iter().try_for_each(|adapter| adapter.follow_marks(plan, folder))
 }
 
-/// One that has stopped meanwhile reads the files when it starts.
-fn reload(web_servers: &WebServers, name: &str) -> Result<String, String> {
+/// Writes the [`pools_file`](crate::tools::web::facts::survey::Survey::pools_file).
+pub fn add_pools(file: &Path) -> Result<(), String> {
+    find().each().try_for_each(|server| server.add_pools(file))
+}
+
+/// Tests and reloads a web server. Returns a note if the operator has to restart it instead. One that has stopped
+/// meanwhile reads the files when it starts.
+pub fn reload(name: &str) -> Result<Option<String>, String> {
+    let web_servers = find();
     let running = web_servers.named(name).filter(|server| server.instance().process.is_some());
     Ok(match running.map(|server| server.reload()).transpose()? {
-        Some(Reloaded::ByOperator) => {
-            format!(
-                "Note: picored cannot reload {name} safely. Restart its container, so that it reads the new files.\n"
-            )
-        }
-        Some(Reloaded::Done) | None => String::new(),
+        Some(Reloaded::ByOperator) => Some(format!(
+            "Note: picored cannot reload {name} safely. Restart its container, so that it reads the new files."
+        )),
+        Some(Reloaded::Done) | None => None,
     })
+}
+
+/// The web servers of the plan that is in effect.
+fn find() -> WebServers {
+    let plan = Plan::read_in(FOLDER).unwrap_or_default();
+    WebServers::find(plan.as_ref().and_then(Plan::addr))
 }
