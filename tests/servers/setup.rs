@@ -43,6 +43,8 @@ situations! {
     a_server_changes, "fra1=203.0.113.10" =>
         a_new_webhook_is_tested, a_failure_puts_the_program_back, a_daemon_in_the_foreground_is_refused,
         a_package_is_kept;
+    a_server_copies_the_configuration, "fra1=203.0.113.10" =>
+        its_web_server_gets_the_files_before_the_tests_pass;
     a_site_is_broken, "fra1=203.0.113.10" =>
         it_holds_up_no_other_change;
     dns_ignores_the_handler, "fra1=203.0.113.10" =>
@@ -238,6 +240,19 @@ fn a_package_is_kept(operator: &Operator) {
 
     fra1.run("cd /usr/local/bin; cp picored other; echo >>other; mv other picored");
     operator.fails("installed as a package");
+}
+
+fn its_web_server_gets_the_files_before_the_tests_pass(operator: &Operator) {
+    let par1 = operator.net.at("par1");
+    par1.run("nginx -s stop");
+    wait_for("nginx to stop", || (!par1.try_run("test -e /run/nginx.pid")).then_some(()));
+    par1.run("sed -i 's|listen 443 ssl;|& include /etc/picored-web/nginx.conf;|' /etc/nginx/nginx.conf");
+    operator.edit(|file| file["nodes"]["par1"] = json!({ "publish": [PAR1] }));
+
+    operator.fails("FAIL");
+    par1.run("test ! -e /etc/picored.json && nginx");
+    operator.succeeds();
+    wait_for_dns(&operator.net, &["fra1", "par1"]);
 }
 
 fn it_holds_up_no_other_change(operator: &Operator) {

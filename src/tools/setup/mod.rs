@@ -26,3 +26,4 @@ mod survey;
 mod unused_keys;
 mod verify;
 mod visits;
+mod web_ahead;

@@ -10,6 +10,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::broken::{self, CheckResults, ServerBefore};
 use super::plan::{self, admission, members};
+use super::web_ahead::{self, PendingUpdate};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
 use crate::tools::web;
@@ -79,6 +80,7 @@ pub fn run(step: &str) -> Result<String, String> {
             let update = update::plan(&files, sites.as_ref(), &token);
             Ok(PlannedWebFiles { step: update.step_for_deploy(), update })
         }),
+        "web-ahead" => serve(|servers: Vec<PendingUpdate>| Ok(web_ahead::for_deploy(&servers))),
         "web-apply" => serve(|planned| Ok(update::apply(&planned))),
         "web-test" => serve(|request| Ok(hand_over::test(request))),
         "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report::for_deploy(&reports))),

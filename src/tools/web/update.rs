@@ -16,7 +16,10 @@ use super::includes::Files;
 use super::render::relay;
 use super::servers::{WebServers, command};
 use crate::driver::disk::files::reason;
+use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::encoding::json::objects;
+
+const PLAN_FILE: &str = "plan.json";
 
 objects! {
     /// What a set-up changes for the web servers of one server.
@@ -30,6 +33,10 @@ objects! {
         pools_file: Option<PathBuf>,
         /// This server's token for the test of the relay.
         token: String,
+        /// No set-up has written the files here yet. Docker makes the folder for a mount, so only a file shows that.
+        pub is_first: bool,
+        /// A web server is known to need the files before it can serve the site.
+        pub is_awaited: bool,
     }
 
     /// What the operator must be told after [`apply`].
@@ -46,15 +53,27 @@ pub fn plan(wanted: &Files, sites: Option<&Survey>, token: &str) -> WebUpdate {
     let changed = wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));
     let mut update = WebUpdate {
         paths: changed.map(|(path, _)| path.clone()).collect(),
-        reloads: Vec::new(),
         pools_file: sites.and_then(|survey| survey.pools_file.clone()),
         token: token.into(),
+        is_first: !Path::new(FOLDER).join(PLAN_FILE).exists(),
+        ..WebUpdate::default()
     };
 
     let addr = sites.and_then(|survey| survey.plan.addr());
     let web_servers = WebServers::find(addr.or_else(|| Plan::read_in(FOLDER).ok()??.addr()));
     update.reloads = web_servers.users(&update.folders_to_reload());
+    update.is_awaited = is_awaited(&update.folders(), sites, &web_servers);
     update
+}
+
+/// Whether a web server waits for files in these `folders`. One whose configuration was copied from another server cannot
+/// start without them. One in a container may also need them to get its first certificate.
+fn is_awaited(folders: &[&str], sites: Option<&Survey>, web_servers: &WebServers) -> bool {
+    let has_container = sites.is_some_and(|survey| survey.plan.container.is_some());
+    if has_container && !folders.is_empty() && !Path::new(CONFIG_DEFAULT).exists() {
+        return true;
+    }
+    folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
 }
 
 /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
@@ -87,6 +106,11 @@ impl WebUpdate {
         if self.reloads.iter().all(|name| name != web_server) {
             self.reloads.push(web_server.into());
         }
+    }
+
+    /// The same update, but it writes only picored's own files, and reloads nothing.
+    pub fn files_only(&self) -> Self {
+        Self { reloads: Vec::new(), pools_file: None, ..self.clone() }
     }
 
     /// The lines for the plan that `install` shows.
@@ -133,7 +157,7 @@ impl WebUpdate {
     }
 
     /// The folders in which a file changes.
-    pub fn folders(&self) -> Vec<&'static str> {
+    fn folders(&self) -> Vec<&'static str> {
         [FOLDER, relay::FOLDER].into_iter().filter(|folder| self.changes(folder)).collect()
     }
 
@@ -151,7 +175,7 @@ impl WebUpdate {
 }
 
 fn is_only_for_picored(path: &str) -> bool {
-    ["plan.json", learned::FILE].iter().any(|name| Path::new(path) == Path::new(FOLDER).join(name))
+    [PLAN_FILE, learned::FILE].iter().any(|name| Path::new(path) == Path::new(FOLDER).join(name))
 }
 
 fn old_copy(path: &str) -> String {

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from textwrap import indent
 from typing import Any
 
@@ -21,7 +21,6 @@ from ..wanted import CONFIG, Files
 from . import phases
 from .preflight import Line, has_failed
 
-PLAN = "/etc/picored-web/plan.json"
 RENDER = "__web-files"
 UNKNOWN_COMMAND = 64
 STAGED = f"{CONFIG}.new"
@@ -131,17 +130,25 @@ class Relay:
 
     def write_first_files(self, reports: dict[str, list[Line]], options: Options) -> None:
         """A new server fails its check until its web server has the site, and that includes these files."""
-        # Docker makes the folder for a mount, so only a file shows that deploy has been there.
-        first = [update for update in self.updates if update.server.attempt("test", "-e", PLAN)[0]]
-        if options.is_dry_run or not any(has_failed(reports.get(one.server.name, []), "check") for one in first):
+        if options.is_dry_run:
+            return
+        pending = [
+            {
+                "name": update.server.name,
+                "update": update.planned,
+                "findings": [asdict(line) for line in reports.get(update.server.name, [])],
+            }
+            for update in self.updates
+        ]
+        due = phases.run(self.cluster.servers[0], "web-ahead", pending)
+        first = [replace(one, planned=due[one.server.name]) for one in self.updates if one.server.name in due]
+        if not first:
             return
 
         with contextlib.suppress(Failure):
             if not options.is_confirmed:
                 confirm(f"Write {WEB_FOLDER}, so that the web servers can include it?")
-            at_once(
-                lambda one: replace(one, planned={key: one.planned[key] for key in ("paths", "token")}).apply(), first
-            )
+            at_once(Update.apply, first)
             say(f"{', '.join(update.server.name for update in first)}: wrote {WEB_FOLDER}")
 
     def without_certificate(self, reports: dict[str, list[Line]]) -> list[str]:

@@ -20,7 +20,7 @@ use crate::tools::setup::plan::admission::{self, Tested, Trial};
 use crate::tools::setup::plan::work::{self, Work};
 use crate::tools::setup::plan::{self, Plan, Request, Surveyed};
 use crate::tools::setup::verify::Expected;
-use crate::tools::setup::{apply, records, survey, visits};
+use crate::tools::setup::{apply, records, survey, visits, web_ahead};
 use crate::tools::standby::readiness::awaits_first_copy;
 use crate::tools::standby::saves_folder;
 use crate::tools::web::servers::SiteEdit;
@@ -132,15 +132,13 @@ impl<'a> Install<'a> {
             return Ok(findings);
         }
 
-        if findings.failures().any(|failure| matches!(failure.test.known(), Some(Test::Check | Test::Name))) {
-            if self.web.is_awaited() {
-                self.write_web_files_ahead()?;
-                let next = "only the web server's files are written. Start or reload it, and install again";
-                return Err(Stop::Unfinished(next.into()));
-            }
-            if !self.server.facts.files.contains_key(CONFIG) {
-                self.advise_new_server();
-            }
+        if web_ahead::is_due(&self.web.update, &findings.0) {
+            self.write_web_files_ahead()?;
+            let next = "only the web server's files are written. Start or reload it, and install again";
+            return Err(Stop::Unfinished(next.into()));
+        }
+        if web_ahead::has_failed_site(&findings.0) && !self.server.facts.files.contains_key(CONFIG) {
+            self.advise_new_server();
         }
         Err(Stop::Unchanged(about(
             &self.wanted.source,

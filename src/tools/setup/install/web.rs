@@ -1,7 +1,6 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
 use core::time::Duration;
-use std::path::Path;
 
 use serde::Deserialize;
 
@@ -18,7 +17,6 @@ use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::includes::{self, Files};
 use crate::tools::web::renewals;
 use crate::tools::web::report::{LineAdvice, warning};
-use crate::tools::web::servers::WebServers;
 use crate::tools::web::update::{self, AppliedUpdate, WebUpdate};
 
 /// Some web servers finish a reload after the command has returned.
@@ -63,17 +61,6 @@ impl WebFiles {
         for line in self.sites.iter().flat_map(|survey| &survey.preparations) {
             say(line);
         }
-    }
-
-    /// A web server whose configuration was copied from another server cannot start without the files. One in a container
-    /// may also need them to get its first certificate.
-    pub fn is_awaited(&self) -> bool {
-        let (folders, web_servers) =
-            (self.update.folders(), WebServers::find(self.sites().and_then(Plan::addr)));
-        let has_container = self.sites().is_some_and(|plan| plan.container.is_some());
-
-        (has_container && !folders.is_empty() && !Path::new(CONFIG).exists())
-            || folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
     }
 
     /// Stages the files, and returns the command that puts them into effect. [`show_applied`] reads its output.
