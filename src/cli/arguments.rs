@@ -180,7 +180,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
                 "install and uninstall take no --config or --socket; write `picored install FILE`".into()
             );
         }
-        ("install", [] | [_]) => Command::Install(install::Options {
+        ("install", [] | [_]) => Command::Install(install::InstallOptions {
             file: words.first().map(PathBuf::from),
             is_confirmed: args.has("yes"),
             node: args.value("node"),
@@ -197,7 +197,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
         ("doctor", []) if args.has("listen") && args.json => {
             return Err("use either --json or --listen".into());
         }
-        ("doctor", []) => Command::Doctor(doctor::Options {
+        ("doctor", []) => Command::Doctor(doctor::DoctorOptions {
             user: args.value("user"),
             is_staged: args.has("staged"),
             listens: args.has("listen"),
@@ -262,7 +262,7 @@ fn wrong_words(name: &str, first: &str) -> String {
     }
 }
 
-fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
+fn init_options(words: &[String], args: &RawArgs) -> Result<init::InitOptions, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
     let needs_site = !words.is_empty()
         || has_any(&[
@@ -294,7 +294,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         names.extend(parts.filter(|part| !part.is_empty() || word.is_empty()).map(String::from));
     }
     let ttl = args.value("ttl").map(|secs| secs.parse()).transpose();
-    Ok(init::Options {
+    Ok(init::InitOptions {
         names,
         output: args.value("output"),
         dns: args.value("dns"),
@@ -364,7 +364,7 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         if node.is_some() {
             return Err("run cannot be used with --node; run the command on that server".into());
         }
-        let options = release::Options {
+        let options = release::TurnOptions {
             command: command.into(),
             app: app.clone(),
             wait: wait.unwrap_or(release::WAIT_DEFAULT),

@@ -223,7 +223,7 @@ impl Delivery {
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.is_auditing = false;
 
-        for finding in output.lines().filter_map(|line| json::read::<audit::Finding>(line).ok()) {
+        for finding in output.lines().filter_map(|line| json::read::<audit::AuditFinding>(line).ok()) {
             let handler = self.handlers.iter_mut().find(|handler| handler.config.name == finding.handler);
             let Some(Handler { config, work, .. }) = handler else { continue };
             let [job] = work.jobs_mut() else { continue };

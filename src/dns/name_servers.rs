@@ -6,7 +6,7 @@
 use core::net::IpAddr;
 
 use crate::tools::lookup::providers::PROXY_TTL;
-use crate::tools::lookup::{Client, Kinds};
+use crate::tools::lookup::{DnsClient, Kinds};
 
 use crate::dns::account;
 use crate::dns::plan::{WantedRecords, WritePlan, WriteStep, plan};
@@ -35,7 +35,7 @@ enum NameAnswer {
 
 impl NameServerSurvey {
     pub fn new(profile: &Profile, settings: &Settings, wanted: &WantedRecords) -> Self {
-        let mut client = Client::for_time(settings.timeout / 5);
+        let mut client = DnsClient::for_time(settings.timeout / 5);
         let mut survey = Self::default();
 
         for name in &settings.names {
@@ -79,7 +79,7 @@ impl NameServerSurvey {
 }
 
 fn ask(
-    client: &mut Client,
+    client: &mut DnsClient,
     profile: &Profile,
     settings: &Settings,
     wanted: &WantedRecords,

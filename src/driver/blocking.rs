@@ -9,7 +9,7 @@ use mio::unix::pipe::Receiver;
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::children::{Job, check_outcome, exit, is_running, trampoline};
+use super::children::{ChildCommand, check_outcome, exit, is_running, trampoline};
 use super::net::request::Connection;
 use super::net::{advertise, error_text};
 use super::os::clock::wait_until;
@@ -25,7 +25,7 @@ const KEPT_MAX: usize = 3 * HTTP_BODY_MAX;
 /// Makes one attempt of a check as the daemon would, and waits for its outcome.
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
     let target = &advertise::without_nat(target.clone());
-    let result = match Job::check(target, timeout, &Default::default()) {
+    let result = match ChildCommand::check(target, timeout, &Default::default()) {
         Some(job) => run(job, timeout).map(|(exit, output)| check_outcome(target, &exit, &output)),
         None => connect(target, timeout),
     };
@@ -63,7 +63,7 @@ pub fn why(error: &io::Error, timeout: Duration) -> String {
 }
 
 /// Runs the program as the daemon would. Returns how it ended, and its output.
-pub fn run(job: Job<'_>, timeout: Duration) -> io::Result<(Exit, Vec<u8>)> {
+pub fn run(job: ChildCommand<'_>, timeout: Duration) -> io::Result<(Exit, Vec<u8>)> {
     let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
     let mut child =
         job.command(&trampoline()).stdin(Stdio::piped()).stdout(write.try_clone()?).stderr(write).spawn()?;

@@ -113,14 +113,14 @@ impl OutputFilter {
 }
 
 /// The arguments, environment and input of a child.
-pub struct Job<'a> {
+pub struct ChildCommand<'a> {
     /// The arguments for picored itself, through which every child starts (see [`trampoline`]).
     args: Vec<OsString>,
     env: &'a [(Box<str>, Box<str>)],
     pub stdin: Vec<u8>,
 }
 
-impl<'a> Job<'a> {
+impl<'a> ChildCommand<'a> {
     pub fn run(run: &'a mut Run) -> Self {
         let stdin = core::mem::take(&mut run.stdin);
         Self { args: exec_args(run.user.as_deref(), &run.argv), env: &run.env, stdin }
@@ -252,7 +252,7 @@ pub fn find_hung_disks<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
 
 /// Returns what the child prints, or `None` if it cannot be started or does not end within `limit`. This blocks, so it is
 /// for start-up only.
-pub(super) fn output_of(job: Job<'_>, limit: Duration) -> Option<Vec<u8>> {
+pub(super) fn output_of(job: ChildCommand<'_>, limit: Duration) -> Option<Vec<u8>> {
     // Outside the loop, the purpose decides only how much output is kept.
     let mut child = Child::spawn(&trampoline(), job, Purpose::Disk(DiskJob::ReadConfig)).ok()?;
     if child.wait(limit) {
@@ -297,7 +297,7 @@ struct PendingInput {
 
 impl Child {
     /// Starts the child. An error leaves no process or descriptor behind.
-    pub fn spawn(trampoline: &Path, job: Job<'_>, purpose: Purpose) -> io::Result<Self> {
+    pub fn spawn(trampoline: &Path, job: ChildCommand<'_>, purpose: Purpose) -> io::Result<Self> {
         let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
         let mut command = job.command(trampoline);
         if let Purpose::Resolve { .. } = purpose {
@@ -501,7 +501,7 @@ pub(super) fn not_started(error: &io::Error) -> Exit {
     Exit::NotStarted(format!("cannot start: {error}").into())
 }
 
-/// Parses the result of [`Job::check`].
+/// Parses the result of [`ChildCommand::check`].
 pub fn check_outcome(target: &Target, exit: &Exit, output: &[u8]) -> Outcome {
     match target {
         Target::Exec(exec) => exec_outcome(exec, exit, output),

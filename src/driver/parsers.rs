@@ -7,7 +7,7 @@ use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::children::{Job, output_of};
+use super::children::{ChildCommand, output_of};
 use super::disk::Disk;
 use super::disk::files::{LoadError, LoadErrorKind};
 use super::log;
@@ -44,7 +44,7 @@ impl Parsers {
     /// Only the daemon's own attempt can refuse the file, because a child may fail where the daemon does not. For
     /// example, it has another `/dev/stdin`.
     pub fn load_config(self, path: &Path) -> Result<Config, LoadError> {
-        match ask_child::<Config>(Job::parse_config(path)) {
+        match ask_child::<Config>(ChildCommand::parse_config(path)) {
             Some(config) => Ok(config),
             None => (self.config)(path, &mut Disk::Direct),
         }
@@ -52,10 +52,11 @@ impl Parsers {
 
     /// Parses the text of a state file. This blocks, so it is for start-up only.
     pub fn parse_state(self, text: &str) -> Result<Saved, String> {
-        ask_child::<Result<Saved, String>>(Job::parse_state(text)).unwrap_or_else(|| (self.state)(text))
+        ask_child::<Result<Saved, String>>(ChildCommand::parse_state(text))
+            .unwrap_or_else(|| (self.state)(text))
     }
 
-    /// Reads the output of [`Job::read`], without touching the disk.
+    /// Reads the output of [`ChildCommand::read`], without touching the disk.
     pub fn new_config(self, path: &Path, output: &[u8]) -> Result<NewConfig, LoadError> {
         if let Some(loaded) = packed::read::<Result<NewConfig, LoadErrorKind>>(output) {
             return loaded.map_err(|kind| LoadError { path: path.into(), kind });
@@ -85,6 +86,6 @@ pub fn build_of(trampoline: &Path) -> Option<String> {
 
 /// Runs a parser in a child, and unpacks its result. Returns `None` if the child cannot be started, hangs, or does not
 /// print a whole value.
-fn ask_child<T: Pack>(job: Job<'_>) -> Option<T> {
+fn ask_child<T: Pack>(job: ChildCommand<'_>) -> Option<T> {
     packed::read(&output_of(job, PARSING_MAX)?)
 }

@@ -157,7 +157,7 @@ fn lead(own: Version, peers: &[Peer]) -> Option<Lead> {
 }
 
 /// What this server knows when it judges its copy.
-pub struct Facts<'a> {
+pub struct CopyFacts<'a> {
     pub release: u64,
     pub peers: &'a [Peer],
     /// This server cannot read the app's version.
@@ -327,7 +327,7 @@ impl OwnCopy {
     }
 
     /// Compares this copy with those of the other servers, and updates `state`.
-    pub fn review(&mut self, now: Instant, facts: &Facts<'_>) {
+    pub fn review(&mut self, now: Instant, facts: &CopyFacts<'_>) {
         let content = if facts.is_unreadable { None } else { self.content };
         let own = Version { release: facts.release, content };
         let is_behind = own.is_behind(newest(facts.peers));
@@ -384,7 +384,7 @@ impl OwnCopy {
 
     /// Whether this server was away, and the others have moved further ahead than it knew. Also ends an absence in which it
     /// has missed nothing.
-    fn detect_missed_change(&mut self, now: Instant, own: Version, facts: &Facts<'_>) -> bool {
+    fn detect_missed_change(&mut self, now: Instant, own: Version, facts: &CopyFacts<'_>) -> bool {
         let was_current = self.state == CopyState::Current;
 
         // If only the server that has the turn is ahead, the release has just begun, and this server has not missed it.

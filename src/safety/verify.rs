@@ -37,7 +37,7 @@ pub type ProbeId = u32;
 
 /// Identifies an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
+pub enum ProbeKey {
     /// An index into the configured witnesses.
     Witness(usize),
     /// An index into the witnesses, for the deadtime rule's probes while it watches the other node of a pair.
@@ -65,7 +65,7 @@ pub enum Purpose {
     OldAddress,
 }
 
-impl Key {
+impl ProbeKey {
     pub fn node(app: &str, node: &Rc<str>, purpose: Purpose) -> Self {
         Self::Node { app: app.into(), node: node.clone(), purpose }
     }
@@ -73,8 +73,8 @@ impl Key {
 
 /// An endpoint to probe.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Wanted {
-    pub key: Key,
+pub struct WantedProbe {
+    pub key: ProbeKey,
     /// When the need arose. A different value discards earlier results.
     pub since: Instant,
     /// One answering target is enough. Without targets the probe has no result.
@@ -86,7 +86,7 @@ pub struct Wanted {
     pub every: Duration,
 }
 
-impl Wanted {
+impl WantedProbe {
     fn with_request(&self, target: &Target) -> Target {
         match (&self.request, target.addr()) {
             (Some(request), Some(addr)) => request.target(addr.ip()),
@@ -111,8 +111,10 @@ impl Wanted {
     }
 
     fn has_port_of(&self, other: &Self) -> bool {
-        let (Key::Node { node, purpose, .. }, Key::Node { node: its_node, purpose: its_purpose, .. }) =
-            (&self.key, &other.key)
+        let (
+            ProbeKey::Node { node, purpose, .. },
+            ProbeKey::Node { node: its_node, purpose: its_purpose, .. },
+        ) = (&self.key, &other.key)
         else {
             return false;
         };
@@ -123,7 +125,7 @@ impl Wanted {
 
 /// An action for the driver.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Step {
+pub enum ProbeStep {
     Start { id: ProbeId, target: Target },
     Abort { id: ProbeId },
 }
@@ -136,7 +138,7 @@ pub struct LastProbe {
 }
 
 struct ProbeEntry {
-    wanted: Wanted,
+    wanted: WantedProbe,
     last: Option<LastProbe>,
     /// When the last answered probe ended.
     answered_at: Option<Instant>,
@@ -192,7 +194,7 @@ enum ConnectionKind {
 /// The steps for the driver.
 #[derive(Default)]
 struct Steps {
-    queue: VecDeque<Step>,
+    queue: VecDeque<ProbeStep>,
     last_id: ProbeId,
 }
 
@@ -208,7 +210,7 @@ impl Steps {
 
     fn start(&mut self, target: Target, kind: ConnectionKind) -> OpenConnection {
         self.last_id = self.last_id.wrapping_add(1);
-        self.queue.push_back(Step::Start { id: self.last_id, target });
+        self.queue.push_back(ProbeStep::Start { id: self.last_id, target });
         OpenConnection { id: self.last_id, kind }
     }
 }
@@ -299,7 +301,7 @@ pub struct EndpointProbes {
 
 impl EndpointProbes {
     /// Replaces the list of endpoints. Unchanged ones keep their results. Of two with one key, the first counts.
-    pub fn want(&mut self, now: Instant, wanted: Vec<Wanted>) {
+    pub fn want(&mut self, now: Instant, wanted: Vec<WantedProbe>) {
         let entries = if wanted.len() > VERIFY_TRIES_MAX { long_buffer() } else { Vec::new() };
         let mut before = VecDeque::from(core::mem::replace(&mut self.entries, entries));
         for mut new in wanted {
@@ -348,7 +350,7 @@ impl EndpointProbes {
     /// nothing. A probe that another run waits for is never aborted, so every request completes.
     pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
         for entry in &mut self.entries {
-            if matches!(&entry.wanted.key, Key::Node { app: of, purpose: Purpose::Failed, .. } if **of == *app)
+            if matches!(&entry.wanted.key, ProbeKey::Node { app: of, purpose: Purpose::Failed, .. } if **of == *app)
             {
                 self.steps.queue.extend(entry.ask(now, since));
             }
@@ -358,7 +360,7 @@ impl EndpointProbes {
 
     /// Whether a failed node sends from a new address, and its app does not answer at the old one.
     pub fn has_moved(&self, app: &str, node: &Rc<str>) -> bool {
-        self.last(&Key::node(app, node, Purpose::OldAddress)).is_some_and(|last| !last.answered)
+        self.last(&ProbeKey::node(app, node, Purpose::OldAddress)).is_some_and(|last| !last.answered)
     }
 
     /// Takes a connection's outcome. Returns true if its probe ended.
@@ -400,10 +402,10 @@ impl EndpointProbes {
     /// that entry.
     fn share_answer(&mut self, index: usize) {
         let ProbeEntry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
-        let Key::Node { app, node, purpose: Purpose::Alarm | Purpose::Suspect(_) } = &wanted.key else {
+        let ProbeKey::Node { app, node, purpose: Purpose::Alarm | Purpose::Suspect(_) } = &wanted.key else {
             return;
         };
-        let (key, answer) = (Key::node(app, node, Purpose::Failed), *answer);
+        let (key, answer) = (ProbeKey::node(app, node, Purpose::Failed), *answer);
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.wanted.key == key) else { return };
         if let Some(last) = entry.last.as_mut().filter(|last| last.began < answer.began) {
             *last = answer;
@@ -463,12 +465,12 @@ impl EndpointProbes {
         };
         comparison.asked += 1;
         *until = now + PROBE_TIMEOUT;
-        self.steps.queue.extend(open.drain(..).map(|it| Step::Abort { id: it.id }));
+        self.steps.queue.extend(open.drain(..).map(|it| ProbeStep::Abort { id: it.id }));
         open.push(self.steps.connect(&entry.wanted.with_request(peer)));
         false
     }
 
-    pub fn poll_step(&mut self) -> Option<Step> {
+    pub fn poll_step(&mut self) -> Option<ProbeStep> {
         self.steps.queue.pop_front()
     }
 
@@ -483,40 +485,41 @@ impl EndpointProbes {
     }
 
     /// Returns the last result. A failure is discarded if the probe could not be repeated.
-    pub fn last(&self, key: &Key) -> Option<LastProbe> {
+    pub fn last(&self, key: &ProbeKey) -> Option<LastProbe> {
         self.entry(key).and_then(|entry| entry.last)
     }
 
-    pub fn was_only_open(&self, key: &Key) -> bool {
+    pub fn was_only_open(&self, key: &ProbeKey) -> bool {
         self.entry(key).is_some_and(|entry| entry.was_only_open)
     }
 
-    pub fn shared_error(&self, key: &Key) -> bool {
+    pub fn shared_error(&self, key: &ProbeKey) -> bool {
         self.entry(key).is_some_and(|entry| entry.shared_error)
     }
 
-    pub fn lacked_text(&self, key: &Key) -> bool {
+    pub fn lacked_text(&self, key: &ProbeKey) -> bool {
         self.entry(key).is_some_and(|entry| entry.lacked_text)
     }
 
     /// When the last answered probe ended.
-    pub fn answered_at(&self, key: &Key) -> Option<Instant> {
+    pub fn answered_at(&self, key: &ProbeKey) -> Option<Instant> {
         self.entry(key).and_then(|entry| entry.answered_at)
     }
 
-    /// When the probe began that brought the answering [`Key::PairWitness`] endpoints to `needed`.
+    /// When the probe began that brought the answering [`ProbeKey::PairWitness`] endpoints to `needed`.
     pub fn pair_witnessed_at(&self, needed: usize) -> Option<Instant> {
-        let witnesses = self.entries.iter().filter(|entry| matches!(entry.wanted.key, Key::PairWitness(_)));
+        let witnesses =
+            self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::PairWitness(_)));
         let times = witnesses.filter_map(|entry| entry.first_answered);
         times.clone().filter(|at| times.clone().filter(|other| other <= at).count() >= needed).min()
     }
 
     /// Returns the start time of the latest probe, if none of its connections could be started.
-    pub fn unsendable_at(&self, key: &Key) -> Option<Instant> {
+    pub fn unsendable_at(&self, key: &ProbeKey) -> Option<Instant> {
         self.entry(key).and_then(|entry| entry.unsendable_at)
     }
 
-    pub fn is_wanted(&self, key: &Key) -> bool {
+    pub fn is_wanted(&self, key: &ProbeKey) -> bool {
         self.entry(key).is_some()
     }
 
@@ -531,10 +534,10 @@ impl EndpointProbes {
     }
 
     fn witnesses(&self) -> impl Iterator<Item = &ProbeEntry> {
-        self.entries.iter().filter(|entry| matches!(entry.wanted.key, Key::Witness(_)))
+        self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::Witness(_)))
     }
 
-    fn entry(&self, key: &Key) -> Option<&ProbeEntry> {
+    fn entry(&self, key: &ProbeKey) -> Option<&ProbeEntry> {
         let at = self.entries.binary_search_by(|entry| entry.wanted.key.cmp(key)).ok()?;
         self.entries.get(at)
     }
@@ -575,7 +578,7 @@ impl EndpointProbes {
 }
 
 impl ProbeEntry {
-    fn new(now: Instant, wanted: Wanted) -> Self {
+    fn new(now: Instant, wanted: WantedProbe) -> Self {
         Self {
             wanted,
             last: None,
@@ -592,7 +595,7 @@ impl ProbeEntry {
         }
     }
 
-    fn end(&mut self, now: Instant, answered: bool) -> Vec<Step> {
+    fn end(&mut self, now: Instant, answered: bool) -> Vec<ProbeStep> {
         let phase = core::mem::replace(&mut self.phase, ProbePhase::Waiting { at: now });
         let ProbePhase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };
         if made == 0 {
@@ -601,7 +604,9 @@ impl ProbeEntry {
             self.last = self.last.filter(|last| last.answered);
             // An observer may lack a route for good, and nothing waits for its result.
             let pause = match self.wanted.key {
-                Key::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. } => self.wanted.every,
+                ProbeKey::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. } => {
+                    self.wanted.every
+                }
                 _ => UNTRIED_RETRY,
             };
             self.phase = ProbePhase::Waiting { at: now + pause };
@@ -631,7 +636,7 @@ impl ProbeEntry {
     }
 
     /// Takes a new interval and new healthy servers. A shorter interval counts from the last probe.
-    fn renewed(mut self, wanted: Wanted) -> Self {
+    fn renewed(mut self, wanted: WantedProbe) -> Self {
         if let (ProbePhase::Waiting { at }, Some(last)) = (&mut self.phase, self.last)
             && wanted.every < self.wanted.every
         {
@@ -645,7 +650,7 @@ impl ProbeEntry {
     }
 
     /// Schedules a probe unless one began at or after `since`.
-    fn ask(&mut self, now: Instant, since: Instant) -> Vec<Step> {
+    fn ask(&mut self, now: Instant, since: Instant) -> Vec<ProbeStep> {
         match &mut self.phase {
             ProbePhase::Running { began, is_awaited, .. } if *began >= since => *is_awaited = true,
             // Let it finish first, because another run is waiting for it.
@@ -669,7 +674,7 @@ impl ProbePhase {
         if let Self::Running { open, .. } = self { open } else { &[] }
     }
 
-    fn aborts(&self) -> Vec<Step> {
-        self.open().iter().map(|it| Step::Abort { id: it.id }).collect()
+    fn aborts(&self) -> Vec<ProbeStep> {
+        self.open().iter().map(|it| ProbeStep::Abort { id: it.id }).collect()
     }
 }

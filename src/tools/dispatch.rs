@@ -34,16 +34,16 @@ pub enum Command {
     /// `run --cron`.
     Cron,
     /// Prints a new configuration.
-    Init(init::Options),
+    Init(init::InitOptions),
     /// Sets this server up, or brings it up to date.
-    Install(install::Options),
+    Install(install::InstallOptions),
     Uninstall(install::Removal),
     /// Validates the configuration. `show` prints its effective values.
     CheckConfig {
         show: bool,
     },
     /// Tries everything that a failover needs.
-    Doctor(doctor::Options),
+    Doctor(doctor::DoctorOptions),
     /// Prints a gossip key: a random one, or the given bytes in base64.
     Keygen {
         from_raw: Option<String>,
@@ -80,7 +80,7 @@ pub enum Command {
     /// `maint run`.
     MaintRun {
         turn: Request,
-        options: release::Options,
+        options: release::TurnOptions,
     },
     /// A request to the daemon.
     Ask(Request),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll, Token};
 use picored::check::attempt::{ExecTarget, Exit, Target};
 use picored::delivery::{Run, Signal};
-use picored::driver::children::{Child, Job, OutputFilter, Purpose, resolved};
+use picored::driver::children::{Child, ChildCommand, OutputFilter, Purpose, resolved};
 
 const TRAMPOLINE: &str = env!("CARGO_BIN_EXE_picored");
 const CHILD: Token = Token(9);
@@ -29,7 +29,7 @@ struct Running {
 }
 
 impl Running {
-    fn start(job: Job<'_>, purpose: Purpose) -> Self {
+    fn start(job: ChildCommand<'_>, purpose: Purpose) -> Self {
         let poll = Poll::new().unwrap();
         let mut child = Child::spawn(Path::new(TRAMPOLINE), job, purpose).unwrap();
         child.register(poll.registry(), CHILD).unwrap();
@@ -81,7 +81,7 @@ fn run(argv: &[&str]) -> Run {
 }
 
 fn start(argv: &[&str]) -> Running {
-    Running::start(Job::run(&mut run(argv)), Purpose::Run { id: 1, filter: OutputFilter::default() })
+    Running::start(ChildCommand::run(&mut run(argv)), Purpose::Run { id: 1, filter: OutputFilter::default() })
 }
 
 fn shell(script: &str) -> Running {
@@ -165,7 +165,7 @@ fn a_nul_in_a_variable_does_not_prevent_the_run() {
     let mut run = run(&["/bin/sh", "-c", "echo \"$PICORED_NODE\""]);
     run.env.push(("PICORED_NODE".into(), "a\0b\tc".into()));
     let mut child =
-        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
+        Running::start(ChildCommand::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
     assert_eq!(child.output(), "a\u{fffd}b\tc\n");
 }
@@ -176,7 +176,7 @@ fn stdin_arrives_whole_and_is_closed() {
     let mut run = run(&["/bin/sh", "-c", "sleep 0.1; wc -c"]);
     run.stdin = vec![b'x'; 300_000]; // more than a pipe holds
     let mut child =
-        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
+        Running::start(ChildCommand::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
     assert_eq!(child.output().trim(), "300000");
 }
@@ -187,7 +187,7 @@ fn a_program_that_does_not_read_its_stdin_is_no_problem() {
     let mut run = run(&["/bin/true"]);
     run.stdin = vec![b'x'; 300_000];
     let mut child =
-        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
+        Running::start(ChildCommand::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
 }
 
@@ -266,7 +266,8 @@ fn a_check_keeps_the_start_of_its_output() {
     let argv = ["/bin/sh", "-c", "echo DISK CRITICAL; yes | head -c 100000; exit 2"].map(Into::into).to_vec();
     let target = Target::Exec(Box::new(ExecTarget { argv, warn_ok: false }));
     let purpose = Purpose::Check { id: 1, target: target.clone() };
-    let mut child = Running::start(Job::check(&target, Duration::MAX, &Default::default()).unwrap(), purpose);
+    let mut child =
+        Running::start(ChildCommand::check(&target, Duration::MAX, &Default::default()).unwrap(), purpose);
     assert_eq!(child.end(), Exit::Code(2));
     assert!(child.output().starts_with("DISK CRITICAL\n") && child.output().len() <= 1024);
 }
@@ -299,7 +300,7 @@ fn a_trampoline_that_is_not_there_is_an_error_at_once() {
     let mut run = run(&["/bin/true"]);
     let spawned = Child::spawn(
         Path::new("/no/such/picored"),
-        Job::run(&mut run),
+        ChildCommand::run(&mut run),
         Purpose::Run { id: 1, filter: OutputFilter::default() },
     );
     assert_eq!(spawned.err().unwrap().kind(), std::io::ErrorKind::NotFound);
@@ -312,7 +313,7 @@ fn another_user_has_its_groups_and_home() {
     let mut run = run(&["/bin/sh", "-c", "id -un; id -G; echo $HOME; id -G nobody"]);
     run.user = Some("nobody".into());
     let mut child =
-        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
+        Running::start(ChildCommand::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     let (exit, output) = (child.end(), child.output());
     match exit {
         Exit::Code(0) => {
@@ -336,7 +337,7 @@ fn an_unknown_user_fails_the_run() {
     let mut run = run(&["/bin/echo", "ran"]);
     run.user = Some("no-such-user".into());
     let mut child =
-        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
+        Running::start(ChildCommand::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(126));
     assert!(child.output().contains("not in /etc/passwd"), "{}", child.output());
 }
@@ -351,7 +352,7 @@ fn signals_that_our_parent_ignored_work_again() {
     std::fs::set_permissions(&trampoline, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
     let child = Child::spawn(
         &trampoline,
-        Job::run(&mut run),
+        ChildCommand::run(&mut run),
         Purpose::Run { id: 1, filter: OutputFilter::default() },
     )
     .unwrap();
@@ -371,7 +372,7 @@ fn signals_that_our_parent_ignored_work_again() {
 fn names_are_looked_up_by_a_child() {
     let _alone = alone();
     let look_up = |host| {
-        let mut child = Running::start(Job::resolve(host), Purpose::Resolve { id: 1 });
+        let mut child = Running::start(ChildCommand::resolve(host), Purpose::Resolve { id: 1 });
         let exit = child.end();
         resolved(&exit, child.child.output())
     };

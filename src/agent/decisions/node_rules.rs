@@ -11,7 +11,7 @@ use crate::delivery::EventKind;
 use crate::membership::{self, JoinEntry, Member, Membership, State};
 use crate::safety::quorum::{ProbeResults, may_withdraw};
 use crate::safety::ranking::Probe;
-use crate::safety::verify::{EndpointProbes, Key, Purpose};
+use crate::safety::verify::{EndpointProbes, ProbeKey, Purpose};
 use crate::safety::voters::{View, Voter};
 use crate::safety::{OnNoQuorum, Reason};
 use crate::time::Instant;
@@ -187,7 +187,7 @@ fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str) -> Probe 
         return Probe::Failed;
     }
 
-    let keys = apps.iter().map(|own| Key::node(own.name(), &node.into(), Purpose::Failed));
+    let keys = apps.iter().map(|own| ProbeKey::node(own.name(), &node.into(), Purpose::Failed));
     let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
     results.min().unwrap_or(Probe::Failed)
 }

@@ -12,7 +12,7 @@ use crate::membership::{self, Member};
 use crate::safety::quorum::Quorum;
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::{EndpointProbes, Key, Wanted};
+use crate::safety::verify::{EndpointProbes, ProbeKey, WantedProbe};
 use crate::safety::voters::{Voters, Votes};
 use crate::safety::{Config, OnNoQuorum, Reason, Saved};
 use crate::time::{Instant, earliest};
@@ -128,10 +128,15 @@ impl NodeRules {
     }
 
     /// A probe for each witness. `key` makes the probe's key from the witness's index.
-    pub fn witness_probes(&self, key: fn(usize) -> Key, since: Instant, every: Duration) -> Vec<Wanted> {
+    pub fn witness_probes(
+        &self,
+        key: fn(usize) -> ProbeKey,
+        since: Instant,
+        every: Duration,
+    ) -> Vec<WantedProbe> {
         let wanted = |(index, target): (usize, &Target)| {
             let (targets, healthy_peers) = (vec![target.clone()].into(), Vec::new().into());
-            Wanted { key: key(index), since, targets, healthy_peers, request: None, every }
+            WantedProbe { key: key(index), since, targets, healthy_peers, request: None, every }
         };
         self.config.witness.iter().enumerate().map(wanted).collect()
     }

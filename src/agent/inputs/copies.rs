@@ -9,7 +9,7 @@ use crate::check::version::Reading;
 use crate::delivery::{Delivery, EventKind};
 use crate::membership::{Knowledge, Member, Membership};
 use crate::safety::Reason;
-use crate::safety::copies::{self, CopyState, Facts, Peer, Version};
+use crate::safety::copies::{self, CopyFacts, CopyState, Peer, Version};
 use crate::safety::ranking::tags::HeldOut;
 use crate::tags::Name;
 use crate::time::Instant;
@@ -74,7 +74,7 @@ impl Agent {
         }
 
         let has_failed = own.app.state() == AppState::Down && !own.can_serve();
-        let facts = Facts {
+        let facts = CopyFacts {
             release: self.identity.release,
             peers: &peers,
             has_all_tags: self.membership.members().all(has_current_tags),

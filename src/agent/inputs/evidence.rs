@@ -8,7 +8,7 @@ use crate::membership::{Membership, Watch};
 use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
 use crate::safety::quorum::Partner;
 use crate::safety::ranking::{Instance, Probe, Probed};
-use crate::safety::verify::{Key, LastProbe, Purpose};
+use crate::safety::verify::{LastProbe, ProbeKey, Purpose};
 use crate::time::Instant;
 
 /// Read-only access to the results of pings and probes, and to the state that is needed to judge them.
@@ -26,7 +26,7 @@ impl<'a> Evidence<'a> {
     pub fn probed(&self, own: &OwnApp, instance: &Instance) -> Probed {
         let probes = &self.rules.probes;
         let key = if instance.may_still_serve() {
-            Some(Key::node(own.name(), &instance.node, Purpose::Failed))
+            Some(ProbeKey::node(own.name(), &instance.node, Purpose::Failed))
         } else {
             None
         };
@@ -113,7 +113,7 @@ impl<'a> Evidence<'a> {
     pub fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
         let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
         for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
-            let key = Key::node(own.name(), &watch.node, purpose);
+            let key = ProbeKey::node(own.name(), &watch.node, purpose);
             answered_at = answered_at.max(probes.answered_at(&key));
             failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }
@@ -122,7 +122,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns the last probe that began after the node failed.
     pub fn last_probe(&self, app: &str, instance: &Instance) -> Option<LastProbe> {
-        let last = self.rules.probes.last(&Key::node(app, &instance.node, Purpose::Failed));
+        let last = self.rules.probes.last(&ProbeKey::node(app, &instance.node, Purpose::Failed));
         last.filter(|last| last.began >= instance.since)
     }
 }

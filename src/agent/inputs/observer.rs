@@ -12,7 +12,7 @@ use crate::check::attempt::Target;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
 use crate::safety::outside::{self, Observation, Outside, Reports, Verdict};
 use crate::safety::ranking::{Fault, Instance};
-use crate::safety::verify::{Key, Purpose, Wanted};
+use crate::safety::verify::{ProbeKey, Purpose, WantedProbe};
 use crate::safety::{Reason, Verify};
 use crate::time::Instant;
 
@@ -27,14 +27,14 @@ impl Agent {
             };
             let app = &own.app.config().name;
             for observation in servers.iter_mut().flatten().chain(&mut *addresses) {
-                let last = |purpose| self.rules.probes.last(&Key::node(app, &observation.node, purpose));
+                let last = |purpose| self.rules.probes.last(&ProbeKey::node(app, &observation.node, purpose));
                 let other_answers = last(Purpose::OtherServers).is_some_and(|probe| probe.answered);
                 if let Some(probe) = last(Purpose::Observed) {
                     observation.update(probe, is_healthy, other_answers, own.policy.hold_up);
                 }
             }
             for address in addresses {
-                let key = Key::node(app, &address.node, Purpose::Observed);
+                let key = ProbeKey::node(app, &address.node, Purpose::Observed);
                 if self.rules.probes.unsendable_at(&key).is_some() {
                     address.handle_no_route();
                 }
@@ -62,7 +62,7 @@ impl Agent {
     }
 
     /// Chooses the servers that this node observes. Returns their probes.
-    pub(crate) fn observe(&mut self, now: Instant) -> Vec<Wanted> {
+    pub(crate) fn observe(&mut self, now: Instant) -> Vec<WantedProbe> {
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
@@ -214,7 +214,7 @@ fn probes(
     reports: &Reports<'_>,
     instance: &Instance,
     observation: &Observation,
-) -> [Option<Wanted>; 2] {
+) -> [Option<WantedProbe>; 2] {
     let ProbeBuilder { own, app, me } = builder;
     let (Some(outside), Some(verify)) = (&own.policy.outside, &own.policy.verify) else {
         return [None, None];
@@ -235,8 +235,8 @@ fn probes(
         let addrs = addrs.filter(|addr| instance.addrs.iter().any(|it| it.is_ipv4() == addr.is_ipv4()));
         let targets = addrs.take(OTHER_ADDRESSES_MAX).map(|addr| endpoint(outside, verify, *addr));
         let targets = Vec::from_iter(targets).into();
-        let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
-        Wanted { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
+        let key = ProbeKey::node(&app.name, &instance.node, Purpose::OtherServers);
+        WantedProbe { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
     });
     [first, second.filter(|it| !it.targets.is_empty())]
 }
@@ -246,8 +246,8 @@ fn address_probe(
     reports: &Reports<'_>,
     addr: IpAddr,
     observation: &Observation,
-) -> Option<Wanted> {
-    let key = Key::node(&builder.app.name, &observation.node, Purpose::Observed);
+) -> Option<WantedProbe> {
+    let key = ProbeKey::node(&builder.app.name, &observation.node, Purpose::Observed);
     let probe = builder.probe(key, observation.since, &mut core::iter::once(addr))?;
     as_observed(builder.own, reports, observation, probe)
 }
@@ -257,8 +257,8 @@ fn as_observed(
     own: &OwnApp,
     reports: &Reports<'_>,
     observation: &Observation,
-    probe: Wanted,
-) -> Option<Wanted> {
+    probe: WantedProbe,
+) -> Option<WantedProbe> {
     let outside = own.policy.outside?;
     let every = if reports.is_closed_by_choice() && observation.is_reported() {
         outside.interval
@@ -266,7 +266,7 @@ fn as_observed(
         observation.interval(&outside, own.policy.hold_up)
     };
 
-    let mut probe = Wanted { since: observation.since, every, ..probe };
+    let mut probe = WantedProbe { since: observation.since, every, ..probe };
     if outside.is_auto {
         probe.request = None;
         probe.healthy_peers = Vec::new().into();

@@ -9,7 +9,7 @@ use crate::agent::inputs::probes::ProbeBuilder;
 use crate::agent::{Agent, Identity, OwnApp};
 use crate::encoding::names::names;
 use crate::safety::outside;
-use crate::safety::verify::{Key, Purpose, Wanted};
+use crate::safety::verify::{ProbeKey, Purpose, WantedProbe};
 use crate::time::Instant;
 
 #[derive(Default)]
@@ -132,7 +132,7 @@ impl Agent {
     }
 
     /// Judges the absent addresses by their last probes, and returns the probes that are still needed.
-    pub(crate) fn review_own_addresses(&mut self) -> Vec<Wanted> {
+    pub(crate) fn review_own_addresses(&mut self) -> Vec<WantedProbe> {
         let mut addresses = core::mem::take(&mut self.identity.addresses.seen);
         addresses.retain(|own| self.is_watched(own.addr));
 
@@ -156,7 +156,7 @@ impl Agent {
 
     /// The probe of an address that no interface has. It is `None` for a floating address that another server publishes
     /// too.
-    fn probe_of_absent(&self, addr: IpAddr) -> Option<Wanted> {
+    fn probe_of_absent(&self, addr: IpAddr) -> Option<WantedProbe> {
         let me = &*self.identity.node;
         let (own, app) =
             self.apps.iter().zip(&self.decisions).find(|(own, _)| self.identity.watches(own, addr))?;
@@ -164,13 +164,13 @@ impl Agent {
             return None;
         }
 
-        let key = Key::node(&app.name, &outside::subject(addr), Purpose::AbsentAddress);
+        let key = ProbeKey::node(&app.name, &outside::subject(addr), Purpose::AbsentAddress);
         ProbeBuilder { own, app, me }.probe(key, self.started, &mut core::iter::once(addr))
     }
 
     /// What the last probe says about an absent address. A probe that cannot be sent counts as failed, because the
     /// route may have gone with the address.
-    fn presence_by(&self, probe: &Key) -> Option<Presence> {
+    fn presence_by(&self, probe: &ProbeKey) -> Option<Presence> {
         let probes = &self.rules.probes;
         let answers = probes.unsendable_at(probe).is_none() && probes.last(probe)?.answered;
         Some(if answers { Presence::Absent } else { Presence::Lost })

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::own_hand_over::{Fault, Finding};
+use super::own_hand_over::{AlarmChange, LastingFault};
 use crate::delivery::EventKind;
 use crate::limits::REASON_MAX;
 use crate::text::shortened;
@@ -30,7 +30,7 @@ pub struct OwnDataCopy {
     /// When the primary was last seen to take writes, in Unix time. A new process assumes that it did until the first
     /// update.
     writes_until: u64,
-    fault: Fault,
+    fault: LastingFault,
     /// Where this server has saved writes that the primary lacks. `None` until a child has looked, and empty if it has none.
     lost_writes: Option<Box<str>>,
     /// Set until the change of `lost_writes` has been passed on.
@@ -97,7 +97,7 @@ impl OwnDataCopy {
         self.failures >= FAILURES_MAX || self.missing_secs(copied_at) > LOSS_MAX_SECS
     }
 
-    pub fn poll_event(&mut self) -> Option<Finding> {
+    pub fn poll_event(&mut self) -> Option<AlarmChange> {
         self.fault.poll_event(
             (EventKind::DataCopyFailing, ""),
             (EventKind::DataCopyRecovered, "the copy is complete again"),

@@ -20,7 +20,7 @@ pub struct OwnHandOver {
     /// Set if the app is not up on some server, which may be why a test fails.
     pub has_down_server: bool,
     /// The fault that the hand-over has worked before, and does not work now.
-    loss: Fault,
+    loss: LastingFault,
 }
 
 /// Whether this server is a read-only standby, and has refused the test write.
@@ -28,12 +28,12 @@ pub struct OwnHandOver {
 pub struct OwnStandby {
     is_standby: bool,
     /// The fault that this standby has not refused the test write.
-    no_proof: Fault,
+    no_proof: LastingFault,
 }
 
 /// A fault that repeated tests find. It becomes an alarm if it lasts for [`BROKEN_MAX`].
 #[derive(Default)]
-pub(super) struct Fault {
+pub(super) struct LastingFault {
     /// Set if the last test has failed.
     is_present: bool,
     /// The time of the first failed test that no other alarm explains.
@@ -45,7 +45,7 @@ pub(super) struct Fault {
 }
 
 /// The start or the end of an alarm.
-pub struct Finding {
+pub struct AlarmChange {
     pub kind: EventKind,
     pub text: &'static str,
     /// Set if the event belongs in the log. An all-clear after the daemon's start does not.
@@ -70,7 +70,7 @@ impl OwnHandOver {
         self.loss.since = None;
     }
 
-    pub fn poll_event(&mut self) -> Option<Finding> {
+    pub fn poll_event(&mut self) -> Option<AlarmChange> {
         self.loss.poll_event(
             (EventKind::HandOverFailing, "the tests of the hand-over fail; run `picored doctor` there"),
             (EventKind::HandOverRecovered, "the hand-over is no longer broken"),
@@ -123,7 +123,7 @@ impl OwnStandby {
         self.no_proof.is_present
     }
 
-    pub fn poll_event(&mut self) -> Option<Finding> {
+    pub fn poll_event(&mut self) -> Option<AlarmChange> {
         self.no_proof.poll_event(
             (
                 EventKind::StandbyWritable,
@@ -134,7 +134,7 @@ impl OwnStandby {
     }
 }
 
-impl Fault {
+impl LastingFault {
     pub(super) fn handle_test(&mut self, now: Instant, has_failed: bool) {
         if !has_failed {
             return self.clear();
@@ -165,13 +165,13 @@ impl Fault {
         &mut self,
         alarm: (EventKind, &'static str),
         recovery: (EventKind, &'static str),
-    ) -> Option<Finding> {
+    ) -> Option<AlarmChange> {
         let is_alarm = self.is_alarm?;
         if self.reported == Some(is_alarm) {
             return None;
         }
         let before = self.reported.replace(is_alarm);
         let (kind, text) = if is_alarm { alarm } else { recovery };
-        Some(Finding { kind, text, is_news: is_alarm || before.is_some() })
+        Some(AlarmChange { kind, text, is_news: is_alarm || before.is_some() })
     }
 }

@@ -15,13 +15,13 @@ use crate::limits::WATCHES_MAX;
 use crate::membership::State;
 use crate::safety::ranking::Instance;
 use crate::safety::verify::{
-    HEALTHY_PEERS_MAX, Key, PROBE_TIMEOUT, Purpose, Step, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
+    HEALTHY_PEERS_MAX, PROBE_TIMEOUT, ProbeKey, ProbeStep, Purpose, UNTRIED_EVERY, VERIFY_EVERY, WantedProbe,
 };
 use crate::time::Instant;
 
 impl Agent {
     /// Updates the list of endpoints to probe, and copies the results into the decisions.
-    pub(crate) fn update_probes(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
+    pub(crate) fn update_probes(&mut self, now: Instant, mut wanted: Vec<WantedProbe>) {
         wanted.extend(self.witnesses());
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             wanted.extend(self.endpoints(own, app));
@@ -41,11 +41,11 @@ impl Agent {
     pub(crate) fn drain_probes(&mut self) {
         while let Some(step) = self.rules.probes.poll_step() {
             match step {
-                Step::Start { id, target } => {
+                ProbeStep::Start { id, target } => {
                     let id = self.attempts.start(Owner::Probe(id), false);
                     self.actions.push_back(Action::Attempt { id, target, timeout: PROBE_TIMEOUT });
                 }
-                Step::Abort { id } => {
+                ProbeStep::Abort { id } => {
                     let aborted = self.attempts.abort(Owner::Probe(id));
                     if let Some(id) = aborted {
                         self.actions.push_back(Action::AttemptAbort { id });
@@ -56,7 +56,7 @@ impl Agent {
     }
 
     /// The probes of one app that the rules verify and quorum need.
-    fn endpoints(&self, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
+    fn endpoints(&self, own: &OwnApp, app: &AppDecision) -> Vec<WantedProbe> {
         let builder = ProbeBuilder { own, app, me: &self.identity.node };
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
         let is_half = self.rules.config.quorum && self.rules.votes.is_half();
@@ -69,7 +69,8 @@ impl Agent {
             (it.may_still_serve() && (own.memory.recalled.contains(&it.node) || may_be_published(it)))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
-        let mut wanted: Vec<Wanted> = probed.filter_map(|it| builder.endpoint(it, Purpose::Failed)).collect();
+        let mut wanted: Vec<WantedProbe> =
+            probed.filter_map(|it| builder.endpoint(it, Purpose::Failed)).collect();
         wanted.extend(app.instances.iter().filter_map(|instance| builder.old_address(instance)));
         if !is_half {
             return wanted;
@@ -80,7 +81,7 @@ impl Agent {
             let node = target_text(entry.target);
             if self.member_at(&entry).is_none() && is_other_half(&node) {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
-                let key = Key::node(&app.name, &node.into(), Purpose::Failed);
+                let key = ProbeKey::node(&app.name, &node.into(), Purpose::Failed);
                 wanted.extend(builder.probe(key, self.rules.started, &mut hosts));
             }
         }
@@ -91,7 +92,7 @@ impl Agent {
     ///
     /// The event `node-failed` does not wait for a probe, so the node that would report it probes the suspects beforehand.
     /// And every node probes a backup whose picored has failed, for as long as the backup answers.
-    fn alarm_probes(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
+    fn alarm_probes(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<WantedProbe> {
         let instances = app.instances.iter().filter(|instance| self.needs_alarm_probe(now, app, instance));
         let mut open = Vec::from_iter(instances.take(WATCHES_MAX));
         let members = || Vec::from_iter(self.membership.members());
@@ -100,7 +101,7 @@ impl Agent {
         }
         let builder = ProbeBuilder { own, app, me: &self.identity.node };
         let probes = open.into_iter().filter_map(|it| builder.endpoint(it, Purpose::Alarm));
-        probes.map(|probe| Wanted { since: self.rules.started, ..probe }).collect()
+        probes.map(|probe| WantedProbe { since: self.rules.started, ..probe }).collect()
     }
 
     fn needs_alarm_probe(&self, now: Instant, app: &AppDecision, instance: &Instance) -> bool {
@@ -116,17 +117,17 @@ impl Agent {
     }
 
     fn has_answered_alarm_probe(&self, app: &AppDecision, instance: &Instance) -> bool {
-        let key = Key::node(&app.name, &instance.node, Purpose::Alarm);
+        let key = ProbeKey::node(&app.name, &instance.node, Purpose::Alarm);
         self.rules.probes.last(&key).is_some_and(|last| last.answered)
     }
 
-    fn witnesses(&self) -> Vec<Wanted> {
+    fn witnesses(&self) -> Vec<WantedProbe> {
         let config = &self.rules.config;
         let lacks_majority = config.quorum && !self.rules.votes.has_majority();
         let every = if lacks_majority { WITNESS_EVERY } else { WITNESS_EVERY_IDLE };
         // Changing `since` probes the witnesses again as soon as the majority is lost.
         let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
-        self.rules.witness_probes(Key::Witness, since, every)
+        self.rules.witness_probes(ProbeKey::Witness, since, every)
     }
 }
 
@@ -141,22 +142,27 @@ pub struct ProbeBuilder<'a> {
 
 impl ProbeBuilder<'_> {
     /// The probe of an instance's public endpoint, if it has one.
-    pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<Wanted> {
-        let key = Key::node(&self.app.name, &instance.node, purpose);
+    pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<WantedProbe> {
+        let key = ProbeKey::node(&self.app.name, &instance.node, purpose);
         let probe = self.probe(key, instance.since, &mut own_addrs(self.app, instance))?;
         let is_untried = instance.untried.is_some() && instance.member.is_running();
         let is_under_load = purpose == Purpose::Failed && self.own.memory.is_overloaded;
         let every = if is_untried || is_under_load { UNTRIED_EVERY } else { probe.every };
-        (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })
+        (!probe.targets.is_empty()).then_some(WantedProbe { every, ..probe })
     }
 
-    fn old_address(self, instance: &Instance) -> Option<Wanted> {
+    fn old_address(self, instance: &Instance) -> Option<WantedProbe> {
         let old = *instance.old_address.as_deref()?;
-        let key = Key::node(&self.app.name, &instance.node, Purpose::OldAddress);
+        let key = ProbeKey::node(&self.app.name, &instance.node, Purpose::OldAddress);
         self.probe(key, instance.since, &mut core::iter::once(old))
     }
 
-    pub fn probe(self, key: Key, since: Instant, addrs: &mut dyn Iterator<Item = IpAddr>) -> Option<Wanted> {
+    pub fn probe(
+        self,
+        key: ProbeKey,
+        since: Instant,
+        addrs: &mut dyn Iterator<Item = IpAddr>,
+    ) -> Option<WantedProbe> {
         let Self { own, app, me } = self;
         let verify = own.policy.verify.as_ref()?;
         let targets: Vec<_> = addrs.map(|addr| verify.port_at(addr)).collect();
@@ -165,7 +171,7 @@ impl ProbeBuilder<'_> {
             healthy_addrs(app, me).map(|addr| verify.port_at(addr)).filter(|peer| !targets.contains(peer));
         let healthy_peers = Vec::from_iter(peers.take(HEALTHY_PEERS_MAX)).into();
         let request = Some(verify.clone());
-        Some(Wanted { key, since, targets: targets.into(), healthy_peers, request, every: VERIFY_EVERY })
+        Some(WantedProbe { key, since, targets: targets.into(), healthy_peers, request, every: VERIFY_EVERY })
     }
 }
 
@@ -195,7 +201,7 @@ fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Ve
     if !instance.may_still_serve() {
         return None;
     }
-    let key = Key::node(app, &instance.node, Purpose::Failed);
+    let key = ProbeKey::node(app, &instance.node, Purpose::Failed);
     let (probes, last) = (&evidence.rules.probes, evidence.last_probe(app, instance));
     probes.is_wanted(&key).then(|| Verified {
         node: instance.node.clone(),
@@ -212,6 +218,6 @@ fn endpoint_answer(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Op
     }
     let last = evidence
         .last_probe(app, instance)
-        .or_else(|| evidence.rules.probes.last(&Key::node(app, &instance.node, Purpose::Alarm)))?;
+        .or_else(|| evidence.rules.probes.last(&ProbeKey::node(app, &instance.node, Purpose::Alarm)))?;
     Some((instance.node.clone(), last.answered))
 }

@@ -1,6 +1,6 @@
 //! Whether this server's certificates would renew. The child that tests the hand-over tests the relay too.
 
-use crate::agent::inputs::own_hand_over::{Fault, Finding};
+use crate::agent::inputs::own_hand_over::{AlarmChange, LastingFault};
 use crate::control::children::proof::ProofMessage;
 use crate::delivery::{AppDecision, EventKind};
 use crate::tags::{Entry, Name, from_text};
@@ -14,7 +14,7 @@ pub struct Renewals {
     tested: Option<Vec<Box<str>>>,
     /// The first failing server that would really make a renewal fail.
     cause: Option<Box<str>>,
-    fault: Fault,
+    fault: LastingFault,
 }
 
 impl Renewals {
@@ -24,7 +24,7 @@ impl Renewals {
     }
 
     /// Judges the result of a new test, and returns the change of the alarm, if any.
-    pub fn update(&mut self, now: Instant, me: &str, apps: &[AppDecision]) -> Option<Finding> {
+    pub fn update(&mut self, now: Instant, me: &str, apps: &[AppDecision]) -> Option<AlarmChange> {
         let servers = self.tested.take()?;
         let had_faults = !servers.is_empty();
         self.cause =

@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use super::own_hand_over::Finding;
+use super::own_hand_over::AlarmChange;
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, OwnApp};
 use crate::control::children::look_up::Published;
 use crate::encoding::names::names;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::backup::Copying;
-use crate::safety::role::{DataCheck, Facts, Role};
+use crate::safety::role::{DataCheck, Role, RoleFacts};
 use crate::time::{Instant, earliest};
 
 /// The time from the start of one copy to the start of the next. A long copy is followed by a pause of its own length.
@@ -73,7 +73,7 @@ impl Agent {
             let published_at = if runs.peek().is_some() { runs.max().flatten() } else { Some(now) };
 
             let was_called = own.role.saved.is_called;
-            own.role.update(&Facts {
+            own.role.update(&RoleFacts {
                 now,
                 unix_secs: self.wall.unix_secs(now),
                 me: &self.identity.node,
@@ -111,7 +111,7 @@ impl Agent {
             }
 
             if let Some((kind, place)) = own.data_copy.poll_lost_writes() {
-                let found = Finding { kind, text: "", is_news: kind.is_alarm() };
+                let found = AlarmChange { kind, text: "", is_news: kind.is_alarm() };
                 findings.push((app.name.clone(), place.to_owned(), found));
             }
 

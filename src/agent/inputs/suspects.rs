@@ -11,7 +11,7 @@ use crate::limits::WATCHES_MAX;
 use crate::membership::Member;
 use crate::safety::deadtime::PROBES;
 use crate::safety::ranking::Instance;
-use crate::safety::verify::{Key, Purpose, Wanted};
+use crate::safety::verify::{ProbeKey, Purpose, WantedProbe};
 use crate::time::Instant;
 
 /// The most probes per second for all sites of one suspect together, while they answer.
@@ -22,7 +22,7 @@ const ALL_WATCH_UP_TO: usize = 128;
 
 impl Agent {
     /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
-    pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
+    pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<WantedProbe> {
         let apps = self.apps.iter().zip(&self.decisions).filter(|(own, _)| own.policy.verify.is_some());
         let suspects = apps.flat_map(|(_, app)| self.suspects(now, app));
         let mut nodes = sorted_set(suspects.map(|instance| instance.node.clone()).collect());
@@ -32,7 +32,7 @@ impl Agent {
         let evidence = self.evidence(now);
         let mut wanted = if nodes.len() * self.apps.len() > WATCHES_MAX { long_buffer() } else { Vec::new() };
         if let Some(watch) = evidence.partner_watch() {
-            wanted.append(&mut self.rules.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY));
+            wanted.append(&mut self.rules.witness_probes(ProbeKey::PairWitness, watch.since, WITNESS_EVERY));
         }
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let builder = ProbeBuilder { own, app, me: &self.identity.node };
@@ -47,8 +47,8 @@ impl Agent {
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 let Some(probe) = builder.endpoint(instance, Purpose::Suspect(0)) else { continue };
                 wanted.extend(begun.map(|nth| {
-                    let key = Key::node(&app.name, &instance.node, Purpose::Suspect(nth));
-                    Wanted { key, since: watch.since, every, ..probe.clone() }
+                    let key = ProbeKey::node(&app.name, &instance.node, Purpose::Suspect(nth));
+                    WantedProbe { key, since: watch.since, every, ..probe.clone() }
                 }));
             }
         }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::own_hand_over::{Fault, Finding};
+use super::own_hand_over::{AlarmChange, LastingFault};
 use crate::delivery::{AppDecision, EventKind};
 use crate::time::Instant;
 
@@ -12,7 +12,7 @@ const VACANCY_MAX: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub struct VacancyAlarm {
     alarm_at: Option<Instant>,
-    fault: Fault,
+    fault: LastingFault,
 }
 
 impl VacancyAlarm {
@@ -27,7 +27,7 @@ impl VacancyAlarm {
         }
     }
 
-    pub fn poll_event(&mut self) -> Option<Finding> {
+    pub fn poll_event(&mut self) -> Option<AlarmChange> {
         let recovery = (EventKind::PrimaryRecovered, "a server is the primary again");
         self.fault.poll_event((EventKind::PrimaryFailing, ""), recovery)
     }

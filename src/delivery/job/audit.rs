@@ -56,7 +56,7 @@ objects! {
 
     /// One line of the child's output. There is no line for a handler if no name server answers for its names.
     #[derive(Serialize)]
-    pub struct Finding {
+    pub struct AuditFinding {
         pub handler: Box<str>,
         pub difference: Option<Box<str>>,
         /// No name has a published address any more, so no other node is half-way through its run.
@@ -108,7 +108,7 @@ impl Audit {
     }
 
     /// Returns whether a fault has begun or ended.
-    pub fn handle_finding(&mut self, now: Instant, finding: &Finding) -> bool {
+    pub fn handle_finding(&mut self, now: Instant, finding: &AuditFinding) -> bool {
         let Some(difference) = &finding.difference else {
             self.differs_since = None;
             self.runs = 0;
@@ -132,7 +132,7 @@ impl Audit {
     }
 
     /// Returns whether the unmanaged records have changed.
-    pub fn handle_unmanaged(&mut self, finding: &Finding) -> bool {
+    pub fn handle_unmanaged(&mut self, finding: &AuditFinding) -> bool {
         let found = finding.unmanaged.as_deref().map(one_line);
         if !finding.has_checked_unmanaged || found == self.unmanaged {
             return false;

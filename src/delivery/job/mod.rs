@@ -536,7 +536,7 @@ impl Job {
     }
 
     /// Returns whether a fault of the Audit rule has begun or ended.
-    pub(super) fn handle_finding(&mut self, now: Instant, finding: &audit::Finding) -> bool {
+    pub(super) fn handle_finding(&mut self, now: Instant, finding: &audit::AuditFinding) -> bool {
         self.resync.handle_answer(finding.is_displaced);
         self.audit.handle_finding(now, finding)
     }

@@ -15,7 +15,7 @@ use crate::agent::AttemptId;
 use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::check::http::{Exchange, rest_limit};
 use crate::check::redirect;
-use crate::driver::children::{Job, Purpose, check_outcome, not_started};
+use crate::driver::children::{ChildCommand, Purpose, check_outcome, not_started};
 use crate::driver::os::nonblocking::{read_some, write_some};
 use crate::driver::os::slots::{READ_WRITE, token};
 use crate::driver::{Driver, Slot, net, read_buffer};
@@ -187,7 +187,7 @@ fn connect(addr: SocketAddr) -> io::Result<File> {
 impl Driver {
     pub fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
         let target = net::advertise::without_nat(target);
-        if let Some(job) = Job::check(&target, timeout, &self.trusted) {
+        if let Some(job) = ChildCommand::check(&target, timeout, &self.trusted) {
             let purpose = Purpose::Check { id, target: target.clone() };
             if let Err(error) = self.start_child(job, purpose, None) {
                 self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));

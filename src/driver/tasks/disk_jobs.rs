@@ -8,7 +8,7 @@ use core::time::Duration;
 use crate::agent::{HandOverJob, StandbyJob};
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
-use crate::driver::children::{Child, DiskJob, Job, Purpose};
+use crate::driver::children::{Child, ChildCommand, DiskJob, Purpose};
 use crate::driver::{Driver, Slot};
 use crate::time::Instant;
 
@@ -71,7 +71,12 @@ impl Driver {
 
     /// Starts the child for a job, unless its last one is still there. The deadline counts from `since`. After `Ok`,
     /// [`Self::disk_job_ended`] follows exactly once.
-    pub fn start_disk_job(&mut self, since: Instant, kind: DiskJob, job: Job<'_>) -> Result<(), String> {
+    pub fn start_disk_job(
+        &mut self,
+        since: Instant,
+        kind: DiskJob,
+        job: ChildCommand<'_>,
+    ) -> Result<(), String> {
         if self.disk_child(&kind).is_some() {
             return Err(kind.late_text());
         }

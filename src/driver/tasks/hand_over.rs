@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use super::disk_jobs::DiskResult;
 use crate::agent::{HandOverJob, LogEvent, StandbyJob};
 use crate::check::attempt::Exit;
-use crate::driver::children::{DiskJob, Job};
+use crate::driver::children::{ChildCommand, DiskJob};
 use crate::driver::{Driver, log};
 use crate::time::Instant;
 
 impl Driver {
     pub fn start_hand_over(&mut self, now: Instant, job: HandOverJob, input: String) {
-        let child = Job::hand_over(job, &self.reader.path, input);
+        let child = ChildCommand::hand_over(job, &self.reader.path, input);
         if let Err(why) = self.start_disk_job(now, DiskJob::HandOver(job), child) {
             self.hand_over_ended(now, job, Err(why));
         }
@@ -27,7 +27,7 @@ impl Driver {
 
     pub fn start_standby_job(&mut self, now: Instant, job: StandbyJob) {
         if let Err(why) =
-            self.start_disk_job(now, DiskJob::Standby(job), Job::standby(job, &self.reader.path))
+            self.start_disk_job(now, DiskJob::Standby(job), ChildCommand::standby(job, &self.reader.path))
         {
             self.standby_job_ended(now, job, Err(why));
         }

@@ -6,7 +6,7 @@ use super::disk_jobs::DiskResult;
 use crate::agent::HistoryJob;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
-use crate::driver::children::{DiskJob, Job, Purpose};
+use crate::driver::children::{ChildCommand, DiskJob, Purpose};
 use crate::driver::os::clock::wait_until;
 use crate::driver::{Driver, Slot};
 use crate::text::printable;
@@ -18,7 +18,7 @@ const LAST_WRITE_MAX: Duration = Duration::from_secs(2);
 
 impl Driver {
     pub fn start_history(&mut self, now: Instant, job: HistoryJob, input: String) {
-        let child = Job::history(job, &self.reader.path, input);
+        let child = ChildCommand::history(job, &self.reader.path, input);
         if let Err(why) = self.start_disk_job(now, DiskJob::History(job), child) {
             self.agent.handle_history(now, job, Err(why));
         }
@@ -41,7 +41,7 @@ impl Driver {
             earlier.signal(Signal::Kill);
         }
         let _ = self.start_child(
-            Job::history(HistoryJob::Write, "".as_ref(), input),
+            ChildCommand::history(HistoryJob::Write, "".as_ref(), input),
             Purpose::Disk(WRITER),
             None,
         );

@@ -6,7 +6,7 @@ use std::io;
 use crate::agent::{AttemptId, LogEvent};
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
-use crate::driver::children::{Child, DiskJob, Job, Purpose, check_outcome, not_started, resolved};
+use crate::driver::children::{Child, ChildCommand, DiskJob, Purpose, check_outcome, not_started, resolved};
 use crate::driver::os::clock::wait_until;
 use crate::driver::os::slots::token;
 use crate::driver::{Driver, Slot, log, read_buffer};
@@ -22,27 +22,30 @@ const KILL_MAX: Duration = Duration::from_secs(2);
 impl Driver {
     pub fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
         let filter = self.output_filter(&run.handler);
-        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }, None) {
+        if let Err(error) = self.start_child(ChildCommand::run(run), Purpose::Run { id, filter }, None) {
             self.agent.handle_exit(now, id, not_started(&error), &[]);
         }
     }
 
     pub fn start_resolve(&mut self, now: Instant, id: ResolveId, host: &str) {
         let deadline = Some(now + RESOLVE_MAX);
-        if let Err(error) = self.start_child(Job::resolve(host), Purpose::Resolve { id }, deadline) {
+        if let Err(error) = self.start_child(ChildCommand::resolve(host), Purpose::Resolve { id }, deadline) {
             self.agent.handle_resolved(now, id, &[], &error.to_string());
         }
     }
 
     pub fn start_audit(&mut self, now: Instant, questions: String) {
-        if self.start_disk_job(now, DiskJob::Audit, Job::audit(&self.reader.path, questions)).is_err() {
+        if self
+            .start_disk_job(now, DiskJob::Audit, ChildCommand::audit(&self.reader.path, questions))
+            .is_err()
+        {
             self.agent.handle_audit(now, "");
         }
     }
 
     pub fn start_child(
         &mut self,
-        job: Job<'_>,
+        job: ChildCommand<'_>,
         purpose: Purpose,
         deadline: Option<Instant>,
     ) -> io::Result<()> {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::disk_jobs::DiskResult;
 use crate::agent::ClientId;
 use crate::agent::reload::Reload;
-use crate::driver::children::{DiskJob, Job, stored};
+use crate::driver::children::{ChildCommand, DiskJob, stored};
 use crate::driver::disk::whole_output;
 use crate::driver::parsers::NewConfig;
 use crate::driver::{Driver, log};
@@ -55,7 +55,7 @@ impl Driver {
         }
         self.loading.asked = core::mem::take(&mut self.loading.next);
         let open_log = log::opened().unwrap_or_default();
-        let job = Job::read(&self.reader.path, &open_log, &self.trampoline, &self.build);
+        let job = ChildCommand::read(&self.reader.path, &open_log, &self.trampoline, &self.build);
         if let Err(why) = self.start_disk_job(now, DiskJob::ReadConfig, job) {
             self.config_read(now, Err(why));
         }
@@ -112,7 +112,7 @@ impl Driver {
             return;
         }
         let Some(next) = self.loading.keys.front() else { return };
-        let job = Job::keys(&next.path, &next.keys, &next.known);
+        let job = ChildCommand::keys(&next.path, &next.keys, &next.known);
         if let Err(why) = self.start_disk_job(now, DiskJob::WriteKeys, job) {
             self.keys_written(now, Err(why));
         }

@@ -7,7 +7,7 @@ use crate::delivery::inputs::env_file::{self, Variables};
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::driver::Driver;
-use crate::driver::children::{DiskJob, Job, OutputFilter};
+use crate::driver::children::{ChildCommand, DiskJob, OutputFilter};
 use crate::driver::disk::{Disk, whole_output};
 use crate::driver::log::{self, Level};
 use crate::time::Instant;
@@ -75,7 +75,7 @@ impl Driver {
         };
         let kind = DiskJob::ReadSecrets(handler.into());
         if !self.is_busy(&kind)
-            && let Err(why) = self.start_disk_job(now, kind, Job::secrets(&path))
+            && let Err(why) = self.start_disk_job(now, kind, ChildCommand::secrets(&path))
         {
             self.secrets_read(now, handler, Err(why));
         }

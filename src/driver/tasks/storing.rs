@@ -7,7 +7,7 @@ use super::disk_jobs::DiskResult;
 use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
-use crate::driver::children::{DiskJob, Job, Purpose, stored};
+use crate::driver::children::{ChildCommand, DiskJob, Purpose, stored};
 use crate::driver::os::clock::wait_until;
 use crate::driver::{Driver, Slot, log};
 use crate::time::Instant;
@@ -58,7 +58,7 @@ impl Driver {
     /// Starts the writer for the newest state. Its deadline counts from `since`.
     fn write(&mut self, now: Instant, since: Instant, text: String) {
         self.storing.writing = self.storing.submitted;
-        if let Err(why) = self.start_disk_job(since, WRITER, Job::store(&self.state, text)) {
+        if let Err(why) = self.start_disk_job(since, WRITER, ChildCommand::store(&self.state, text)) {
             self.answer(now, self.storing.submitted, &Err(why));
         }
     }

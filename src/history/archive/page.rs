@@ -5,7 +5,7 @@
 use serde::{Serialize, Serializer};
 
 use super::History;
-use super::report::{Figures, PERIODS, Report, is_recent};
+use super::report::{Figures, PERIODS, UptimeReport, is_recent};
 use crate::collections::sorted_map::SortedMap;
 use crate::history::Page;
 use crate::history::row::{DAY, HOUR, Row, Sum, period};
@@ -20,14 +20,14 @@ pub struct PageData<'a> {
     /// When the page was written. This is by the machine's clock, because the page compares it with the web server's
     /// `Date`.
     written: u64,
-    report: Report<'a>,
+    report: UptimeReport<'a>,
     rows: Bars<'a>,
 }
 
 impl<'a> PageData<'a> {
     /// `now` is the time by the cluster's clock.
     pub fn new(history: &'a History, now: u32, written: u64) -> Self {
-        let mut report = Report::new(history, now);
+        let mut report = UptimeReport::new(history, now);
         for list in [&mut report.outages, &mut report.incidents] {
             list.retain(|outage| outage.node != FORMER_SERVER || (outage.lost_ms > 0 && !outage.ongoing));
         }

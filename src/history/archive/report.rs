@@ -12,9 +12,9 @@ pub const PERIODS: [u32; 3] = [1, 30, 90];
 
 /// The figures and the outages of all apps. `--json` prints this, so the field names are a stable interface.
 #[derive(Debug, Serialize)]
-pub struct Report<'a> {
+pub struct UptimeReport<'a> {
     pub now: u32,
-    pub apps: Vec<App<'a>>,
+    pub apps: Vec<AppFigures<'a>>,
     /// The servers' outages. The newest comes first.
     pub outages: Vec<Outage<'a>>,
     /// The outages as people want to read them: an outage of a whole site is one entry, which replaces those of its
@@ -23,7 +23,7 @@ pub struct Report<'a> {
 }
 
 #[derive(Debug, Serialize)]
-pub struct App<'a> {
+pub struct AppFigures<'a> {
     pub name: &'a str,
     /// When its history begins.
     pub since: u32,
@@ -42,7 +42,7 @@ pub struct Figures {
     pub unseen_secs: u64,
 }
 
-impl<'a> Report<'a> {
+impl<'a> UptimeReport<'a> {
     pub fn new(history: &'a History, now: u32) -> Self {
         let mut apps = Vec::new();
         let mut lists = OutageLists::default();
@@ -50,7 +50,7 @@ impl<'a> Report<'a> {
         for rows in history.rows.chunk_by(|a, b| a.app == b.app) {
             if rows.iter().any(|row| is_recent(row, now)) {
                 let periods = PERIODS.iter().map(|&days| Figures::new(rows, days, now)).collect();
-                apps.push(App { name: &rows[0].app, since: start_of(rows), periods });
+                apps.push(AppFigures { name: &rows[0].app, since: start_of(rows), periods });
                 lists.add_app(rows, oldest_shown(now), now);
             }
         }

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 
-use super::report::Report;
+use super::report::UptimeReport;
 use super::*;
 use crate::history::clock::{Clock, ClockReading};
 use crate::history::row::{DAY, HOUR};
@@ -40,7 +40,7 @@ fn story(changes: &[(u32, Observation)], now: u32) -> History {
 }
 
 fn lost_ms(history: &History, now: u32) -> [u64; 3] {
-    let report = Report::new(history, START + now);
+    let report = UptimeReport::new(history, START + now);
     [0, 1, 2].map(|period| report.apps[0].periods[period].lost_ms)
 }
 
@@ -64,7 +64,7 @@ fn a_planned_reboot_costs_only_the_visitors_that_it_has_not_waited_for() {
     for (wait, lost) in [(60, 0), (30, 2_500)] {
         let history =
             story(&[(0, leaving), (5, out), (5 + wait, Observation { state: State::Off, ..out })], 500);
-        let report = Report::new(&history, START + 500);
+        let report = UptimeReport::new(&history, START + 500);
         assert_eq!(report.apps[0].periods[0].lost_ms, lost);
         assert_eq!(
             (report.outages.len(), report.apps[0].periods[0].average_server),
@@ -97,7 +97,7 @@ fn a_server_that_flaps_for_months_keeps_its_row_small_and_its_figures_exact() {
         row.spans.len() <= HISTORY_SPANS_MAX + HISTORY_DNS_CHANGES_MAX && row.sums.len() <= HISTORY_SUMS_MAX
     );
     assert_eq!(lost_ms(&history, now), [1, 30, 90].map(|days| days * 24 * 14_000));
-    let report = Report::new(&history, START + now);
+    let report = UptimeReport::new(&history, START + now);
     assert!(report.apps[0].periods.iter().all(|it| (it.average_server, it.unseen_secs) == (Some(0.75), 0)));
 }
 
@@ -147,7 +147,7 @@ fn a_flaky_server_costs_its_own_share_although_a_peer_has_seen_it_down() {
 
     // 30 % of a third of the visitors, for 100 s and half of the TTL.
     assert_eq!(lost_ms(&history, 1000), [13_000; 3]);
-    assert_eq!(Report::new(&history, START + 1000).apps[0].periods[0].average_server, Some(0.73));
+    assert_eq!(UptimeReport::new(&history, START + 1000).apps[0].periods[0].average_server, Some(0.73));
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn an_outage_of_two_sites_on_all_servers_is_one_incident() {
     let mut history = History::default();
     record(&mut history, 1000, web.replace("web", "shop") + &web);
 
-    let report = Report::new(&history, START + 1000);
+    let report = UptimeReport::new(&history, START + 1000);
     let incidents = report.incidents.iter().map(|it| (it.node, it.apps.len(), it.secs, it.lost_ms));
     assert_eq!(Vec::from_iter(incidents), [("", 2, 105, 100_000), ("n3", 2, 900, 0)]);
     assert_eq!(Vec::from_iter(report.outages.iter().map(|it| it.node)), ["n2", "n1", "n3"]);

@@ -95,7 +95,7 @@ pub struct Role {
 }
 
 /// The input of [`Role::update`], which each pass collects.
-pub struct Facts<'a> {
+pub struct RoleFacts<'a> {
     pub now: Instant,
     pub unix_secs: u64,
     pub me: &'a str,
@@ -148,7 +148,7 @@ impl Role {
         self.wait.handle_look_up(now, result);
     }
 
-    pub fn update(&mut self, facts: &Facts<'_>) {
+    pub fn update(&mut self, facts: &RoleFacts<'_>) {
         if self.promoting_until.is_some_and(|until| until <= facts.now) {
             self.promoting_until = None;
         }
@@ -164,7 +164,7 @@ impl Role {
 
     /// Applies the primary that the configuration names. Only a change of `prefer` asks for a promotion. An outdated file,
     /// or the file of a new server, does not.
-    fn follow_file(&mut self, &Facts { me, named, .. }: &Facts<'_>) {
+    fn follow_file(&mut self, &RoleFacts { me, named, .. }: &RoleFacts<'_>) {
         let saved = &mut self.saved;
         let has_changed = !saved.named.is_empty() && *saved.named != *named;
 
@@ -186,7 +186,7 @@ impl Role {
 
     /// Resigns if another server has a higher term. On a standby, carries out a requested promotion that needs no last
     /// copy.
-    fn follow_terms(&mut self, facts: &Facts<'_>) {
+    fn follow_terms(&mut self, facts: &RoleFacts<'_>) {
         if let Some(own_term) = self.term
             && facts.others().any(|other| facts.is_outranked_by(other, own_term))
         {
@@ -210,7 +210,7 @@ impl Role {
     }
 
     /// Updates the state of a primary, and returns its stage.
-    fn lead(&mut self, facts: &Facts<'_>) -> Stage {
+    fn lead(&mut self, facts: &RoleFacts<'_>) -> Stage {
         self.saved.is_proven = false;
         self.saved.is_called = false;
         if facts.copying != Copying::Made {
@@ -242,7 +242,7 @@ impl Role {
     }
 
     /// Whether the primary still waits for the inspection of its data. The first call starts the time limit.
-    fn awaits_inspection(&mut self, facts: &Facts<'_>) -> bool {
+    fn awaits_inspection(&mut self, facts: &RoleFacts<'_>) -> bool {
         if self.saved.data_check != DataCheck::Pending {
             return false;
         }
@@ -251,7 +251,7 @@ impl Role {
     }
 
     /// Returns the stage of a primary that still waits to hear its standbys, or `None` once the wait is over.
-    fn wait_for_standbys(&mut self, facts: &Facts<'_>) -> Option<Stage> {
+    fn wait_for_standbys(&mut self, facts: &RoleFacts<'_>) -> Option<Stage> {
         if !self.saved.is_waiting {
             return None;
         }
@@ -271,7 +271,7 @@ impl Role {
     }
 
     /// Updates the state of a standby, and returns its stage.
-    fn stand_by(&mut self, facts: &Facts<'_>) -> Stage {
+    fn stand_by(&mut self, facts: &RoleFacts<'_>) -> Stage {
         let saved = &mut self.saved;
         let writer = facts.writer();
 
@@ -370,7 +370,7 @@ impl Role {
     }
 }
 
-impl<'a> Facts<'a> {
+impl<'a> RoleFacts<'a> {
     fn others(&self) -> impl Iterator<Item = &'a Member> {
         self.membership.members().filter(|member| *member.name != *self.me)
     }

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use super::Facts;
+use super::RoleFacts;
 use crate::safety::ranking::position::Stage;
 use crate::time::Instant;
 
@@ -54,7 +54,7 @@ impl StandbyWait {
     }
 
     /// Returns the primary's stage, or `None` once the wait is over. Call it after each lookup.
-    pub fn update(&mut self, facts: &Facts<'_>) -> Option<Stage> {
+    pub fn update(&mut self, facts: &RoleFacts<'_>) -> Option<Stage> {
         let now = facts.now;
         let trial_at = self.trial_at.get_or_insert(now + FIRST_TRIAL_AFTER);
         let has_published = facts.published_at.is_some_and(|at| at >= *trial_at);

@@ -4,17 +4,17 @@ use super::*;
 use crate::check::attempt::Outcome;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, VERIFY_TRIES_MAX};
 use crate::safety::verify::{
-    EndpointProbes, Key, LastProbe, PROBE_TIMEOUT, ProbeId, Purpose, Step, UNTRIED_RETRY, VERIFY_EVERY,
-    Wanted,
+    EndpointProbes, LastProbe, PROBE_TIMEOUT, ProbeId, ProbeKey, ProbeStep, Purpose, UNTRIED_RETRY,
+    VERIFY_EVERY, WantedProbe,
 };
 
-fn key(node: &str) -> Key {
-    Key::node("web", &node.into(), Purpose::Failed)
+fn key(node: &str) -> ProbeKey {
+    ProbeKey::node("web", &node.into(), Purpose::Failed)
 }
 
-fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
+fn wanted(node: &str, since: u64, addrs: u8) -> WantedProbe {
     let targets = (1..=addrs).map(|n| Verify::Tcp { port: 443 }.target(ip(n))).collect();
-    Wanted {
+    WantedProbe {
         key: key(node),
         since: at(since),
         targets,
@@ -41,8 +41,8 @@ fn steps(probes: &mut EndpointProbes) -> (Vec<ProbeId>, Vec<ProbeId>) {
     let (mut started, mut aborted) = (Vec::new(), Vec::new());
     while let Some(step) = probes.poll_step() {
         match step {
-            Step::Start { id, .. } => started.push(id),
-            Step::Abort { id } => aborted.push(id),
+            ProbeStep::Start { id, .. } => started.push(id),
+            ProbeStep::Abort { id } => aborted.push(id),
         }
     }
     (started, aborted)
@@ -70,7 +70,7 @@ fn an_answer_to_the_probe_of_a_suspect_replaces_an_older_failure_and_outlasts_th
         probes.handle_timeout(at(5));
         steps(&mut probes);
 
-        let suspect = Wanted { key: Key::node("web", &"b".into(), purpose), ..wanted("b", 0, 1) };
+        let suspect = WantedProbe { key: ProbeKey::node("web", &"b".into(), purpose), ..wanted("b", 0, 1) };
         probes.want(at(10), vec![wanted("b", 0, 1), suspect]);
         let (started, _) = steps(&mut probes);
         probes.handle_result(at(11), started[0], &answer());
@@ -205,8 +205,8 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
     let mut probes = EndpointProbes::default();
     let witness = |every| {
         let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))].into();
-        Wanted {
-            key: Key::Witness(0),
+        WantedProbe {
+            key: ProbeKey::Witness(0),
             since: at(0),
             targets,
             healthy_peers: vec![].into(),
@@ -262,8 +262,8 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
     let every = Duration::from_secs(10);
     probes.want(
         at(0),
-        vec![Wanted {
-            key: Key::Witness(0),
+        vec![WantedProbe {
+            key: ProbeKey::Witness(0),
             since: at(0),
             targets,
             healthy_peers: vec![].into(),
@@ -328,7 +328,7 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
         let mut probes = EndpointProbes::default();
         let endpoint = wanted("b", 0, 1);
         let up = wanted("c", 0, 2).targets;
-        probes.want(at(0), vec![Wanted { healthy_peers: up, ..endpoint }]);
+        probes.want(at(0), vec![WantedProbe { healthy_peers: up, ..endpoint }]);
         let id = steps(&mut probes).0[0];
         let mut is_over = probes.handle_result(at(0), id, &its);
         for (n, outcome) in live.iter().enumerate() {
@@ -345,7 +345,7 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
 #[test]
 fn the_comparison_skips_a_healthy_server_that_times_out() {
     let mut probes = EndpointProbes::default();
-    probes.want(at(0), vec![Wanted { healthy_peers: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
+    probes.want(at(0), vec![WantedProbe { healthy_peers: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
     let ids = steps(&mut probes).0;
     assert!(
         !probes.handle_result(at(1), ids[0], &Outcome::Wrong("http 404".into())),
@@ -385,10 +385,16 @@ fn probe_https(sites: &[Site]) -> (bool, usize) {
     let (mut probes, mut now, mut processes) = (EndpointProbes::default(), at(0), 0);
     probes.want(
         now,
-        vec![Wanted { targets: targets.into(), healthy_peers: healthy_peers.into(), ..wanted("b", 0, 1) }],
+        vec![WantedProbe {
+            targets: targets.into(),
+            healthy_peers: healthy_peers.into(),
+            ..wanted("b", 0, 1)
+        }],
     );
     while probes.last(&key("b")).is_none() {
-        let Step::Start { id, target } = probes.poll_step().expect("the probe goes on") else { continue };
+        let ProbeStep::Start { id, target } = probes.poll_step().expect("the probe goes on") else {
+            continue;
+        };
         let site = (0..sites.len()).find(|&n| target.addr().is_some_and(|addr| addr.ip() == ip(n as u8)));
         processes += usize::from(target.is_https());
         match &sites[site.expect("a known address")] {
@@ -431,12 +437,13 @@ fn https_removes_a_broken_server_or_a_stranger_but_nobody_for_the_probers_own_tr
 }
 
 /// Twenty sites on one port of the node `b`, and the probes that have started.
-fn twenty_sites() -> (EndpointProbes, Vec<Key>, Vec<ProbeId>) {
+fn twenty_sites() -> (EndpointProbes, Vec<ProbeKey>, Vec<ProbeId>) {
     let purpose = Purpose::Failed;
-    let keys: Vec<Key> =
-        (0..20).map(|site| Key::node(&format!("s{site:02}"), &"b".into(), purpose)).collect();
+    let keys: Vec<ProbeKey> =
+        (0..20).map(|site| ProbeKey::node(&format!("s{site:02}"), &"b".into(), purpose)).collect();
     let mut probes = EndpointProbes::default();
-    probes.want(at(0), keys.iter().map(|key| Wanted { key: key.clone(), ..wanted("b", 0, 1) }).collect());
+    probes
+        .want(at(0), keys.iter().map(|key| WantedProbe { key: key.clone(), ..wanted("b", 0, 1) }).collect());
     let (started, _) = steps(&mut probes);
     (probes, keys, started)
 }
@@ -452,8 +459,8 @@ fn endpoints_may_come_in_any_order_and_the_first_of_a_key_counts() {
 #[test]
 fn the_sites_on_a_port_share_the_lists_that_are_equal() {
     let purpose = Purpose::Failed;
-    let site = |name, peer| Wanted {
-        key: Key::node(name, &"b".into(), purpose),
+    let site = |name, peer| WantedProbe {
+        key: ProbeKey::node(name, &"b".into(), purpose),
         healthy_peers: [Verify::Tcp { port: 443 }.target(ip(peer))].into(),
         ..wanted("b", 0, 1)
     };

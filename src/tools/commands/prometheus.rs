@@ -9,7 +9,7 @@ use crate::check::{AppState, Strain};
 use crate::control::{App, Handler, Instance, LastRun, NOT_SERVED, Status};
 use crate::delivery::Where;
 use crate::encoding::json;
-use crate::history::archive::report::{Figures, Report};
+use crate::history::archive::report::{Figures, UptimeReport};
 use crate::safety::ranking::Verdict;
 use crate::safety::ranking::site::SiteState;
 
@@ -17,7 +17,7 @@ use crate::safety::ranking::site::SiteState;
 type Series<'a> = (Vec<&'a str>, Option<Value>);
 
 /// Formats all metrics. `status` is `None` if the daemon has not answered.
-pub fn text(status: Option<(&Status, &Report<'_>)>) -> String {
+pub fn text(status: Option<(&Status, &UptimeReport<'_>)>) -> String {
     let mut out = Metrics::default();
     out.one("up", "Whether the daemon answers.", Some(status.is_some().into()));
     if let Some((status, report)) = status {
@@ -142,7 +142,7 @@ impl Metrics {
         });
     }
 
-    fn uptime(&mut self, report: &Report<'_>) {
+    fn uptime(&mut self, report: &UptimeReport<'_>) {
         let mut add = |name, help, value: &dyn Fn(&Figures) -> Option<f64>| {
             let mut samples = Vec::new();
             for app in &report.apps {

@@ -10,7 +10,7 @@ use super::{plan, prometheus, render, screen, uptime, why};
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::driver::os::console::{complain, has_colour, print, print_then, write_failed};
 use crate::driver::os::exit;
-use crate::history::archive::report::Report;
+use crate::history::archive::report::UptimeReport;
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 use crate::text::visible;
 use crate::tools::history_files;
@@ -132,7 +132,7 @@ pub fn prometheus(socket: &Path, config: &Path) -> u8 {
         Ok(status) => {
             let pending = uptime::pending(socket, config).unwrap_or_default();
             let history = history_files::read(&pending).inspect_err(|why| complain(why)).unwrap_or_default();
-            print(&prometheus::text(Some((&status, &Report::new(&history, pending.now)))))
+            print(&prometheus::text(Some((&status, &UptimeReport::new(&history, pending.now)))))
         }
         Err(failure) if failure.code == exit::SYSTEM => finish(Err(failure)),
         Err(_) => print(&prometheus::text(None)),

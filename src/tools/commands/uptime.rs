@@ -11,7 +11,7 @@ use crate::driver::os::clock;
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::history::Pending;
-use crate::history::archive::report::{App, Outage, Report};
+use crate::history::archive::report::{AppFigures, Outage, UptimeReport};
 use crate::history::row::DAY;
 use crate::history::span::State;
 use crate::safety::ranking::Verdict;
@@ -25,7 +25,7 @@ of the checks. Faults of DNS or of the visitors' networks are not seen.\n";
 pub fn uptime(socket: &Path, config: &Path, json: bool) -> Result<u8, Failure> {
     let pending = pending(socket, config)?;
     let history = history_files::read(&pending).map_err(Failure::system)?;
-    let report = Report::new(&history, pending.now);
+    let report = UptimeReport::new(&history, pending.now);
     Ok(print(&if json { reply_line(&report) + "\n" } else { render(&report) }))
 }
 
@@ -42,14 +42,14 @@ pub fn pending(socket: &Path, config: &Path) -> Result<Pending, Failure> {
     }
 }
 
-fn render(report: &Report<'_>) -> String {
+fn render(report: &UptimeReport<'_>) -> String {
     if report.apps.is_empty() {
         return "There is no history yet. It begins when picored runs and has an app.\n".into();
     }
     format!("{}\n{}\n{COUNTED}", figures_table(&report.apps, report.now), outages_table(&report.incidents))
 }
 
-fn figures_table(apps: &[App<'_>], now: u32) -> String {
+fn figures_table(apps: &[AppFigures<'_>], now: u32) -> String {
     let mut table = Table::new(&["APP", "LAST", "SITE", "AVERAGE SERVER", "VISITORS LOST", "NOT SEEN"]);
 
     for app in apps {

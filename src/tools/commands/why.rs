@@ -13,7 +13,7 @@ use crate::driver::disk::files;
 use crate::driver::os::console::{has_colour, print};
 use crate::tools::lookup::compare::Comparison;
 use crate::tools::lookup::unmanaged::NoAnswer;
-use crate::tools::lookup::{self, Client, Managed};
+use crate::tools::lookup::{self, DnsClient, Managed};
 
 /// The time after which the look-up of no further name begins.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
@@ -24,7 +24,7 @@ const LAST_NAME_TIME_MAX: Duration = Duration::from_secs(7);
 pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
     let why: Why = reply_to(socket, request)?.parse()?;
     let config = files::load_parts(config).ok().map(|(config, _)| config);
-    let mut client = Client::for_time(DNS_TIME_MAX).with_more_time(LAST_NAME_TIME_MAX);
+    let mut client = DnsClient::for_time(DNS_TIME_MAX).with_more_time(LAST_NAME_TIME_MAX);
     let began = Instant::now();
 
     let mut answers = Vec::new();
@@ -36,7 +36,7 @@ pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failu
 }
 
 /// The line that says what DNS answers for one name.
-fn answer(client: &mut Client, began: Instant, name: &Managed<'_>, app: &WhyApp) -> String {
+fn answer(client: &mut DnsClient, began: Instant, name: &Managed<'_>, app: &WhyApp) -> String {
     if began.elapsed() > DNS_TIME_MAX {
         return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
     }
@@ -56,7 +56,7 @@ fn names_of<'a>(config: &'a Config, app: &WhyApp) -> Vec<Managed<'a>> {
     names
 }
 
-fn compare(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> Option<Comparison> {
+fn compare(client: &mut DnsClient, name: &Managed<'_>, app: &WhyApp) -> Option<Comparison> {
     client.compare(name, &addresses(app, |row| row.shown == Some(true)), &addresses(app, |_| true))
 }
 

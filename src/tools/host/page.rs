@@ -7,7 +7,7 @@ use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
 use crate::check::http::{self, Exchange, HEADERS_MAX};
 use crate::check::https;
 use crate::driver::blocking;
-use crate::driver::children::Job;
+use crate::driver::children::ChildCommand;
 use crate::driver::net::advertise;
 use crate::driver::net::request::Connection;
 use crate::limits::HTTP_BODY_MAX;
@@ -84,7 +84,7 @@ impl Page {
 fn ask(request: &HttpTarget, timeout: Duration) -> io::Result<(Outcome, Vec<u8>)> {
     let target = advertise::without_nat(Target::Http(request.clone().into()));
 
-    if let Some(mut job) = Job::check(&target, timeout, &Default::default()) {
+    if let Some(mut job) = ChildCommand::check(&target, timeout, &Default::default()) {
         job.stdin = [WITH_ANSWER.as_bytes(), &job.stdin].concat();
         let (exit, output) = blocking::run(job, timeout)?;
         let mut parts = output.splitn(2, |&byte| byte == 0);

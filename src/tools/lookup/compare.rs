@@ -4,12 +4,12 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
 use super::message::{A, AAAA};
-use super::{Answer, Client, Managed, variable};
+use super::{DnsClient, Managed, NameAnswer, variable};
 
 /// What the name servers answer for one name, beside what picored has published.
 pub struct Comparison {
     name: String,
-    pub(super) answer: Answer,
+    pub(super) answer: NameAnswer,
     /// The published addresses, but only of the types that the handler manages.
     published: Vec<String>,
     /// How many types of address the handler manages: 1 or 2.
@@ -29,7 +29,7 @@ pub enum Agreement {
     Hidden,
 }
 
-impl Client {
+impl DnsClient {
     /// Looks the name up as a visitor would, and compares the answer with `published`. `known` has the addresses of all
     /// the app's servers. Returns `None` unless each type of address gets an answer.
     pub fn compare(
@@ -139,7 +139,7 @@ impl fmt::Display for Comparison {
     }
 }
 
-fn is_same(answer: &Answer, published: &[String]) -> bool {
+fn is_same(answer: &NameAnswer, published: &[String]) -> bool {
     without(&answer.addresses, published).is_empty() && without(published, &answer.addresses).is_empty()
 }
 
@@ -154,7 +154,7 @@ mod tests {
 
     /// Each name server gives the addresses with these last bytes, of which 1 and 2 are published.
     fn wrong_hosts(given: [&[u8]; 2]) -> String {
-        let mut answer = Answer::default();
+        let mut answer = NameAnswer::default();
         for (number, lasts) in (1..).zip(given) {
             let addr = SocketAddr::from(([198, 51, 100, number], 53));
             answer.asked.push(NameServer { host: format!("ns{number}"), addr });

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::message::{A, AAAA, Reply};
 use super::spread::{RemovalAnswer, Spread};
-use super::{Answer, Client, Managed, providers};
+use super::{DnsClient, Managed, NameAnswer, providers};
 use crate::config::Config;
 use crate::control::{Why, WhyApp};
 
@@ -21,7 +21,7 @@ pub struct Drain<'a> {
     names: Vec<Watched<'a>>,
     /// The index of the name to ask about next.
     next: usize,
-    client: Client,
+    client: DnsClient,
     began: Instant,
 }
 
@@ -31,7 +31,7 @@ struct Watched<'a> {
     name: Managed<'a>,
     /// The answer from before the removal. Its TTL is the one that counts, because the handler may lower the TTL while
     /// it removes the address.
-    before: Answer,
+    before: NameAnswer,
     spread: Spread,
     /// This server's addresses that must disappear from the answers.
     removed: Vec<IpAddr>,
@@ -47,7 +47,7 @@ impl<'a> Drain<'a> {
         }
 
         let unknown = |name: &Managed<'_>| format!("no name server tells the TTL of {}", name.name);
-        let mut client = Client::default();
+        let mut client = DnsClient::default();
         let mut names = Vec::new();
         for name in &managed {
             names.push(Watched::new(&mut client, name).ok_or_else(|| unknown(name))?);
@@ -109,10 +109,10 @@ impl<'a> Drain<'a> {
 }
 
 impl<'a> Watched<'a> {
-    fn new(client: &mut Client, name: &Managed<'a>) -> Option<Self> {
-        let before = client.look_up_at(name, Client::all_servers_of).or_else(|| {
+    fn new(client: &mut DnsClient, name: &Managed<'a>) -> Option<Self> {
+        let before = client.look_up_at(name, DnsClient::all_servers_of).or_else(|| {
             client.transport.forget_silence();
-            client.look_up_at(name, Client::all_servers_of)
+            client.look_up_at(name, DnsClient::all_servers_of)
         })?;
 
         let name = name.renamed(before.alias.as_ref().unwrap_or(&name.name));
@@ -135,7 +135,7 @@ impl<'a> Watched<'a> {
         self.removed.retain(|&addr| self.name.kinds().has(kind_of(addr)));
     }
 
-    fn ask(&mut self, client: &mut Client, now: Duration) {
+    fn ask(&mut self, client: &mut DnsClient, now: Duration) {
         if self.obstacle().is_none() {
             return;
         }

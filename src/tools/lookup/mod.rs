@@ -58,7 +58,7 @@ pub struct Kinds {
 
 /// What a name's servers answer, taken together.
 #[derive(Default, Serialize)]
-pub struct Answer {
+pub struct NameAnswer {
     pub addresses: Vec<String>,
     pub ttl: u64,
     /// The name at the end of the chain of CNAMEs, if there is one. The other fields are then about that name.
@@ -97,7 +97,7 @@ impl Managed<'_> {
 
     /// Whether the answer looks like that of Cloudflare's proxy. Only the API could say for sure: a plain record looks
     /// the same if it has the proxy's TTL and no address from the file.
-    fn is_proxied(&self, answer: &Answer) -> bool {
+    fn is_proxied(&self, answer: &NameAnswer) -> bool {
         let has_server = server_addresses(self.config).into_iter().any(|addr| answer.has(addr));
         providers::name(self.handler) == "cloudflare" && answer.ttl == PROXY_TTL && !has_server
     }
@@ -157,7 +157,7 @@ pub fn ttls(path: &Path) -> impl FnMut(&str) -> u32 {
             return ttl;
         }
 
-        let client = client.get_or_insert_with(|| Client { deadline, ..Client::default() });
+        let client = client.get_or_insert_with(|| DnsClient { deadline, ..DnsClient::default() });
         let handlers = shared_handlers(config).filter(|handler| handler.has_app(app));
         let ttl = handlers.map(|handler| client.longest_ttl(config, handler)).max().unwrap_or(0);
         known.insert(app.into(), ttl);
@@ -167,7 +167,7 @@ pub fn ttls(path: &Path) -> impl FnMut(&str) -> u32 {
 
 /// The DNS client. It remembers where the name servers are and which of them do not answer, but never a managed name's
 /// records.
-pub struct Client {
+pub struct DnsClient {
     transport: Transport,
     resolvers: Vec<SocketAddr>,
     /// The replies about name servers, by server, name and type.
@@ -181,9 +181,9 @@ pub struct Client {
 }
 
 /// Chooses the servers to ask about a name.
-type FindServers = fn(&mut Client, &Managed<'_>) -> Vec<NameServer>;
+type FindServers = fn(&mut DnsClient, &Managed<'_>) -> Vec<NameServer>;
 
-impl Default for Client {
+impl Default for DnsClient {
     fn default() -> Self {
         Self {
             transport: Transport::default(),
@@ -196,7 +196,7 @@ impl Default for Client {
     }
 }
 
-impl Client {
+impl DnsClient {
     /// A client that sends no further question once `time` has passed.
     pub fn for_time(time: Duration) -> Self {
         Self { deadline: Some(Instant::now() + time), timeout_max: time / 8, ..Self::default() }
@@ -209,14 +209,14 @@ impl Client {
 
     /// What the zone's public name servers have for this name, without following a CNAME. `None` unless each type has
     /// got an answer.
-    pub fn public_records(&mut self, name: &str, kinds: Kinds) -> Option<Answer> {
-        let mut answer = Answer { asked: self.public_servers_of(name), ..Answer::default() };
+    pub fn public_records(&mut self, name: &str, kinds: Kinds) -> Option<NameAnswer> {
+        let mut answer = NameAnswer { asked: self.public_servers_of(name), ..NameAnswer::default() };
         let is_whole = kinds.numbers().all(|kind| self.add_records(&mut answer, name, kind));
         is_whole.then_some(answer)
     }
 
     /// Looks up the name's addresses, and follows CNAMEs. Returns `None` if no server answers with authority.
-    pub fn look_up(&mut self, name: &Managed<'_>) -> Option<Answer> {
+    pub fn look_up(&mut self, name: &Managed<'_>) -> Option<NameAnswer> {
         self.look_up_at(name, Self::servers_of)
     }
 
@@ -226,7 +226,7 @@ impl Client {
         Some(name.renamed(&target).name)
     }
 
-    fn look_up_at(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<Answer> {
+    fn look_up_at(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<NameAnswer> {
         let mut answer = self.own_records(name, servers)?;
         let mut alias = None;
         for _ in 0..ALIASES_MAX {
@@ -234,12 +234,12 @@ impl Client {
             answer = self.own_records(&target, servers)?;
             alias = Some(target.name);
         }
-        Some(Answer { alias, is_proxied: name.is_proxied(&answer), ..answer })
+        Some(NameAnswer { alias, is_proxied: name.is_proxied(&answer), ..answer })
     }
 
     /// Looks up the name's records, without following a CNAME.
-    fn own_records(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<Answer> {
-        let mut answer = Answer { asked: servers(self, name), ..Answer::default() };
+    fn own_records(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<NameAnswer> {
+        let mut answer = NameAnswer { asked: servers(self, name), ..NameAnswer::default() };
         for kind in name.kinds().numbers() {
             answer.is_partial |= !self.add_records(&mut answer, &name.name, kind);
         }
@@ -249,7 +249,7 @@ impl Client {
 
     /// Asks for one type of record, and adds the replies to `answer`. Returns whether a server has answered with
     /// authority.
-    fn add_records(&mut self, answer: &mut Answer, name: &str, kind: u16) -> bool {
+    fn add_records(&mut self, answer: &mut NameAnswer, name: &str, kind: u16) -> bool {
         let before = answer.answered.len();
         for (server, reply) in self.ask(&answer.asked, name, kind) {
             if reply.is_authoritative {
@@ -288,7 +288,7 @@ impl Client {
     }
 }
 
-impl Answer {
+impl NameAnswer {
     /// The host name and address of each server that was asked.
     pub fn name_servers(&self) -> impl Iterator<Item = (&str, IpAddr)> {
         self.asked.iter().map(|server| (&*server.host, server.addr.ip()))

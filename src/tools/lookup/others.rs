@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::message::{A, AAAA, Data, HTTPS, MX, TXT};
-use super::{Client, Managed};
+use super::{DnsClient, Managed};
 
 /// How many of a domain's mail servers are looked up.
 const MAIL_SERVERS_MAX: usize = 4;
@@ -25,7 +25,7 @@ pub struct MailServer {
     pub addresses: Vec<String>,
 }
 
-impl Client {
+impl DnsClient {
     pub fn others(&mut self, name: &Managed<'_>) -> Others {
         let servers = self.servers_of(name);
         let kinds = [A, AAAA, HTTPS, MX, TXT].into_iter().filter(|&kind| !name.kinds().has(kind));

@@ -7,7 +7,7 @@ use core::net::IpAddr;
 
 use super::compare::Comparison;
 use super::message::{A, AAAA, Data, HTTPS};
-use super::{Client, Managed, managed};
+use super::{DnsClient, Managed, managed};
 use crate::collections::sorted_set;
 use crate::safety::Waiver;
 
@@ -23,7 +23,7 @@ pub enum Unmanaged {
 /// The error when no name server has answered with authority, or the time is up.
 pub struct NoAnswer;
 
-impl Client {
+impl DnsClient {
     /// Finds the first thing that the name's failover leaves out. It asks the same name servers as `comparison` did.
     /// `known` has the addresses of all the app's servers.
     pub fn unmanaged(

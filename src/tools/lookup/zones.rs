@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::net::ToSocketAddrs;
 
 use super::message::{A, AAAA, Data, NS, Record, Reply};
-use super::{Client, Managed, PORT, parents, variable};
+use super::{DnsClient, Managed, PORT, parents, variable};
 
 /// The timeout for each try at a resolver, which may have to ask several servers itself.
 const RESOLVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ pub struct NameServer {
     pub addr: SocketAddr,
 }
 
-impl Client {
+impl DnsClient {
     /// Servers that know the name's records: the handler's `DNS_SERVER`, or else those of the zone.
     pub(super) fn servers_of(&mut self, name: &Managed<'_>) -> Vec<NameServer> {
         if !variable(name.handler, "DNS_SERVER").is_empty() {

@@ -7,7 +7,7 @@ use std::io;
 use super::machine::Caller;
 use crate::driver::os::clock;
 use crate::time::Instant;
-use crate::tools::visit::release::Folder;
+use crate::tools::visit::release::PublishedFolder;
 
 /// The viewer's process ID. A process that has this variable is the worker.
 pub const VIEWER: &str = "PICORED_TURN_VIEWER";
@@ -56,8 +56,8 @@ pub fn release_number() -> Option<u64> {
     env::var(RELEASE).ok()?.parse().ok().filter(|number| *number > 0)
 }
 
-pub fn switched_folder() -> Option<Folder> {
-    env::var_os(FOLDER).map(|root| Folder(root.into()))
+pub fn switched_folder() -> Option<PublishedFolder> {
+    env::var_os(FOLDER).map(|root| PublishedFolder(root.into()))
 }
 
 pub fn tests_private_files() -> bool {

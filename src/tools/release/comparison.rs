@@ -7,12 +7,12 @@ use std::collections::VecDeque;
 use crate::agent::AppConfig;
 use crate::config::Config;
 use crate::tools::visit::home_page::HomePage;
-use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
-use crate::tools::visit::site::Site;
+use crate::tools::visit::release::{PublishedFolder, RunningRelease, STALE_ADVICE};
+use crate::tools::visit::site::Website;
 
 const IF_INTENDED: &str = ". If that is intended, add --any-page";
 
-pub struct Comparison<'a> {
+pub struct PageComparison<'a> {
     config: &'a Config,
     /// The apps that have no baseline yet.
     unvisited: Vec<&'a AppConfig>,
@@ -20,7 +20,7 @@ pub struct Comparison<'a> {
     /// may have broken this server's page.
     asks_others: bool,
     /// The other servers that are still to be visited for the newest baseline.
-    others: Vec<Site<'a>>,
+    others: Vec<Website<'a>>,
     baselines: Vec<Baseline<'a>>,
     /// What is left to prove after the command.
     unproved: VecDeque<OpenClaim>,
@@ -30,7 +30,7 @@ pub struct Comparison<'a> {
 
 /// A site as it was before the command.
 struct Baseline<'a> {
-    site: Site<'a>,
+    site: Website<'a>,
     page: HomePage,
     /// Whether the site's health page has named a release.
     names_release: bool,
@@ -39,18 +39,18 @@ struct Baseline<'a> {
 struct OpenClaim {
     /// The site's position in `baselines`.
     position: usize,
-    claim: Claim,
+    claim: Requirement,
 }
 
 /// What must be true of a site after the command.
-enum Claim {
+enum Requirement {
     /// The home page is no worse than the baseline.
     NoWorse,
     /// The application runs this folder's current release.
-    RunsRelease(Folder),
+    RunsRelease(PublishedFolder),
 }
 
-impl<'a> Comparison<'a> {
+impl<'a> PageComparison<'a> {
     pub fn new(config: &'a Config, apps: &[String], asks_others: bool) -> Self {
         let is_meant = |app: &&AppConfig| apps.iter().any(|name| **name == *app.check.name);
         let unvisited = config.agent.apps.iter().filter(is_meant).collect();
@@ -76,26 +76,28 @@ impl<'a> Comparison<'a> {
         }
 
         let Some(app) = self.unvisited.pop() else { return false };
-        if let Some(site) = Site::of(self.config, app) {
+        if let Some(site) = Website::of(self.config, app) {
             if self.asks_others {
                 self.others = site.elsewhere(self.config);
             }
-            let names_release =
-                Folder::of(site.app).is_some_and(|folder| folder.running(site.app) != Running::Unknown);
+            let names_release = PublishedFolder::of(site.app)
+                .is_some_and(|folder| folder.running(site.app) != RunningRelease::Unknown);
             self.baselines.push(Baseline { page: HomePage::visit(&site), site, names_release });
         }
         true
     }
 
     /// Lists what is to be proved. `switched` is the folder in which the command has switched to another release.
-    pub fn handle_command_end(&mut self, switched: Option<&Folder>) {
+    pub fn handle_command_end(&mut self, switched: Option<&PublishedFolder>) {
         self.unproved.clear();
         self.has_fault = false;
         for (position, baseline) in self.baselines.iter().enumerate() {
-            if let Some(folder) = Folder::of(baseline.site.app).filter(|folder| Some(folder) == switched) {
-                self.unproved.push_back(OpenClaim { position, claim: Claim::RunsRelease(folder) });
+            if let Some(folder) =
+                PublishedFolder::of(baseline.site.app).filter(|folder| Some(folder) == switched)
+            {
+                self.unproved.push_back(OpenClaim { position, claim: Requirement::RunsRelease(folder) });
             }
-            self.unproved.push_back(OpenClaim { position, claim: Claim::NoWorse });
+            self.unproved.push_back(OpenClaim { position, claim: Requirement::NoWorse });
         }
     }
 
@@ -114,19 +116,19 @@ impl<'a> Comparison<'a> {
 }
 
 impl Baseline<'_> {
-    fn fault(&self, claim: &Claim) -> Option<String> {
+    fn fault(&self, claim: &Requirement) -> Option<String> {
         let app = &self.site.app.name;
         match claim {
-            Claim::NoWorse => {
+            Requirement::NoWorse => {
                 let loss = self.page.worsened(&self.site)?;
                 Some(if loss.may_be_intended { loss.text + IF_INTENDED } else { loss.text })
             }
-            Claim::RunsRelease(folder) => match folder.running(self.site.app) {
-                Running::Other(id) => Some(format!("{app} still runs release {id}. {STALE_ADVICE}")),
-                Running::Unknown if self.names_release => Some(format!(
+            Requirement::RunsRelease(folder) => match folder.running(self.site.app) {
+                RunningRelease::Other(id) => Some(format!("{app} still runs release {id}. {STALE_ADVICE}")),
+                RunningRelease::Unknown if self.names_release => Some(format!(
                     "the health page of {app} no longer names its release, as after a fatal error{IF_INTENDED}"
                 )),
-                Running::Current | Running::Unknown => None,
+                RunningRelease::Current | RunningRelease::Unknown => None,
             },
         }
     }

@@ -60,7 +60,7 @@ pub struct Times {
 }
 
 /// What the worker has found in one round.
-pub struct Observation {
+pub struct TurnObservation {
     pub progress: Progress,
     pub hold: Hold,
     pub caller: Caller,
@@ -157,7 +157,7 @@ impl Machine {
         }
     }
 
-    pub fn handle_observation(&mut self, now: Instant, times: Times, seen: Observation) -> TurnStep {
+    pub fn handle_observation(&mut self, now: Instant, times: Times, seen: TurnObservation) -> TurnStep {
         if let Some(why) = self.why_cancel(now, &seen) {
             return TurnStep::End(TurnOutcome::Cancelled(why));
         }
@@ -190,7 +190,7 @@ impl Machine {
         step
     }
 
-    fn why_cancel(&mut self, now: Instant, seen: &Observation) -> Option<String> {
+    fn why_cancel(&mut self, now: Instant, seen: &TurnObservation) -> Option<String> {
         if self.state >= TurnState::Running {
             return None;
         }
@@ -214,7 +214,7 @@ impl Machine {
         None
     }
 
-    fn advance(&self, now: Instant, times: Times, seen: &Observation) -> TurnStep {
+    fn advance(&self, now: Instant, times: Times, seen: &TurnObservation) -> TurnStep {
         let is_sure = seen.hold == Hold::Held && seen.caller == Caller::Present;
         match self.state {
             TurnState::Waiting => TurnStep::Enter(TurnState::Draining(Drain::Provider)),
@@ -289,12 +289,12 @@ mod tests {
         TurnState::Returning,
     ];
 
-    fn well() -> Observation {
-        Observation { progress: Progress::Done, hold: Hold::Held, caller: Caller::Present }
+    fn well() -> TurnObservation {
+        TurnObservation { progress: Progress::Done, hold: Hold::Held, caller: Caller::Present }
     }
 
     /// Plays a turn in which `spoil` applies from the state `from` on. It gets the seconds since the start.
-    fn play(from: TurnState, spoil: &dyn Fn(u64, &mut Observation)) -> &'static str {
+    fn play(from: TurnState, spoil: &dyn Fn(u64, &mut TurnObservation)) -> &'static str {
         let mut machine = Machine::new(Instant::ZERO, false, false);
         for second in 0..3_600 {
             let mut seen = well();
@@ -316,7 +316,7 @@ mod tests {
         if machine.state() < TurnState::Running { "waits" } else { "runs" }
     }
 
-    fn in_each_state(spoil: fn(&mut Observation)) -> String {
+    fn in_each_state(spoil: fn(&mut TurnObservation)) -> String {
         STATES.map(|from| play(from, &|_, seen| spoil(seen))).join(" ")
     }
 
@@ -347,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_failure_is_undone_once_and_the_result_is_checked_again() {
-        let failure = || Observation { progress: Progress::Failed("why".into()), ..well() };
+        let failure = || TurnObservation { progress: Progress::Failed("why".into()), ..well() };
         for state in [TurnState::Running, TurnState::Checking] {
             let mut machine = Machine { state, ..Machine::new(Instant::ZERO, true, true) };
             let steps = [failure(), well(), failure()]
@@ -394,7 +394,7 @@ mod tests {
             machine.handle_observation(
                 Instant::ZERO + MINUTE * minute,
                 TIMES,
-                Observation { progress, ..well() },
+                TurnObservation { progress, ..well() },
             )
         });
         assert_eq!(

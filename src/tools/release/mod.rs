@@ -21,10 +21,10 @@ use std::path::Path;
 use crate::control::Request;
 use crate::tools::commands::client::Failure;
 use caller::CallerWatch;
-pub use options::{Options, QUICK_DRAIN, WAIT_DEFAULT, is_reboot};
+pub use options::{QUICK_DRAIN, TurnOptions, WAIT_DEFAULT, is_reboot};
 
 /// Runs the viewer, or the worker if the viewer has started this process. `file` is the configuration.
-pub fn run(socket: &Path, file: &Path, turn: Request, options: &Options) -> Result<u8, Failure> {
+pub fn run(socket: &Path, file: &Path, turn: Request, options: &TurnOptions) -> Result<u8, Failure> {
     match CallerWatch::in_worker() {
         Some(caller) => worker::run(socket, file, turn, options, caller),
         None => viewer::run(socket, file, options),

@@ -8,7 +8,7 @@ pub const WAIT_DEFAULT: Duration = Duration::from_secs(3_600);
 pub const QUICK_DRAIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq)]
-pub struct Options {
+pub struct TurnOptions {
     pub command: Vec<String>,
     pub app: Option<String>,
     /// How long to wait for the turn.

@@ -9,7 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::caller::VIEWER;
 use super::log::{self, LOG_PATH, TurnLog};
-use super::options::Options;
+use super::options::TurnOptions;
 use crate::driver::children::trampoline;
 use crate::driver::os::console::{complain, without_number};
 use crate::driver::os::exit;
@@ -17,7 +17,7 @@ use crate::tools::commands::client::{self, Failure};
 
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
-pub fn run(socket: &Path, file: &Path, options: &Options) -> Result<u8, Failure> {
+pub fn run(socket: &Path, file: &Path, options: &TurnOptions) -> Result<u8, Failure> {
     let state = client::named(file).state;
     let temporary = std::env::temp_dir();
     let folders: Vec<&Path> =

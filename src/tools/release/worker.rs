@@ -6,12 +6,12 @@ use std::path::Path;
 use super::caller::{CallerWatch, release_number, switched_folder, tests_private_files, undo_command};
 use super::client::{Obstacle, TurnClient};
 use super::command::RunningCommand;
-use super::comparison::Comparison;
+use super::comparison::PageComparison;
 use super::log::LOG_PATH;
 use super::machine::{
-    COMMAND_ALARM, Drain, Hold, Machine, Observation, Progress, Times, TurnOutcome, TurnState, TurnStep,
+    COMMAND_ALARM, Drain, Hold, Machine, Progress, Times, TurnObservation, TurnOutcome, TurnState, TurnStep,
 };
-use super::options::Options;
+use super::options::TurnOptions;
 use super::quick::Quick;
 use super::standby::StandbyCopies;
 use crate::config::Config;
@@ -28,7 +28,7 @@ pub fn run(
     socket: &Path,
     file: &Path,
     mut request: Request,
-    options: &Options,
+    options: &TurnOptions,
     caller: CallerWatch,
 ) -> Result<u8, Failure> {
     let _ = rustix::process::setsid();
@@ -56,7 +56,7 @@ pub fn run(
         last_visitors: Duration::ZERO,
         copies: None,
         command: None,
-        comparison: Comparison::new(&config, &[], false),
+        comparison: PageComparison::new(&config, &[], false),
         has_failed_before: false,
         is_undoing: false,
         has_lease: false,
@@ -75,7 +75,7 @@ struct Worker<'a> {
     config: &'a Config,
     file: &'a Path,
     quick: Quick,
-    options: &'a Options,
+    options: &'a TurnOptions,
     request: Request,
     caller: CallerWatch,
     /// The apps that must work after the command.
@@ -86,7 +86,7 @@ struct Worker<'a> {
     last_visitors: Duration,
     copies: Option<StandbyCopies<'a>>,
     command: Option<RunningCommand>,
-    comparison: Comparison<'a>,
+    comparison: PageComparison<'a>,
     /// Whether an earlier turn has failed, and left this server out.
     has_failed_before: bool,
     is_undoing: bool,
@@ -120,7 +120,7 @@ impl Worker<'_> {
     }
 
     /// Does one round of the current state's work. It looks at the caller last, because the work may take seconds.
-    fn observe(&mut self) -> Observation {
+    fn observe(&mut self) -> TurnObservation {
         let (progress, hold) = match self.work() {
             Ok(seen) => seen,
             Err(failure) if self.machine.state() < TurnState::Running => {
@@ -130,7 +130,7 @@ impl Worker<'_> {
             // The command may have stopped the daemon, which its supervisor starts again.
             Err(failure) => (Progress::Pending(failure.text), Hold::Held),
         };
-        Observation { progress, hold, caller: self.caller.look(clock::now()) }
+        TurnObservation { progress, hold, caller: self.caller.look(clock::now()) }
     }
 
     fn work(&mut self) -> Result<(Progress, Hold), Failure> {
@@ -187,7 +187,7 @@ impl Worker<'_> {
             self.choose_apps()?;
             self.has_failed_before = self.daemon.turns()?.iter().any(|turn| turn.failed);
             if !self.options.any_page {
-                self.comparison = Comparison::new(self.config, &self.apps, self.has_failed_before);
+                self.comparison = PageComparison::new(self.config, &self.apps, self.has_failed_before);
             }
             if !self.daemon.is_out(&self.apps)? {
                 self.zones = None;

@@ -26,7 +26,7 @@ use crate::encoding::json;
 use crate::text::visible;
 use crate::tools::host::file::{Access, Owner, Replacement};
 use crate::tools::host::program::all_output;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 use crate::tools::standby;
 
 /// Where the old configuration is written, so that a handler's last run can load it.
@@ -40,7 +40,7 @@ const ALERT_PATIENCE: Duration = Duration::from_secs(150);
 
 /// The report of one step for the operator: what it has done, and what has failed.
 #[derive(Default, Serialize)]
-pub struct Done {
+pub struct StepReport {
     pub lines: Vec<String>,
     pub faults: Vec<String>,
 }
@@ -71,9 +71,9 @@ pub fn number_release(work: &Work) {
 }
 
 /// Runs the old handlers once more for the DNS names that have left the file. A run that fails stays in [`LAST_RUNS`].
-pub fn finish_names(work: &Work) -> Result<Done, String> {
+pub fn finish_names(work: &Work) -> Result<StepReport, String> {
     let mut left = work.last_runs.clone();
-    let mut done = Done::default();
+    let mut done = StepReport::default();
 
     let _ = retry(LAST_RUN_PATIENCE, || {
         // Only the faults of the last attempt are reported.
@@ -107,9 +107,9 @@ pub fn finish_names(work: &Work) -> Result<Done, String> {
 }
 
 /// Lets the other servers copy this server's data. Call it once the daemon runs.
-pub fn authorize_copy(work: &Work) -> Result<Done, String> {
+pub fn authorize_copy(work: &Work) -> Result<StepReport, String> {
     let line = standby::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
-    Ok(Done { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
+    Ok(StepReport { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
 }
 
 /// Makes a standby's first copy, and carries out a promotion that the file asks for. Call it after [`authorize_copy`]
@@ -124,8 +124,8 @@ fn installed_config() -> Result<Config, String> {
 
 /// Sends a real alert through each untested handler, because only that shows that alerts arrive. Every server must do
 /// this, since each has its own mailer.
-pub fn test_alerts(work: &Work) -> Result<Done, String> {
-    let mut done = Done::default();
+pub fn test_alerts(work: &Work) -> Result<StepReport, String> {
+    let mut done = StepReport::default();
     let mut left = Vec::new();
 
     for handler in &work.untested_alerts {
@@ -183,7 +183,7 @@ fn is_right_already(run: &LastRun) -> bool {
     let Ok((config, _)) = files::load_parts(EARLIER.as_ref()) else { return false };
     let managed = lookup::managed(&config).into_iter().find(|managed| managed.name == run.name.dns);
 
-    managed.and_then(|managed| Client::default().look_up(&managed)).is_some_and(|answer| {
+    managed.and_then(|managed| DnsClient::default().look_up(&managed)).is_some_and(|answer| {
         answer.addresses.is_empty() || BTreeSet::from_iter(&answer.addresses).into_iter().eq(run.kept.keys())
     })
 }

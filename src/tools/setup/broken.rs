@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::doctor::{Finding, Test, Verdict};
+use super::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::control::Status;
 use crate::encoding::json::objects;
 
@@ -26,7 +26,7 @@ objects! {
         pub is_leaving: bool,
         pub checks: CheckResults,
         /// What `doctor` has found with the new file, if it has run.
-        pub findings: Vec<Finding>,
+        pub findings: Vec<DoctorFinding>,
     }
 }
 
@@ -81,7 +81,8 @@ pub fn excused(server: &ServerBefore, all: &[ServerBefore]) -> BTreeSet<String> 
 }
 
 fn unnoticed(server: &ServerBefore) -> BTreeSet<String> {
-    let failed = server.findings.iter().filter(|one| one.test == Test::Check && one.verdict == Verdict::Fail);
+    let failed =
+        server.findings.iter().filter(|one| one.test == Test::Check && one.verdict == DoctorVerdict::Fail);
     failed.map(|finding| finding.name.clone()).filter(|app| server.checks.working.contains(app)).collect()
 }
 

@@ -13,7 +13,7 @@ use super::facts::CONFIG;
 use crate::control::{App, Request};
 use crate::encoding::json::objects;
 use crate::safety::hand_over::Protection;
-use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::marks;
 use crate::tools::web::report::{self, HandOverReport, LineAdvice, SiteResult};
 
@@ -36,7 +36,7 @@ objects! {
 
 /// Tests the sites of the plan that is in effect. Without one, the report has no sites.
 pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTest) -> HandOverReport {
-    let Ok(Some(plan)) = Plan::read(CONFIG.as_ref()) else {
+    let Ok(Some(plan)) = HandOverPlan::read(CONFIG.as_ref()) else {
         return HandOverReport { node, sites: Vec::new(), advice };
     };
     wait_for_standby_marks(&plan);
@@ -56,14 +56,14 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
     HandOverReport { node, sites, advice }
 }
 
-fn wait_for_standby_marks(plan: &Plan) {
+fn wait_for_standby_marks(plan: &HandOverPlan) {
     let _ = daemon::retry(SETTLE_TIME_MAX, || {
         if plan.sites.iter().all(|site| has_role(plan, site)) { Ok(()) } else { Err(()) }
     });
 }
 
 /// Whether the marks say what this server does with the site's writes, as far as the test needs that.
-fn has_role(plan: &Plan, site: &Site) -> bool {
+fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
     site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
         || marks::is_read_only(plan, site)
         || marks::is_primary(plan, site)
@@ -71,7 +71,7 @@ fn has_role(plan: &Plan, site: &Site) -> bool {
 
 /// The operator is told about these sites now, so a line that he has removed is no alarm. Returns whether the hand-over
 /// of one had worked. See [`marks::has_ever_worked`].
-fn forget_sites_without_line(plan: &Plan, sites: &[SiteResult]) -> bool {
+fn forget_sites_without_line(plan: &HandOverPlan, sites: &[SiteResult]) -> bool {
     let folder = plan.marks.join("worked");
     // The daemon's user owns the marks, and must not lead root to another folder.
     if folder.is_symlink() {

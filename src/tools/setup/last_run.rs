@@ -11,7 +11,7 @@ use crate::check::attempt::Exit;
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::test_run;
 use crate::driver::blocking;
-use crate::driver::children::Job;
+use crate::driver::children::ChildCommand;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::safety::addresses::{self, Address};
@@ -49,7 +49,7 @@ pub fn run(path: &Path) -> Result<String, String> {
 
     let own = &config.membership;
     let mut run = test_run::real_without_daemon(handler, &own.node, &own.cluster, &request.app, &set);
-    let (exit, output) = blocking::run(Job::run(&mut run), handler.timeout)
+    let (exit, output) = blocking::run(ChildCommand::run(&mut run), handler.timeout)
         .map_err(|error| blocking::why(&error, handler.timeout))?;
     let output = String::from_utf8_lossy(&Secrets::of(handler).mask(&output)).into_owned();
     if exit == Exit::Code(0) { Ok(output) } else { Err(format!("{exit}: {}", output.trim())) }

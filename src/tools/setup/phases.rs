@@ -24,7 +24,7 @@ const PROTOCOL: &str = "2\n";
 
 objects! {
     /// The arguments of [`survey::take`].
-    struct Survey {
+    struct SurveyRequest {
         lines: String,
         files: Files,
     }
@@ -32,7 +32,7 @@ objects! {
     /// The arguments of [`update::plan`].
     struct WantedWebFiles {
         files: Files,
-        sites: Option<web::facts::survey::Survey>,
+        sites: Option<web::facts::survey::WebSurvey>,
         token: String,
     }
 }
@@ -48,7 +48,7 @@ struct PlannedWebFiles {
 pub fn run(step: &str) -> Result<String, String> {
     match step {
         "" => Ok(PROTOCOL.into()),
-        "survey" => serve(|Survey { lines, files }| Ok(survey::take(&lines, &files))),
+        "survey" => serve(|SurveyRequest { lines, files }| Ok(survey::take(&lines, &files))),
         "visit" => serve(|apps| visits::make(&apps)),
         "check-results" => serve(|_: IgnoredAny| Ok(CheckResults::of(daemon::status().as_ref()))),
 
@@ -68,7 +68,7 @@ pub fn run(step: &str) -> Result<String, String> {
         "copy-data" => serve(|_: IgnoredAny| {
             let lines = RefCell::new(Vec::new());
             let faults = apply::copy_data(&|line| lines.borrow_mut().push(line.into()))?;
-            Ok(apply::Done { lines: lines.take(), faults })
+            Ok(apply::StepReport { lines: lines.take(), faults })
         }),
         "test-alerts" => serve(|work| apply::test_alerts(&work)),
 

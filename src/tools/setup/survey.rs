@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 use crate::tools::web::includes::Files;
 
 /// Collects the facts. `lines` is the output of the shell function `facts` in deploy-here. `wanted` has the new files,
@@ -75,7 +75,7 @@ fn installed_files(wanted: &Files) -> Files {
 
 fn answers_for_leaving_names(old: &Config, new: &Config) -> BTreeMap<String, DnsAnswer> {
     let staying = names::managed(new);
-    let mut client = Client::default();
+    let mut client = DnsClient::default();
 
     let mut answers = BTreeMap::new();
     for name in lookup::managed(old).iter().filter(|name| staying.iter().all(|other| other.dns != name.name))

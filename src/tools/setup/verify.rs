@@ -15,7 +15,7 @@ use crate::membership::State;
 use crate::safety::copies::CopyState;
 use crate::safety::ranking::site::SiteState;
 use crate::text::alike;
-use crate::tools::lookup::{self, Answer, Client, Managed, providers};
+use crate::tools::lookup::{self, DnsClient, Managed, NameAnswer, providers};
 
 const NO_ANSWER: &str = "picored does not answer";
 
@@ -76,7 +76,7 @@ pub fn dns(expected: &Expected) -> Outlook {
     let mut outlook = Outlook::default();
     outlook.faults.extend(stale.map(|address| format!("{address} is retired, but stays published")));
 
-    let (mut client, mut groups) = (Client::default(), Vec::new());
+    let (mut client, mut groups) = (DnsClient::default(), Vec::new());
     for name in lookup::managed(&config) {
         let answer = client.look_up(&name);
         if let Some(answer) = &answer
@@ -174,7 +174,12 @@ fn address_faults(status: &Status, why: &Why) -> Vec<String> {
 }
 
 /// Says how the name's answer differs from the desired set, if it does.
-fn answer_fault(name: &Managed<'_>, answer: &Answer, status: &Status, retired: &[String]) -> Option<String> {
+fn answer_fault(
+    name: &Managed<'_>,
+    answer: &NameAnswer,
+    status: &Status,
+    retired: &[String],
+) -> Option<String> {
     let apps = Vec::from_iter(status.apps.iter().filter(|app| name.handler.has_app(&app.name)));
     let has_type = |address: &&String| address.parse().is_ok_and(|addr| name.has_type_of(addr));
     let sets = Vec::from_iter(
@@ -199,7 +204,7 @@ fn answer_fault(name: &Managed<'_>, answer: &Answer, status: &Status, retired: &
 }
 
 /// A sentence about the answer, with `NAMES` in place of the names that have it.
-fn describe(answer: Option<&Answer>) -> String {
+fn describe(answer: Option<&NameAnswer>) -> String {
     match answer {
         None => {
             "DNS is not confirmed: no name server answered for NAMES. Check where the domain is delegated to."
@@ -236,7 +241,7 @@ mod tests {
         let status = status(
             json!({ "apps": [{ "name": "web", "publish": ["192.0.2.1", "::1"], "instances": instances }] }),
         );
-        let mut answer = Answer::default();
+        let mut answer = NameAnswer::default();
         answer.addresses.extend(answered.iter().map(|address| address.to_string()));
         answer_fault(&lookup::managed(&config)[0], &answer, &status, &["192.0.2.3".into()]).is_some()
     }
@@ -268,7 +273,7 @@ mod tests {
 
     #[test]
     fn neither_silence_nor_a_proxy_confirms_the_records() {
-        let mut answer = Answer::default();
+        let mut answer = NameAnswer::default();
         answer.addresses.push("192.0.2.1".into());
         assert_eq!(describe(Some(&answer)), "DNS answers 192.0.2.1 for NAMES.");
 

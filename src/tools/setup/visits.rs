@@ -8,10 +8,10 @@ use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::limits::PING_TIME_MAX;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 use crate::tools::standby::readiness::awaits_first_copy;
 use crate::tools::visit::home_page::{Grade, HomePage};
-use crate::tools::visit::site::{OTHERS_MAX, Site};
+use crate::tools::visit::site::{OTHERS_MAX, Website};
 
 objects! {
     pub struct Apps {
@@ -25,11 +25,11 @@ objects! {
 /// Visits the home pages of the `apps`, as the staged configuration describes them.
 pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
     let (config, _) = files::load_staged(format!("{CONFIG}.new").as_ref()).map_err(|error| error.text(""))?;
-    let mut client = Client::default();
+    let mut client = DnsClient::default();
 
     let mut visits = Vec::new();
     for app in config.agent.apps.iter().filter(|app| apps.all.iter().any(|name| **name == *app.check.name)) {
-        let Some(site) = Site::of(&config, app) else { continue };
+        let Some(site) = Website::of(&config, app) else { continue };
         let mut visit =
             Visit { app: app.check.name.to_string(), own: HomePage::visit(&site), ..Visit::default() };
 
@@ -55,7 +55,7 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
 
 /// The other servers that DNS has for the app, or `None` if DNS has this server. If DNS shows none of the servers, as
 /// behind a proxy, it returns those whose picored answers.
-fn live_servers<'a>(config: &'a Config, app: &str, client: &mut Client) -> Option<Vec<&'a Server>> {
+fn live_servers<'a>(config: &'a Config, app: &str, client: &mut DnsClient) -> Option<Vec<&'a Server>> {
     let managed = lookup::managed(config).into_iter().find(|managed| managed.handler.has_app(app));
     let answer = managed.and_then(|managed| client.look_up(&managed)).unwrap_or_default();
     let is_in_dns = |server: &&Server| server.addresses(app).iter().any(|&addr| answer.has(addr));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::doctor::{Finding, Test, Verdict};
+use super::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::encoding::json::objects;
 use crate::tools::web::update::WebUpdate;
 
@@ -11,13 +11,13 @@ objects! {
     pub struct PendingUpdate {
         name: String,
         update: WebUpdate,
-        findings: Vec<Finding>,
+        findings: Vec<DoctorFinding>,
     }
 }
 
 /// Whether the site fails, and its web server is known to wait for the files. `install` writes them only then, because
 /// otherwise it promises that a failed test changes nothing.
-pub fn is_due(update: &WebUpdate, findings: &[Finding]) -> bool {
+pub fn is_due(update: &WebUpdate, findings: &[DoctorFinding]) -> bool {
     update.is_awaited && has_failed_site(findings)
 }
 
@@ -32,10 +32,10 @@ pub fn for_deploy(servers: &[PendingUpdate]) -> BTreeMap<String, WebUpdate> {
 }
 
 /// Whether one of the tests has failed that need a working web server.
-pub fn has_failed_site(findings: &[Finding]) -> bool {
+pub fn has_failed_site(findings: &[DoctorFinding]) -> bool {
     has_failed(findings, Test::Check) || has_failed(findings, Test::Name)
 }
 
-fn has_failed(findings: &[Finding], test: Test) -> bool {
-    findings.iter().any(|finding| finding.test == test && finding.verdict == Verdict::Fail)
+fn has_failed(findings: &[DoctorFinding], test: Test) -> bool {
+    findings.iter().any(|finding| finding.test == test && finding.verdict == DoctorVerdict::Fail)
 }

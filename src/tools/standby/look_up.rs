@@ -6,13 +6,13 @@ use std::path::Path;
 use super::site::StandbyApp;
 use crate::config::Config;
 use crate::control::children::look_up::Published;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 
 const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The output of [`crate::agent::StandbyJob::LookUp`].
 pub fn lines(config: &Config) -> String {
-    let (mut client, names) = (Client::for_time(TIME_MAX), lookup::managed(config));
+    let (mut client, names) = (DnsClient::for_time(TIME_MAX), lookup::managed(config));
     let mut lines = String::new();
 
     for site in StandbyApp::all(config, Path::new("")) {

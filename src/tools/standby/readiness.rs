@@ -13,7 +13,7 @@ use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
 use crate::tools::host::program;
 
-pub enum Finding {
+pub enum CopyFinding {
     Ok(String),
     Note(String),
     Fail(String),
@@ -33,16 +33,20 @@ pub fn awaits_first_copy(config: &Config, app: &str) -> bool {
 }
 
 /// Returns all findings, each with the name of its app. `is_staged` is set for a file that is not installed yet.
-pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<(&'a str, Finding)> {
+pub fn findings<'a>(config: &'a Config, path: &'a Path, is_staged: bool) -> Vec<(&'a str, CopyFinding)> {
     let mut all = Vec::new();
     for site in StandbyApp::all(config, path) {
         let role = site.daemon().role().ok();
         let mut found = Vec::new();
 
         if site.copying() == Copying::Made {
-            found.extend(obstacles(&site, role.as_ref(), is_staged).into_iter().map(Finding::Fail));
+            found.extend(obstacles(&site, role.as_ref(), is_staged).into_iter().map(CopyFinding::Fail));
             found.extend(sshd::obstacles(&site, role.as_ref()).into_iter().map(|obstacle| {
-                if obstacle.is_certain { Finding::Fail(obstacle.text) } else { Finding::Note(obstacle.text) }
+                if obstacle.is_certain {
+                    CopyFinding::Fail(obstacle.text)
+                } else {
+                    CopyFinding::Note(obstacle.text)
+                }
             }));
         }
         match &role {
@@ -99,15 +103,16 @@ fn test_entry(site: &StandbyApp<'_>, data: Data<'_>, is_source: bool) -> Result<
 }
 
 /// Names each save that does not expire, and says how far the others go back.
-fn of_store(site: &StandbyApp<'_>) -> Vec<Finding> {
+fn of_store(site: &StandbyApp<'_>) -> Vec<CopyFinding> {
     let (saves, mut found) = (SaveStore::of(site).saves(), Vec::new());
     if let Some(oldest) = saves.first().filter(|save| save.kind == SaveKind::Ordinary) {
         let (folder, day) = (saves_folder(site.app), oldest.stamp.split('T').next().unwrap_or_default());
-        found.push(Finding::Ok(format!("{} has what copies have replaced since {day}", folder.display())));
+        found
+            .push(CopyFinding::Ok(format!("{} has what copies have replaced since {day}", folder.display())));
     }
     for save in saves.iter().filter(|save| save.kind == SaveKind::Lasting) {
         let (notice, path) = (save.path.join(NOTICE), save.path.display());
-        found.push(Finding::Note(match notice.exists() {
+        found.push(CopyFinding::Note(match notice.exists() {
             true => format!("this server has saved writes that the primary lacks; read {}", notice.display()),
             false => format!("{path} has data that a copy has replaced; delete it when you like"),
         }));
@@ -116,51 +121,53 @@ fn of_store(site: &StandbyApp<'_>) -> Vec<Finding> {
 }
 
 /// The finding about a standby's last copy. `None` on the primary, and without `copy`.
-fn of_copy(site: &StandbyApp<'_>, role: &Role) -> Option<Finding> {
+fn of_copy(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
     if site.copying() == Copying::Unknown || role.primary.as_deref() == Some(site.node()) {
         return None;
     }
     Some(match role.age_secs {
         _ if !role.failure.is_empty() => {
-            Finding::Fail(format!("{}; `picored copy` tries again", role.failure))
+            CopyFinding::Fail(format!("{}; `picored copy` tries again", role.failure))
         }
-        None => Finding::Fail("this server has no copy of the data yet; run `picored copy`".into()),
-        Some(_) => Finding::Ok(promotion::describe_age(site.node(), role)),
+        None => CopyFinding::Fail("this server has no copy of the data yet; run `picored copy`".into()),
+        Some(_) => CopyFinding::Ok(promotion::describe_age(site.node(), role)),
     })
 }
 
 /// The finding about a new file that names another primary than the current one.
-fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<Finding> {
+fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
     let (app, new) = (site.app, site.policy.named_primary()?);
     let old = role.primary.as_deref().unwrap_or("no server");
     if new == old {
         return None;
     }
     if new == role.named && !role.is_called {
-        return Some(Finding::Note(format!(
+        return Some(CopyFinding::Note(format!(
             "the file names {new}, but {old} is the primary; to change that, run `picored promote {app}` on {new}"
         )));
     }
 
     let change = format!("{new} becomes the primary, in place of {old}");
     Some(match site.copying() {
-        Copying::Made if new != site.node() => Finding::Note(format!("{change}, once {new} has this file")),
-        Copying::Made if role.has_writes && role.failure.is_empty() => {
-            Finding::Note(format!("{change}. Writes pause for the last copy"))
+        Copying::Made if new != site.node() => {
+            CopyFinding::Note(format!("{change}, once {new} has this file"))
         }
-        Copying::Made if role.has_writes => Finding::Fail(format!(
+        Copying::Made if role.has_writes && role.failure.is_empty() => {
+            CopyFinding::Note(format!("{change}. Writes pause for the last copy"))
+        }
+        Copying::Made if role.has_writes => CopyFinding::Fail(format!(
             "{new} cannot become the primary until `picored copy` works: {}",
             role.failure
         )),
-        _ if role.has_writes => Finding::Fail(format!(
+        _ if role.has_writes => CopyFinding::Fail(format!(
             "{new} lacks the latest writes to {old}; run `picored maint on` there and copy its data, or name {old} \
              first in \"prefer\""
         )),
-        _ if new != site.node() => Finding::Note(change),
+        _ if new != site.node() => CopyFinding::Note(change),
         copying => match promotion::obstacle(site, role) {
-            Some(obstacle) => Finding::Fail(obstacle),
-            None if copying == Copying::Unknown => Finding::Note(change),
-            None => Finding::Note(format!("{change}; {}", promotion::describe_age(new, role))),
+            Some(obstacle) => CopyFinding::Fail(obstacle),
+            None if copying == Copying::Unknown => CopyFinding::Note(change),
+            None => CopyFinding::Note(format!("{change}; {}", promotion::describe_age(new, role))),
         },
     })
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::assets::{Assets, is_local};
 use super::cache;
 use super::outline::Outline;
-use super::site::{Browser, Caches, Site};
+use super::site::{Browser, Caches, Website};
 use crate::limits::HTTP_BODY_MAX;
 use crate::text::shortened;
 use crate::tools::host::page::Page;
@@ -54,13 +54,13 @@ pub struct Loss {
 
 impl HomePage {
     /// Visits the home page. It bypasses the caches, unless the site refuses a query that it does not know.
-    pub fn visit(site: &Site<'_>) -> Self {
+    pub fn visit(site: &Website<'_>) -> Self {
         let fresh = Self::load(site, Caches::Bypass);
         if fresh.grade == Grade::Refusal { Self::load(site, Caches::Allow) } else { fresh }
     }
 
     /// Visits the page again in the same way, and says how it has got worse, if it has.
-    pub fn worsened(&self, site: &Site<'_>) -> Option<Loss> {
+    pub fn worsened(&self, site: &Website<'_>) -> Option<Loss> {
         if self.grade == Grade::Error {
             return None;
         }
@@ -108,7 +108,7 @@ impl HomePage {
         self.outline.is_unlike(&live.outline).then_some(Loss { text, may_be_intended: true })
     }
 
-    fn load(site: &Site<'_>, caches: Caches) -> Self {
+    fn load(site: &Website<'_>, caches: Caches) -> Self {
         let mut browser = site.browser(caches);
         let page = match browser.open("/") {
             Ok(page) => page,

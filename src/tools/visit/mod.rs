@@ -20,8 +20,8 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
 use home_page::{Grade, HomePage};
-use release::{Folder, Running};
-use site::Site;
+use release::{PublishedFolder, RunningRelease};
+use site::Website;
 
 /// The internal command for `scripts/deploy`. `FOLDER` limits it to the sites that are published there.
 ///
@@ -46,7 +46,7 @@ struct Line<'a> {
 
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let (Some(step), Some(file)) = (args.next(), args.next()) else { return exit::DONE };
-    let folder = args.next().map(|root| Folder(root.into()));
+    let folder = args.next().map(|root| PublishedFolder(root.into()));
 
     let loaded = files::load_staged(&PathBuf::from(file)).map_err(|error| error.text(""));
     let result = loaded.and_then(|(config, _)| match &folder {
@@ -60,10 +60,10 @@ fn passes(check: &CheckConfig) -> bool {
     blocking::attempt(&check.target, check.timeout).passed()
 }
 
-fn pages(config: &Config, folder: Option<&Folder>) -> String {
+fn pages(config: &Config, folder: Option<&PublishedFolder>) -> String {
     let mut lines = String::new();
     for app in config.agent.apps.iter().filter(|app| folder.is_none_or(|folder| folder.has(&app.check))) {
-        let Some(site) = Site::of(config, app) else { continue };
+        let Some(site) = Website::of(config, app) else { continue };
         let page = HomePage::visit(&site);
         lines += &json::text(&Line {
             app: &app.check.name,
@@ -71,7 +71,8 @@ fn pages(config: &Config, folder: Option<&Folder>) -> String {
             fails: page.grade == Grade::Error || !app.check.checks.iter().all(passes),
             text: &page.text,
             is_cached: page.is_cached,
-            proves_release: folder.is_some_and(|folder| folder.running(&app.check) == Running::Current),
+            proves_release: folder
+                .is_some_and(|folder| folder.running(&app.check) == RunningRelease::Current),
         });
         lines.push('\n');
     }

@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use super::site::{Caches, Site, TIMEOUT, health_pages, past_caches};
+use super::site::{Caches, TIMEOUT, Website, health_pages, past_caches};
 use crate::check;
 use crate::check::attempt::Target;
 use crate::config::Config;
@@ -34,11 +34,11 @@ const PUBLIC_REQUESTS_MAX: usize = 4;
 
 /// A site's published folder, which has `current` and `releases` in it.
 #[derive(PartialEq)]
-pub struct Folder(pub PathBuf);
+pub struct PublishedFolder(pub PathBuf);
 
 /// Which release the health pages name.
 #[derive(PartialEq)]
-pub enum Running {
+pub enum RunningRelease {
     Current,
     Other(String),
     Unknown,
@@ -52,7 +52,7 @@ enum Exposure {
     Served,
 }
 
-impl Folder {
+impl PublishedFolder {
     /// The app's published folder, which shows in the path of its version file.
     pub fn of(app: &check::Config) -> Option<Self> {
         let Some(Target::Exec(reader)) = &app.version else { return None };
@@ -69,9 +69,9 @@ impl Folder {
         Some(text.trim().to_owned()).filter(|id| is_id(id))
     }
 
-    pub fn running(&self, app: &check::Config) -> Running {
+    pub fn running(&self, app: &check::Config) -> RunningRelease {
         let current = self.current();
-        let mut running = Running::Unknown;
+        let mut running = RunningRelease::Unknown;
 
         for request in health_pages(app) {
             let fresh =
@@ -81,10 +81,10 @@ impl Folder {
             let text = String::from_utf8_lossy(&page.body);
             for id in text.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| is_id(word)) {
                 if Some(id) == current.as_deref() {
-                    return Running::Current;
+                    return RunningRelease::Current;
                 }
                 if self.0.join("releases").join(id).exists() {
-                    running = Running::Other(id.into());
+                    running = RunningRelease::Other(id.into());
                 }
             }
         }
@@ -98,7 +98,7 @@ impl Folder {
         let apps = config.agent.apps.iter().filter(|app| self.has(&app.check));
         let mut searches = Vec::new();
         if !list.is_empty() {
-            searches.extend(apps.filter_map(|app| Site::of(config, app)).map(Search::new));
+            searches.extend(apps.filter_map(|app| Website::of(config, app)).map(Search::new));
         }
 
         let mut prefixes = WebServers::find(None).aliases();
@@ -160,13 +160,13 @@ fn urls_of(path: &[u8], prefixes: &BTreeSet<String>) -> Vec<String> {
 
 /// Asks one site for private files. That is what a scanner does, so it uses the loopback address, which no blocker bans.
 struct Search<'a> {
-    public: Site<'a>,
-    loopback: Option<Site<'a>>,
+    public: Website<'a>,
+    loopback: Option<Website<'a>>,
     public_requests: usize,
 }
 
 impl<'a> Search<'a> {
-    fn new(public: Site<'a>) -> Self {
+    fn new(public: Website<'a>) -> Self {
         Self { loopback: public.at_loopback(), public, public_requests: 0 }
     }
 
@@ -197,7 +197,7 @@ impl<'a> Search<'a> {
     }
 }
 
-fn ask(site: &Site<'_>, url: &str, content: &[u8]) -> Exposure {
+fn ask(site: &Website<'_>, url: &str, content: &[u8]) -> Exposure {
     match site.browser(Caches::Bypass).open(url) {
         Ok(page) if page.body.starts_with(content) => Exposure::Served,
         Ok(Page { status: 429 | 502..=504, .. }) | Err(_) => Exposure::Untested,

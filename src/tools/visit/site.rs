@@ -19,7 +19,7 @@ const REDIRECTS_MAX: usize = 8;
 pub const OTHERS_MAX: usize = 3;
 
 /// An app's website on one server.
-pub struct Site<'a> {
+pub struct Website<'a> {
     pub app: &'a check::Config,
     /// A request that reaches the website there as a visitor's does.
     request: HttpTarget,
@@ -33,7 +33,7 @@ pub enum Caches {
     Allow,
 }
 
-impl<'a> Site<'a> {
+impl<'a> Website<'a> {
     /// The app's website on this server. It is `None` if this server does not serve the app, or the app is no website.
     pub fn of(config: &Config, app: &'a AppConfig) -> Option<Self> {
         let request = match app.check.site_check() {

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::facts::FOLDER;
 use super::facts::learned::{self, Learned, Renewals};
 use super::facts::plan::Copied;
-use super::facts::survey::Survey;
+use super::facts::survey::WebSurvey;
 use super::render::hand_over::HandOverInput;
 use super::render::relay::{self, RelayInput};
 use super::servers::ADAPTERS;
@@ -27,11 +27,11 @@ struct Request {
     /// The renewals of the server that gets the files.
     renewals: Renewals,
     /// The survey of the server that gets the files.
-    sites: Option<Survey>,
+    sites: Option<WebSurvey>,
     /// The renewals of all servers in the configuration.
     all_renewals: Vec<Renewals>,
     /// The surveys of all servers in the configuration.
-    all_sites: Vec<Survey>,
+    all_sites: Vec<WebSurvey>,
     /// A folder to use instead of [`FOLDER`], for the benchmarks, which run several servers on one machine.
     folder: Option<String>,
 }
@@ -60,12 +60,12 @@ fn with_cluster(request: &Request) -> Files {
 }
 
 /// The files of this server, without asking the others.
-pub fn alone(renewals: &Renewals, sites: Option<&Survey>) -> Files {
+pub fn alone(renewals: &Renewals, sites: Option<&WebSurvey>) -> Files {
     with_learned(renewals, sites, Learned::stored())
 }
 
 /// The files of this server, made from its own surveys and from what the last deploy has `stored`.
-fn with_learned(renewals: &Renewals, sites: Option<&Survey>, stored: Option<Learned>) -> Files {
+fn with_learned(renewals: &Renewals, sites: Option<&WebSurvey>, stored: Option<Learned>) -> Files {
     // Without deploy's findings, another server may need the relay. So it is left out only if it would hide a rule of the site.
     let needs_relay = sites.is_some_and(|own| !own.challenges.has_rules);
     let mut learned = stored.unwrap_or(Learned { needs_relay, ..Learned::default() });
@@ -78,7 +78,7 @@ fn with_learned(renewals: &Renewals, sites: Option<&Survey>, stored: Option<Lear
     render(renewals, sites, &learned, FOLDER)
 }
 
-fn render(renewals: &Renewals, sites: Option<&Survey>, learned: &Learned, folder: &str) -> Files {
+fn render(renewals: &Renewals, sites: Option<&WebSurvey>, learned: &Learned, folder: &str) -> Files {
     let relay = &RelayInput::new(renewals, sites, learned);
     let mut files = Files::new();
 

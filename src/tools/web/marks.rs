@@ -13,7 +13,7 @@ use std::{fs, io};
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
-use super::facts::plan::{Plan, Site};
+use super::facts::plan::{HandOverPlan, SharedSite};
 use crate::control::children::marks::{MarksMessage, SiteMarks};
 use crate::safety::hand_over::Mark;
 use crate::text::typed;
@@ -47,7 +47,7 @@ struct MarkFolder<'a> {
 }
 
 /// Sets the marks that the daemon asks for, and clears the others.
-pub fn write(plan: &Plan, message: MarksMessage<'_>) -> io::Result<()> {
+pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
     let mut folders = vec![MarkFolder::read_only(plan, message), MarkFolder::primary(plan, message)];
     folders.extend(message.sites().filter_map(|marks| MarkFolder::of_site(plan, &marks)));
 
@@ -69,7 +69,7 @@ pub fn write(plan: &Plan, message: MarksMessage<'_>) -> io::Result<()> {
 
 impl<'a> MarkFolder<'a> {
     /// Returns `None` if the plan has no site for this app.
-    fn of_site(plan: &Plan, marks: &SiteMarks<'a>) -> Option<Self> {
+    fn of_site(plan: &HandOverPlan, marks: &SiteMarks<'a>) -> Option<Self> {
         let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == marks.app)?);
 
         let known = marks.takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
@@ -81,7 +81,7 @@ impl<'a> MarkFolder<'a> {
         })
     }
 
-    fn read_only(plan: &Plan, message: MarksMessage<'_>) -> Self {
+    fn read_only(plan: &HandOverPlan, message: MarksMessage<'_>) -> Self {
         Self {
             name: READ_ONLY_FOLDER,
             possible: read_only_entries(plan, |site| site.only_writer.is_some()),
@@ -89,13 +89,13 @@ impl<'a> MarkFolder<'a> {
         }
     }
 
-    fn primary(plan: &Plan, message: MarksMessage<'_>) -> Self {
+    fn primary(plan: &HandOverPlan, message: MarksMessage<'_>) -> Self {
         let possible = plan.sites.iter().filter(|site| site.has_primary).map(|site| site.app.clone());
         let wanted = message.primary_apps().map(String::from);
         Self { name: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
     }
 
-    fn write_to_memory(&self, plan: &Plan) -> io::Result<()> {
+    fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
         let Some(folder) = self.in_memory(plan) else { return Ok(()) };
 
         fs::create_dir_all(&folder)?;
@@ -105,7 +105,7 @@ impl<'a> MarkFolder<'a> {
         keep_only(&folder, &self.wanted)
     }
 
-    fn write_to_disk(&self, plan: &Plan) -> io::Result<()> {
+    fn write_to_disk(&self, plan: &HandOverPlan) -> io::Result<()> {
         let folder = self.on_disk(plan);
         fs::create_dir_all(&folder)?;
         for entry in &self.wanted {
@@ -124,23 +124,23 @@ impl<'a> MarkFolder<'a> {
     }
 
     /// Whether the web server sees exactly the wanted marks, on the disk or through a link into memory.
-    fn is_in_effect(&self, plan: &Plan) -> bool {
+    fn is_in_effect(&self, plan: &HandOverPlan) -> bool {
         self.possible
             .iter()
             .all(|entry| self.on_disk(plan).join(entry).is_file() == self.wanted.contains(entry))
     }
 
-    fn on_disk(&self, plan: &Plan) -> PathBuf {
+    fn on_disk(&self, plan: &HandOverPlan) -> PathBuf {
         plan.marks.join("apps").join(self.name)
     }
 
-    fn in_memory(&self, plan: &Plan) -> Option<PathBuf> {
+    fn in_memory(&self, plan: &HandOverPlan) -> Option<PathBuf> {
         Some(plan.marks_in_memory.as_ref()?.join(self.name))
     }
 }
 
 /// Remembers that a site's hand-over works, and returns whether it ever has. deploy forgets that for a site without the line.
-pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
+pub fn has_ever_worked(plan: &HandOverPlan, site: &SharedSite, works: bool) -> bool {
     if plan.is_waived {
         return false;
     }
@@ -153,7 +153,7 @@ pub fn has_ever_worked(plan: &Plan, site: &Site, works: bool) -> bool {
 
 /// Makes the links of one name. `ways` are the peers to which it can be handed over. If the name lacks picored's line,
 /// `ways` is `None`, and all its links are removed.
-pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io::Result<()> {
+pub fn link(plan: &HandOverPlan, site: &SharedSite, name: &str, ways: Option<&[IpAddr]>) -> io::Result<()> {
     let folder = folder_of(plan, name);
     let Some(ways) = ways else { return keep_only(&folder, &[]) };
 
@@ -166,16 +166,16 @@ pub fn link(plan: &Plan, site: &Site, name: &str, ways: Option<&[IpAddr]>) -> io
 }
 
 /// Removes the links of the names that are no longer in the plan.
-pub fn unlink_unknown_names(plan: &Plan) -> io::Result<()> {
-    let names = plan.sites.iter().flat_map(Site::all_names);
+pub fn unlink_unknown_names(plan: &HandOverPlan) -> io::Result<()> {
+    let names = plan.sites.iter().flat_map(SharedSite::all_names);
     keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
 }
 
-pub fn is_read_only(plan: &Plan, site: &Site) -> bool {
+pub fn is_read_only(plan: &HandOverPlan, site: &SharedSite) -> bool {
     site.names.iter().any(|name| plan.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
 }
 
-pub fn is_primary(plan: &Plan, site: &Site) -> bool {
+pub fn is_primary(plan: &HandOverPlan, site: &SharedSite) -> bool {
     plan.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
 }
 
@@ -207,7 +207,7 @@ pub struct NameMarks {
     pub peer: Option<usize>,
 }
 
-pub fn of_name(plan: &Plan, site: &Site, name: &str) -> NameMarks {
+pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks {
     let has = |entry: &str| folder_of(plan, name).join(entry).is_file();
     let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
     NameMarks {
@@ -220,27 +220,27 @@ pub fn of_name(plan: &Plan, site: &Site, name: &str) -> NameMarks {
 }
 
 /// Whether the last test that got an answer has found picored's line in effect for the name.
-pub fn had_line(plan: &Plan, name: &str) -> bool {
+pub fn had_line(plan: &HandOverPlan, name: &str) -> bool {
     folder_of(plan, name).join(OUT).is_symlink()
 }
 
 /// Whether earlier tests have found that the name can be handed over to this peer.
-pub fn had_way(plan: &Plan, name: &str, peer: IpAddr) -> bool {
+pub fn had_way(plan: &HandOverPlan, name: &str, peer: IpAddr) -> bool {
     folder_of(plan, name).join(peer.to_string()).is_symlink()
 }
 
 /// Whether this server is out, and has not chosen this peer for its visitors.
-pub fn is_out_without(plan: &Plan, site: &Site, peer: IpAddr) -> bool {
+pub fn is_out_without(plan: &HandOverPlan, site: &SharedSite, peer: IpAddr) -> bool {
     let has = |entry: &str| plan.marks.join("apps").join(&site.app).join(entry).is_file();
     has(OUT) && !has(&peer.to_string())
 }
 
 /// Whether the web server is told to pass all visitors on, and may choose this peer.
-pub fn passes_to(plan: &Plan, name: &str, peer: IpAddr) -> bool {
+pub fn passes_to(plan: &HandOverPlan, name: &str, peer: IpAddr) -> bool {
     [OUT, PASS, &peer.to_string()].iter().all(|entry| folder_of(plan, name).join(entry).is_file())
 }
 
-fn folder_of(plan: &Plan, name: &str) -> PathBuf {
+fn folder_of(plan: &HandOverPlan, name: &str) -> PathBuf {
     plan.marks.join("sites").join(name)
 }
 
@@ -260,9 +260,9 @@ fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
 }
 
 /// The files in [`READ_ONLY_FOLDER`] that make the chosen sites refuse writes.
-fn read_only_entries(plan: &Plan, is_chosen: impl Fn(&Site) -> bool) -> Vec<String> {
+fn read_only_entries(plan: &HandOverPlan, is_chosen: impl Fn(&SharedSite) -> bool) -> Vec<String> {
     let sites = plan.sites.iter().filter(|site| is_chosen(site));
-    let mut names = Vec::from_iter(sites.flat_map(Site::all_names).cloned());
+    let mut names = Vec::from_iter(sites.flat_map(SharedSite::all_names).cloned());
     if !names.is_empty() && plan.sites.iter().all(is_chosen) {
         names.push(ANY_NAME.into());
     }

@@ -35,19 +35,19 @@ const TEST_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The output of `__renewals`, from which deploy makes this server's relay.
 #[derive(Serialize)]
-pub struct Survey<'a> {
+pub struct RenewalSurvey<'a> {
     pub is_needed: bool,
     renewals: &'a [Renewal],
     names: BTreeSet<String>,
     peers: Vec<IpAddr>,
     token: String,
-    pub faults: Vec<Fault>,
+    pub faults: Vec<RenewalFault>,
     pub includes: Vec<String>,
 }
 
 /// A reason why this server's certificates might not renew.
 #[derive(Serialize, Deserialize)]
-pub struct Fault {
+pub struct RenewalFault {
     /// The server on which to fix the fault.
     pub server: String,
     pub text: String,
@@ -58,7 +58,7 @@ pub struct Fault {
     is_certain: bool,
 }
 
-impl Fault {
+impl RenewalFault {
     /// A fault that is known to make renewals fail.
     fn certain(server: &Server, text: String) -> Self {
         Self { server: server.name.to_string(), text, lacks_include: false, is_certain: true }
@@ -114,7 +114,7 @@ pub fn list(path: &Path) -> Result<String, String> {
 }
 
 /// Collects what this server's relay is made from, and tests the relay. Returns `None` if this server shares no name.
-pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>> {
+pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSurvey<'a>> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut shared = shared_names(config, own, renewals);
     let names = shared.iter().map(|shared| shared.name.clone()).collect();
@@ -136,13 +136,13 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<Survey<'a>
     } else if peers.len() > PEERS_MAX {
         let text =
             format!("the relay reaches only the first {} servers of a site; use DNS-01", PEERS_MAX + 1);
-        vec![Fault::certain(own, text)]
+        vec![RenewalFault::certain(own, text)]
     } else {
         faults(config, own, &shared, renewals)
     };
     let advice = |line: LineAdvice| format!("{} (for the relay alone: {})", line.advice, line.relay_alone);
     let includes = WebServers::find(None).lines().into_iter().map(advice).collect();
-    Some(Survey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
+    Some(RenewalSurvey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
 }
 
 fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> Vec<SharedName<'a>> {
@@ -183,7 +183,12 @@ fn reachable(own: &Server, other: &Server, app: &str) -> Vec<IpAddr> {
 }
 
 /// Tests this server's files, then its own answer, and then each other server. It stops at a fault of this server.
-fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal]) -> Vec<Fault> {
+fn faults(
+    config: &Config,
+    own: &Server,
+    shared: &[SharedName<'_>],
+    renewals: &[Renewal],
+) -> Vec<RenewalFault> {
     if let Some(fault) = fault_in_files(own, shared, renewals) {
         return vec![fault];
     }
@@ -198,7 +203,7 @@ fn faults(config: &Config, own: &Server, shared: &[SharedName<'_>], renewals: &[
 }
 
 /// A fault of this server that shows without sending a request.
-fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal]) -> Option<Fault> {
+fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal]) -> Option<RenewalFault> {
     let mut of_shared_names =
         renewals.iter().filter(|renewal| shared.iter().any(|shared| shared.name == renewal.name));
 
@@ -208,7 +213,7 @@ fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal])
         let text = format!(
             "{client} renews {name} in a way that cannot be relayed; use HTTP-01 with a webroot, or DNS-01"
         );
-        return Some(Fault::certain(own, text));
+        return Some(RenewalFault::certain(own, text));
     }
 
     // The relay is written for all web servers, so nginx's file shows its folders whichever one is in use.
@@ -216,24 +221,29 @@ fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal])
         let text = format!(
             "the CA may ask another server for the token; let `picored install` or deploy write {FOLDER} first"
         );
-        return Some(Fault { lacks_include: true, ..Fault::certain(own, text) });
+        return Some(RenewalFault { lacks_include: true, ..RenewalFault::certain(own, text) });
     };
 
     let Renewal { client, source, .. } = of_shared_names.find(|Renewal { source, .. }| {
         source.starts_with('/') && !snippet.contains(&format!(" {source}/"))
     })?;
     let text = format!("the relay lacks {client}'s folder {source}; run `picored install` or scripts/deploy");
-    Some(Fault::certain(own, text))
+    Some(RenewalFault::certain(own, text))
 }
 
 /// Asks a server for this server's token, as the CA would.
-fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline: Instant) -> Option<Fault> {
+fn first_fault(
+    own: &Server,
+    asked: &Server,
+    shared: &[SharedName<'_>],
+    deadline: Instant,
+) -> Option<RenewalFault> {
     let path = format!("/.well-known/acme-challenge/{}", answer_of(&own.name));
 
     for SharedName { name, app } in shared {
         for addr in reachable(own, asked, app) {
             if Instant::now() > deadline {
-                return Some(Fault::possible(asked, format!("there was no time left to test {name}")));
+                return Some(RenewalFault::possible(asked, format!("there was no time left to test {name}")));
             }
 
             let mut request = HttpTarget::new((addr, 80).into(), name, &path);
@@ -245,9 +255,9 @@ fn first_fault(own: &Server, asked: &Server, shared: &[SharedName<'_>], deadline
                 let text =
                     format!("port 80 of {addr} does not relay challenges for {name}: {}", outcome.text());
                 if outcome.is_wrong_answer() {
-                    return Some(Fault { lacks_include: true, ..Fault::certain(asked, text) });
+                    return Some(RenewalFault { lacks_include: true, ..RenewalFault::certain(asked, text) });
                 }
-                return Some(Fault::possible(asked, text));
+                return Some(RenewalFault::possible(asked, text));
             }
         }
     }

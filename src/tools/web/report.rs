@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::facts::plan::{Plan, Site};
+use super::facts::plan::{HandOverPlan, SharedSite};
 use super::hand_over::proof::{Proof, Tester};
 use super::servers::WebServers;
 use crate::safety::hand_over::Protection;
@@ -55,13 +55,13 @@ enum Conclusion {
 }
 
 /// Tests the sites with real requests, each when the iterator reaches it.
-pub fn proofs(plan: &Plan) -> impl Iterator<Item = (&Site, Proof)> {
+pub fn proofs(plan: &HandOverPlan) -> impl Iterator<Item = (&SharedSite, Proof)> {
     let mut tester = Tester::new(plan);
     plan.sites.iter().map(move |site| (site, tester.test(site)))
 }
 
 /// Tests all sites of this server.
-pub fn test(plan: &Plan) -> Vec<SiteResult> {
+pub fn test(plan: &HandOverPlan) -> Vec<SiteResult> {
     proofs(plan).map(|(_, proof)| proof.into()).collect()
 }
 
@@ -79,7 +79,7 @@ impl HandOverReport {
 
     /// The lines that `install` prints. While it `awaits_peer`, the test must fail, so only flaws of this server's own
     /// configuration are named.
-    pub fn for_install(&self, plan: &Plan, awaits_peer: bool) -> Vec<String> {
+    pub fn for_install(&self, plan: &HandOverPlan, awaits_peer: bool) -> Vec<String> {
         let reports = core::slice::from_ref(self);
         let mut text = Vec::new();
         match conclude(reports, |_, fault| fault.into()) {
@@ -187,7 +187,7 @@ fn notices_about_writes(reports: &[HandOverReport]) -> Vec<String> {
 }
 
 /// The faults that this server's own configuration shows, without another server.
-fn own_flaws(plan: &Plan) -> Vec<String> {
+fn own_flaws(plan: &HandOverPlan) -> Vec<String> {
     let web_servers = WebServers::find(plan.addr());
     let mut faults = Vec::new();
     for name in plan.sites.iter().flat_map(|site| &site.names) {

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::facts::plan::{Site, answer_of};
+use super::facts::plan::{SharedSite, answer_of};
 use crate::check::attempt::{HttpTarget, Tls};
 use crate::tools::host::page::Page;
 
@@ -12,7 +12,7 @@ pub const TEST_PATH: &str = "/.picored-web/test/0";
 
 /// An HTTPS request to this server's own web server. It accepts any certificate, because the health checks verify this
 /// server's, and the web server verifies the peer's.
-pub fn request(site: &Site, name: &str, path: &str, headers: &str) -> HttpTarget {
+pub fn request(site: &SharedSite, name: &str, path: &str, headers: &str) -> HttpTarget {
     let mut request = HttpTarget {
         is_published: true,
         is_redirected: true,

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::facts::plan::Plan;
-use super::facts::survey::Survey;
+use super::facts::plan::HandOverPlan;
+use super::facts::survey::WebSurvey;
 use super::facts::{FOLDER, learned};
 use super::includes::Files;
 use super::render::relay;
@@ -29,7 +29,7 @@ objects! {
         pub paths: Vec<String>,
         /// The running web servers that include one of those.
         pub reloads: Vec<String>,
-        /// See [`Survey::pools_file`].
+        /// See [`WebSurvey::pools_file`].
         pools_file: Option<PathBuf>,
         /// This server's token for the test of the relay.
         token: String,
@@ -49,7 +49,7 @@ objects! {
 }
 
 /// Compares the `wanted` files with those on this server. It changes nothing.
-pub fn plan(wanted: &Files, sites: Option<&Survey>, token: &str) -> WebUpdate {
+pub fn plan(wanted: &Files, sites: Option<&WebSurvey>, token: &str) -> WebUpdate {
     let changed = wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));
     let mut update = WebUpdate {
         paths: changed.map(|(path, _)| path.clone()).collect(),
@@ -60,7 +60,7 @@ pub fn plan(wanted: &Files, sites: Option<&Survey>, token: &str) -> WebUpdate {
     };
 
     let addr = sites.and_then(|survey| survey.plan.addr());
-    let web_servers = WebServers::find(addr.or_else(|| Plan::read_in(FOLDER).ok()??.addr()));
+    let web_servers = WebServers::find(addr.or_else(|| HandOverPlan::read_in(FOLDER).ok()??.addr()));
     update.reloads = web_servers.users(&update.folders_to_reload());
     update.is_awaited = is_awaited(&update.folders(), sites, &web_servers);
     update
@@ -68,7 +68,7 @@ pub fn plan(wanted: &Files, sites: Option<&Survey>, token: &str) -> WebUpdate {
 
 /// Whether a web server waits for files in these `folders`. One whose configuration was copied from another server cannot
 /// start without them. One in a container may also need them to get its first certificate.
-fn is_awaited(folders: &[&str], sites: Option<&Survey>, web_servers: &WebServers) -> bool {
+fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServers) -> bool {
     let has_container = sites.is_some_and(|survey| survey.plan.container.is_some());
     if has_container && !folders.is_empty() && !Path::new(CONFIG_DEFAULT).exists() {
         return true;

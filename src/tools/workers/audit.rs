@@ -5,14 +5,14 @@ use std::io;
 use std::path::Path;
 
 use crate::config::Config;
-use crate::delivery::audit::{Finding, Question};
+use crate::delivery::audit::{AuditFinding, Question};
 use crate::driver::disk::files;
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::encoding::json;
 use crate::tools::lookup::compare::{Agreement, Comparison};
 use crate::tools::lookup::unmanaged::{NoAnswer, Unmanaged};
-use crate::tools::lookup::{self, Client, Managed, providers};
+use crate::tools::lookup::{self, DnsClient, Managed, providers};
 
 /// The time for all look-ups. The daemon kills this child after a minute.
 const TIME_MAX: Duration = Duration::from_secs(45);
@@ -20,7 +20,7 @@ const TIME_MAX: Duration = Duration::from_secs(45);
 pub fn run(path: &Path) -> u8 {
     let input = io::read_to_string(io::stdin()).unwrap_or_default();
     let Ok(config) = files::load(path) else { return exit::CONFIGURATION };
-    let mut client = Client::for_time(TIME_MAX);
+    let mut client = DnsClient::for_time(TIME_MAX);
 
     let mut examined = Vec::new();
     for question in input.lines().filter_map(|line| json::read::<Question>(line).ok()) {
@@ -49,7 +49,7 @@ struct Compared<'a> {
     comparison: Option<Comparison>,
 }
 
-fn compare<'a>(client: &mut Client, config: &'a Config, question: &Question) -> Vec<Compared<'a>> {
+fn compare<'a>(client: &mut DnsClient, config: &'a Config, question: &Question) -> Vec<Compared<'a>> {
     let mut all = Vec::new();
     for name in lookup::managed(config) {
         if name.handler.name == question.handler && name.handler.settings_hash() == question.settings {
@@ -61,7 +61,7 @@ fn compare<'a>(client: &mut Client, config: &'a Config, question: &Question) -> 
 }
 
 /// Sums up the comparisons of a handler's names. Returns `None` if no name has an answer.
-fn judge(question: &Question, names: &[Compared<'_>]) -> Option<Finding> {
+fn judge(question: &Question, names: &[Compared<'_>]) -> Option<AuditFinding> {
     let comparisons = Vec::from_iter(names.iter().filter_map(|one| one.comparison.as_ref()));
     if comparisons.is_empty() {
         return None;
@@ -69,7 +69,7 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<Finding> {
 
     let unproxied = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
     let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
-    Some(Finding {
+    Some(AuditFinding {
         handler: question.handler.clone(),
         difference: differing.map(|comparison| comparison.difference().into()),
         is_displaced: !unproxied.is_empty()
@@ -83,7 +83,7 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<Finding> {
 /// The first record that picored does not manage. It is an error if none was found but some name had no answer, because
 /// that name may have one.
 fn first_unmanaged(
-    client: &mut Client,
+    client: &mut DnsClient,
     question: &Question,
     names: &[Compared<'_>],
 ) -> Result<Option<Unmanaged>, NoAnswer> {

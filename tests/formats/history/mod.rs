@@ -2,7 +2,7 @@
 //! `0.4.json` is what its `picored uptime --json` made of that file.
 
 use picored::history::archive::History;
-use picored::history::archive::report::Report;
+use picored::history::archive::report::UptimeReport;
 use picored::history::row::Row;
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ fn the_history_of_version_0_4_opens_whole() {
     let now = old["now"].as_u64().expect("a time") as u32;
     history.merge("", now);
 
-    let text = json!(Report::new(&history, now)).to_string();
+    let text = json!(UptimeReport::new(&history, now)).to_string();
     let new: Value = serde_json::from_str(&text).expect("JSON");
     assert_eq!(new["outages"], old["outages"]);
     assert_eq!(new["apps"], old["apps"]);

@@ -7,7 +7,7 @@ use std::fs;
 
 use picored::history::archive::History;
 use picored::history::archive::page::PageData;
-use picored::history::archive::report::Report;
+use picored::history::archive::report::UptimeReport;
 use picored::history::row::Row;
 use picored::history::span::State;
 use serde_json::{Value, json};
@@ -84,7 +84,7 @@ fn the_history_of_version_0_3_opens_whole_also_if_it_is_damaged() {
         assert_eq!(totals(&new), totals(&old), "{}", shell.name);
         assert_eq!(new["rows"][2]["spans"], old["rows"][1]["spans"]);
         // The site was down for 10 minutes once, and for 20 s in each of the last 60 hours.
-        let figures = &Report::new(&history, NOW).apps[0].periods;
+        let figures = &UptimeReport::new(&history, NOW).apps[0].periods;
         assert_eq!(
             [figures[0].lost_ms, figures[2].lost_ms, figures[2].unseen_secs],
             [480_000, 1_800_000, 7200]

@@ -1,6 +1,6 @@
 //! The name servers, and what happens if they do not have what the handler has published.
 
-use picored::delivery::audit::{Finding, Question};
+use picored::delivery::audit::{AuditFinding, Question};
 
 use crate::engine::disk::Memory;
 use crate::engine::event_loop::What;
@@ -27,7 +27,7 @@ impl World {
 
             let difference = (answer != published).then(|| "DNS has other addresses".into());
             let is_displaced = !published.iter().any(|addr| answer.contains(addr));
-            let finding = Finding {
+            let finding = AuditFinding {
                 handler,
                 difference,
                 is_displaced,

@@ -8,7 +8,7 @@ use picored::delivery::{Config, Mode, Place};
 use picored::history::Pending;
 use picored::history::archive::History;
 use picored::history::archive::page::PageData;
-use picored::history::archive::report::{Figures, Report};
+use picored::history::archive::report::{Figures, UptimeReport};
 use serde_json::{Value, json};
 
 use crate::engine::disk::Memory;
@@ -63,7 +63,7 @@ impl World {
 
     fn told(&mut self, index: usize) -> Told {
         let (history, now) = self.history(index);
-        let report = Report::new(&history, now);
+        let report = UptimeReport::new(&history, now);
         let Figures { lost_ms, unseen_secs, .. } = report.apps[0].periods[0];
         let outages =
             report.outages.iter().rev().map(|it| (it.node.into(), it.state.as_str(), it.began, it.secs));
@@ -73,7 +73,11 @@ impl World {
     /// The node and the state of each line that `picored uptime` lists on the first node.
     pub fn incidents(&mut self) -> Vec<String> {
         let (history, now) = self.history(0);
-        Report::new(&history, now).incidents.iter().map(|it| format!("{}:{}", it.node, it.state)).collect()
+        UptimeReport::new(&history, now)
+            .incidents
+            .iter()
+            .map(|it| format!("{}:{}", it.node, it.state))
+            .collect()
     }
 
     /// Lets the servers exchange their observations, and returns what all tell.
@@ -444,7 +448,7 @@ fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
     let told = world.agreed();
     told.has(&[("n2", "down", mins(3))]);
     let (history, now) = world.history(1);
-    assert_eq!((Report::new(&history, now).apps[0].periods[0].site, told.lost_ms), (None, 0));
+    assert_eq!((UptimeReport::new(&history, now).apps[0].periods[0].site, told.lost_ms), (None, 0));
 }
 
 /// Only the server itself knows when its check began to fail, and when it passed again.

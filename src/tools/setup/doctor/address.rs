@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::path::Path;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::collections::sorted_set;
 use crate::config::Config;
 use crate::control::{Request, Status};
@@ -17,7 +17,7 @@ const ADVICE: &str =
 
 /// Reports this server's addresses that do not lead to it. Only the daemon can tell a changed address from one behind
 /// NAT, so a failure needs its finding. A staged file gets only notes, because it may be the repair.
-pub fn own(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
+pub fn own(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
     report.begin(Test::Address, "");
     let configured = configured(config);
     let lost = lost_addresses(path).unwrap_or_default();

@@ -1,15 +1,15 @@
 //! Reports the CNAMEs that change what a handler writes, or that make it fail. The handler itself cannot see a CNAME in
 //! somebody else's zone.
 
-use super::report::Report;
+use super::report::DoctorReport;
 use crate::config::Config;
 use crate::delivery;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 
 /// Prints notes about the CNAMEs among the handler's names. Call it after the line about the handler's dry run.
 pub fn explain(
-    report: &Report,
-    client: &mut Client,
+    report: &DoctorReport,
+    client: &mut DnsClient,
     config: &Config,
     handler: &delivery::Config,
     has_failed: bool,

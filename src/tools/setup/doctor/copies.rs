@@ -2,21 +2,21 @@
 
 use std::path::Path;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::control::{CopyStepName, Request, Why};
 use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
-use crate::tools::standby::readiness::{self, Finding};
+use crate::tools::standby::readiness::{self, CopyFinding};
 
 /// Reports what `standby::readiness` finds. `is_staged` is set for a file that is not installed yet.
-pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) {
+pub fn test(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
     for (app, finding) in readiness::findings(config, path, is_staged) {
         report.begin(Test::Copy, app);
         match finding {
-            Finding::Ok(text) => report.ok(&text),
-            Finding::Note(text) => report.note(&text),
-            Finding::Fail(text) => report.fail(&text, ""),
+            CopyFinding::Ok(text) => report.ok(&text),
+            CopyFinding::Note(text) => report.note(&text),
+            CopyFinding::Fail(text) => report.fail(&text, ""),
         }
     }
     if is_staged {
@@ -26,7 +26,7 @@ pub fn test(report: &mut Report, path: &Path, config: &Config, is_staged: bool) 
 
 /// Checks a change of the primary in a new file while the running daemon knows no roles. That is so if it is version 0.8, or
 /// if its standbys are not read-only yet.
-fn test_without_role(report: &mut Report, config: &Config) {
+fn test_without_role(report: &mut DoctorReport, config: &Config) {
     let socket = Path::new(&*config.control);
 
     for app in config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby()) {

@@ -3,19 +3,19 @@
 
 use std::path::Path;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::safety::hand_over::Protection;
 use crate::text::alike;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::hand_over::standby::Writes;
 use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::report::proofs;
 use crate::tools::web::servers::WebServers;
 
-pub fn test(report: &mut Report, path: &Path, config: &Config) {
+pub fn test(report: &mut DoctorReport, path: &Path, config: &Config) {
     report.begin(Test::HandOver, "");
-    let plan = Plan::read(path).inspect_err(|why| report.note(why)).unwrap_or_default();
+    let plan = HandOverPlan::read(path).inspect_err(|why| report.note(why)).unwrap_or_default();
     unprepared_standbys(report, config, plan.as_ref());
     let Some(plan) = plan else { return };
 
@@ -70,7 +70,7 @@ pub fn test(report: &mut Report, path: &Path, config: &Config) {
     }
 }
 
-fn unprepared_standbys(report: &mut Report, config: &Config, plan: Option<&Plan>) {
+fn unprepared_standbys(report: &mut DoctorReport, config: &Config, plan: Option<&HandOverPlan>) {
     for app in
         config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby() && app.check.is_served())
     {

@@ -4,21 +4,21 @@ use core::net::IpAddr;
 use std::path::Path;
 
 use super::aliases;
-use super::report::{FAILURES_MAX, Report, Test};
+use super::report::{DoctorReport, FAILURES_MAX, Test};
 use crate::check::attempt::Exit;
 use crate::config::Config;
 use crate::control::{Member, Members, Request, Status};
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{self, Mode, retry_after, test_run};
 use crate::driver::blocking;
-use crate::driver::children::Job;
+use crate::driver::children::ChildCommand;
 use crate::membership::{State, Target};
 use crate::safety;
 use crate::safety::addresses::{self, Address};
 use crate::safety::ranking::backup::Backup;
 use crate::tags::{Name, to_text};
 use crate::tools::commands::{client, plan};
-use crate::tools::lookup::Client;
+use crate::tools::lookup::DnsClient;
 use crate::tools::lookup::limits::slow_failovers;
 
 #[derive(Clone, Copy)]
@@ -31,10 +31,10 @@ pub struct DryRunOptions {
 }
 
 /// Makes a dry run of each handler, for each of its apps.
-pub fn dry_runs(report: &mut Report, config: &Config, options: DryRunOptions) {
+pub fn dry_runs(report: &mut DoctorReport, config: &Config, options: DryRunOptions) {
     // deploy lists here the servers that it skips and that the cluster does not know. Their addresses are left out.
     let absent = std::env::var("PICORED_ABSENT_NODES").unwrap_or_default();
-    let mut client = Client::default();
+    let mut client = DnsClient::default();
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
     let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
     for handler in &config.agent.handlers {
@@ -68,7 +68,7 @@ pub fn dry_runs(report: &mut Report, config: &Config, options: DryRunOptions) {
 
 /// Reports where the daemons have found that DNS differs from what they published. It does not ask DNS itself, because
 /// a single look-up cannot tell a fault from a change that is still spreading.
-pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
+pub fn name_servers(report: &mut DoctorReport, config: &Config, is_staged: bool) {
     let reply = client::reply_to(Path::new(&*config.control), &Request::Members);
     let Ok(Members { mut members }) = reply.and_then(|reply| reply.parse()) else { return };
     members.retain(|member| member.state.known().is_some_and(State::is_running));
@@ -101,7 +101,7 @@ fn announced(members: &[Member], tag: Name<'_>) -> Option<String> {
 }
 
 /// Warns if a provider's rate limits would slow a failover down.
-pub fn limits(report: &mut Report, config: &Config) {
+pub fn limits(report: &mut DoctorReport, config: &Config) {
     report.begin(Test::Limit, "");
     for warning in slow_failovers(config) {
         report.note(&warning);
@@ -109,7 +109,7 @@ pub fn limits(report: &mut Report, config: &Config) {
 }
 
 fn dry_run(
-    report: &mut Report,
+    report: &mut DoctorReport,
     config: &Config,
     handler: &delivery::Config,
     app: &str,
@@ -136,7 +136,7 @@ fn dry_run(
             "This server could not take over. Check the handler's \"env\", and the secrets in its \"env_file\"."
         }
     };
-    let (exit, output) = match blocking::run(Job::run(&mut run), handler.timeout) {
+    let (exit, output) = match blocking::run(ChildCommand::run(&mut run), handler.timeout) {
         Ok((exit, output)) => (exit, Secrets::of(handler).mask(&output)),
         Err(error) => return report.fail(&blocking::why(&error, handler.timeout), advice),
     };

@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::fs::{Access, access};
 use rustix::process::geteuid;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::driver::disk::files;
 use crate::tools::commands::client;
@@ -16,7 +16,7 @@ use crate::tools::host::{program, users};
 
 /// Reports the supervisor, and switches this process to the daemon's user. `named` is the value of `--user`. Returns
 /// the user that the tests now run as, or `None` if the switch has failed.
-pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> Option<String> {
+pub fn become_user(report: &mut DoctorReport, config: &Path, named: Option<&str>) -> Option<String> {
     let supervised = supervisor(report);
     report.begin(Test::User, "");
     let running = client::named(config).control.metadata().ok().and_then(|it| users::user_name(it.uid()));
@@ -39,7 +39,7 @@ pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> O
 }
 
 /// Reports what starts picored. Returns the user that it starts picored as, if it names one.
-fn supervisor(report: &mut Report) -> Option<String> {
+fn supervisor(report: &mut DoctorReport) -> Option<String> {
     if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
         let advice = "Install and start cron, or picored will not come back after a reboot.";
         if ask("cron_runs && echo yes") != "yes" {
@@ -79,7 +79,7 @@ fn ask(command: &str) -> String {
 
 /// Checks the permissions of the folder into which deploy will install the programs. deploy names it in a variable,
 /// because during the tests the programs are still in a temporary folder.
-pub fn install_folder(report: &mut Report, config: &Config) {
+pub fn install_folder(report: &mut DoctorReport, config: &Config) {
     let Ok(folder) = std::env::var("PICORED_INSTALL_FOLDER") else { return };
     let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
 
@@ -93,7 +93,7 @@ pub fn install_folder(report: &mut Report, config: &Config) {
 
 /// Tests whether the user can write the state, the log and the control socket. The daemon creates what is missing, so
 /// the nearest existing path must be writable.
-pub fn rights(report: &mut Report, config: &Config, user: &str) {
+pub fn rights(report: &mut DoctorReport, config: &Config, user: &str) {
     report.begin(Test::User, "");
     let folder = |file: &str| Path::new(file).parent().unwrap_or(Path::new("/")).to_owned();
     let mut paths = vec![("state", folder(&config.state)), ("control", folder(&config.control))];

@@ -26,12 +26,12 @@ use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
 use crate::tools::standby::readiness::awaits_first_copy;
-use crate::tools::visit::release::Folder;
+use crate::tools::visit::release::PublishedFolder;
 use crate::tools::web;
 use handlers::DryRunOptions;
 use ports::PeerState;
-use report::{FAILURES_MAX, Report};
-pub use report::{Finding, Test, Verdict};
+pub use report::{DoctorFinding, DoctorVerdict, Test};
+use report::{DoctorReport, FAILURES_MAX};
 
 /// The internal command `__try-handler FILE NAME`, with which `install` tests one handler of a staged file. A handler
 /// for alerts sends a real message.
@@ -44,7 +44,7 @@ const BROKEN_APPS: &str = "PICORED_BROKEN_APPS";
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq)]
-pub struct Options {
+pub struct DoctorOptions {
     /// The user that the daemon will run as. By default it is looked up.
     pub user: Option<String>,
     /// Set by `scripts/deploy` to test a file that is not installed yet. `FILE.new` then stands in for each file of
@@ -55,11 +55,11 @@ pub struct Options {
 }
 
 /// Prints one line for each thing that was tried. Returns the exit code.
-pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
+pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
     if options.listens {
         return ports::listen(path, options.is_staged);
     }
-    let mut report = Report::new(json);
+    let mut report = DoctorReport::new(json);
     let peers = match options.is_staged {
         false => PeerState::Installed,
         true if std::env::var_os(ALONE).is_some() => PeerState::Unknown,
@@ -95,7 +95,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
 
 pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
     let [path, name] = [args.next(), args.next()].map(Option::unwrap_or_default);
-    let mut report = Report::new(true);
+    let mut report = DoctorReport::new(true);
     match files::load_staged(path.as_ref()) {
         Ok((mut config, _)) => {
             config.agent.handlers.retain(|handler| name == *handler.name);
@@ -107,7 +107,7 @@ pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
 }
 
 /// Loads the configuration, and reports its problems and warnings. Returns `None` if the tests cannot go on.
-fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
+fn file(report: &mut DoctorReport, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
     report.begin(Test::File, "");
     let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
     let (mut config, programs) = match loaded.map_err(|error| error.kind) {
@@ -140,7 +140,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
 }
 
 /// Runs each app's checks. Returns the apps that had no failure.
-fn checks<'a>(report: &mut Report, config: &'a Config) -> Vec<&'a check::Config> {
+fn checks<'a>(report: &mut DoctorReport, config: &'a Config) -> Vec<&'a check::Config> {
     let broken = std::env::var(BROKEN_APPS).unwrap_or_default();
     let mut still_broken = 0;
     let mut passed = Vec::new();
@@ -188,14 +188,14 @@ fn advice_for(outcome: &Outcome) -> &'static str {
 
 /// Reports the app's version. An unreadable one is only a note, because it stops no failover and the next release may
 /// bring the file.
-fn read_version(report: &mut Report, app: &check::Config) {
+fn read_version(report: &mut DoctorReport, app: &check::Config) {
     let Some(target) = &app.version else { return };
 
     let outcome = blocking::attempt(target, version::TIMEOUT);
     if Reading::of(&outcome) == Reading::Unreadable {
         report
             .note(&format!("cannot read \"version\", so an old copy would go unnoticed: {}", outcome.text()));
-    } else if let Some(id) = Folder::of(app).and_then(|folder| folder.current()) {
+    } else if let Some(id) = PublishedFolder::of(app).and_then(|folder| folder.current()) {
         report.ok(&format!("release {id}"));
     } else {
         report.ok(outcome.text());
@@ -204,7 +204,7 @@ fn read_version(report: &mut Report, app: &check::Config) {
 
 /// Tests an app that was broken before the deploy, so a failure is only a note. `failed` is the number of such apps
 /// that have failed so far.
-fn is_repaired(report: &Report, app: &check::Config, failed: usize) -> bool {
+fn is_repaired(report: &DoctorReport, app: &check::Config, failed: usize) -> bool {
     if failed >= FAILURES_MAX {
         report.note("not tried, because it was broken before");
         return false;
@@ -223,7 +223,7 @@ fn is_repaired(report: &Report, app: &check::Config, failed: usize) -> bool {
 }
 
 /// Tries each witness. One that does not answer is a failure only if fewer than `witness_min` answer.
-fn witnesses(report: &mut Report, config: &Config) {
+fn witnesses(report: &mut DoctorReport, config: &Config) {
     report.begin(Test::Witness, "");
     let safety = &config.agent.safety;
     let outcomes: Vec<_> =

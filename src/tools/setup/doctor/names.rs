@@ -5,20 +5,20 @@
 
 use core::net::IpAddr;
 
-use super::report::{FAILURES_MAX, Report, Test};
+use super::report::{DoctorReport, FAILURES_MAX, Test};
 use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
 use crate::check::{self, names, redirect};
 use crate::config::Config;
 use crate::driver::blocking;
-use crate::tools::lookup::{self, Answer, Client, Managed};
+use crate::tools::lookup::{self, DnsClient, Managed, NameAnswer};
 
 /// How many other servers a fault is compared with.
 const OTHERS_MAX: usize = 3;
 
 /// Tests the DNS names of the apps in `passed`, whose checks pass. For any other app, each name would only repeat the
 /// check's fault.
-pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config], is_staged: bool) {
-    let mut tester = NameTester { config, is_staged, client: Client::default(), silent: Vec::new() };
+pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config], is_staged: bool) {
+    let mut tester = NameTester { config, is_staged, client: DnsClient::default(), silent: Vec::new() };
     for app in passed {
         let Some((_, request)) = app.site_check() else { continue };
         report.begin(Test::Name, &app.name);
@@ -42,7 +42,7 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config], is_s
 struct NameTester<'a> {
     config: &'a Config,
     is_staged: bool,
-    client: Client,
+    client: DnsClient,
     /// The other servers that did not answer. They are not asked again, so each costs only one timeout.
     silent: Vec<IpAddr>,
 }
@@ -80,7 +80,7 @@ impl<'a> NameTester<'a> {
     /// Reports a name's fault, as a failure or as a note.
     fn judge(
         &mut self,
-        report: &mut Report,
+        report: &mut DoctorReport,
         app: &str,
         request: &HttpTarget,
         name: &Managed<'_>,
@@ -127,7 +127,7 @@ impl<'a> NameTester<'a> {
         app: &str,
         request: &HttpTarget,
         name: &str,
-        answer: &Answer,
+        answer: &NameAnswer,
         fault: &NameFault,
     ) -> Option<IpAddr> {
         let in_dns = answer.addresses.iter().filter_map(|addr| addr.parse().ok());

@@ -1,18 +1,18 @@
 //! Finds what a passing check hides: a page cache, a page that is cut short, an old release that still runs, and private
 //! files that are served.
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::check;
 use crate::check::attempt::Body;
 use crate::config::Config;
 use crate::limits::HTTP_BODY_MAX;
 use crate::tools::host::page::Page;
 use crate::tools::visit::cache;
-use crate::tools::visit::release::{Folder, Running, STALE_ADVICE};
+use crate::tools::visit::release::{PublishedFolder, RunningRelease, STALE_ADVICE};
 use crate::tools::visit::site::{TIMEOUT, health_pages};
 use crate::tools::web::servers::WebServers;
 
-pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
+pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]) {
     let web_servers = WebServers::find(None);
     for app in passed {
         report.begin(Test::Page, &app.name);
@@ -37,11 +37,11 @@ pub fn all(report: &mut Report, config: &Config, passed: &[&check::Config]) {
             ));
         }
 
-        let Some(folder) = Folder::of(app) else { continue };
+        let Some(folder) = PublishedFolder::of(app) else { continue };
         if let Err(exposure) = folder.test_private_files(config) {
             report.note(&exposure);
         }
-        if let Running::Other(id) = folder.running(app) {
+        if let RunningRelease::Other(id) = folder.running(app) {
             report.note(&format!("the application still runs release {id}. {STALE_ADVICE}"));
         }
     }

@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::config::{Config, Server};
 use crate::control::target_text;
 use crate::driver::blocking;
@@ -36,7 +36,7 @@ pub enum PeerState {
     Listening,
 }
 
-pub fn peers(report: &mut Report, config: &Config, peers: PeerState) {
+pub fn peers(report: &mut DoctorReport, config: &Config, peers: PeerState) {
     for target in &config.agent.membership.join {
         let found = match target {
             Target::Addr(addr) => Ok(Some(*addr)),

@@ -3,15 +3,15 @@
 
 use std::path::Path;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::agent::AppConfig;
 use crate::config::Config;
 use crate::delivery::{self, EventKind, Mode};
 use crate::safety::Waiver;
 use crate::text::alike;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::HandOverPlan;
 
-pub fn missing(report: &mut Report, path: &Path, config: &Config) {
+pub fn missing(report: &mut DoctorReport, path: &Path, config: &Config) {
     let handlers = &config.agent.handlers;
     let is_site = |app: &&AppConfig| {
         app.check.is_served()
@@ -26,13 +26,15 @@ pub fn missing(report: &mut Report, path: &Path, config: &Config) {
         !handlers.iter().any(|handler| alerts_on_outages(handler, &app.check.name))
     });
     // With a plan, the test of the hand-over names the missing line.
-    if matches!(Plan::read(path), Ok(None)) && !config.agent.safety.without.contains(&Waiver::HandOver) {
+    if matches!(HandOverPlan::read(path), Ok(None))
+        && !config.agent.safety.without.contains(&Waiver::HandOver)
+    {
         note_sites(report, &sites, NO_HAND_OVER, |_| true);
     }
 }
 
 /// Prints one note for all the sites that lack a protection. `text` says what follows from that.
-fn note_sites(report: &Report, sites: &[&AppConfig], text: &str, lacks: impl Fn(&AppConfig) -> bool) {
+fn note_sites(report: &DoctorReport, sites: &[&AppConfig], text: &str, lacks: impl Fn(&AppConfig) -> bool) {
     let lacking = sites.iter().filter(|app| lacks(app));
     let names = Vec::from_iter(lacking.map(|app| app.check.name.to_string()));
     if !names.is_empty() {

@@ -1,12 +1,12 @@
 //! Reports whether this server can renew its certificates.
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::renewals::survey;
 
 /// Reports the obstacles to a renewal. Each is only a note, because failover works anyway.
-pub(super) fn test(report: &mut Report, config: &Config, renewals: &[Renewal]) {
+pub(super) fn test(report: &mut DoctorReport, config: &Config, renewals: &[Renewal]) {
     let Some(survey) = survey(config, renewals).filter(|survey| survey.is_needed) else { return };
 
     for fault in &survey.faults {

@@ -14,7 +14,7 @@ use crate::tools::commands::table::Tone;
 /// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
 pub const FAILURES_MAX: usize = 8;
 
-pub struct Report {
+pub struct DoctorReport {
     pub json: bool,
     pub failures: usize,
     pub untested: usize,
@@ -47,7 +47,7 @@ names! {
 }
 
 names! {
-    pub enum Verdict {
+    pub enum DoctorVerdict {
         Ok = "ok",
         Note = "note",
         Fail = "fail",
@@ -56,8 +56,8 @@ names! {
 
 /// One line of `--json`, which `install` and `scripts/deploy` read. picored(8) explains the fields.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Finding {
-    pub verdict: Verdict,
+pub struct DoctorFinding {
+    pub verdict: DoctorVerdict,
     pub test: Word<Test>,
     pub name: String,
     /// The app for which a handler's dry run was made, if the text is that run's result. Otherwise it is empty.
@@ -66,8 +66,8 @@ pub struct Finding {
     pub advice: String,
 }
 
-impl Finding {
-    pub fn new(verdict: Verdict, test: Test, name: &str, text: &str, advice: &str) -> Self {
+impl DoctorFinding {
+    pub fn new(verdict: DoctorVerdict, test: Test, name: &str, text: &str, advice: &str) -> Self {
         Self {
             verdict,
             test: test.into(),
@@ -86,7 +86,7 @@ struct Summary {
     text: String,
 }
 
-impl Report {
+impl DoctorReport {
     pub fn new(json: bool) -> Self {
         Self { json, failures: 0, untested: 0, test: Test::Supervisor, name: String::new() }
     }
@@ -98,29 +98,29 @@ impl Report {
     }
 
     pub fn ok(&self, text: &str) {
-        self.print(Verdict::Ok, "", text, "");
+        self.print(DoctorVerdict::Ok, "", text, "");
     }
 
     /// Prints what a handler's dry run would change for `app`.
     pub fn plan(&self, app: &str, said: &str) {
-        self.print(Verdict::Ok, app, &format!("for {app}: {said}"), "");
+        self.print(DoctorVerdict::Ok, app, &format!("for {app}: {said}"), "");
     }
 
     /// Notes that a handler's dry run for `app` was postponed by a rate limit.
     pub fn untested(&mut self, app: &str, said: &str) {
         self.untested += 1;
-        self.print(Verdict::Note, app, &format!("for {app}: {said}"), "");
+        self.print(DoctorVerdict::Note, app, &format!("for {app}: {said}"), "");
     }
 
     /// Prints something that could not be tested, or that may be a mistake.
     pub fn note(&self, text: &str) {
-        self.print(Verdict::Note, "", text, "");
+        self.print(DoctorVerdict::Note, "", text, "");
     }
 
     /// Prints and counts a failure. `advice` is empty if `text` already says what to do.
     pub fn fail(&mut self, text: &str, advice: &str) {
         self.failures += 1;
-        self.print(Verdict::Fail, "", text, advice);
+        self.print(DoctorVerdict::Fail, "", text, advice);
     }
 
     /// Prints the last line, and returns the exit code.
@@ -143,18 +143,20 @@ impl Report {
         exit::done_if(failed == 0)
     }
 
-    fn print(&self, verdict: Verdict, app: &str, text: &str, advice: &str) {
+    fn print(&self, verdict: DoctorVerdict, app: &str, text: &str, advice: &str) {
         let [text, advice] = &[text, advice].map(|text| visible(&passwords::hidden(text)).into_owned());
         if self.json {
-            let line =
-                Finding { app: app.into(), ..Finding::new(verdict, self.test, &self.name, text, advice) };
+            let line = DoctorFinding {
+                app: app.into(),
+                ..DoctorFinding::new(verdict, self.test, &self.name, text, advice)
+            };
             print(&(json::text(&line) + "\n"));
             return;
         }
         let (tone, word) = match verdict {
-            Verdict::Ok => (Tone::Good, "ok"),
-            Verdict::Note => (Tone::Warning, "note"),
-            Verdict::Fail => (Tone::Bad, "FAIL"),
+            DoctorVerdict::Ok => (Tone::Good, "ok"),
+            DoctorVerdict::Note => (Tone::Warning, "note"),
+            DoctorVerdict::Fail => (Tone::Bad, "FAIL"),
         };
         let row = |word, what: &str, text| {
             print(&format!("{}  {}  {text}\n", tone.paint(&padded(word, 4), has_colour()), padded(what, 12)))

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 
 use mio::net::TcpStream;
 
-use super::report::{Report, Test};
+use super::report::{DoctorReport, Test};
 use crate::check::attempt::{Outcome, Target};
 use crate::config::Config;
 use crate::driver::blocking;
@@ -21,7 +21,7 @@ struct PortProbe<'a> {
 
 /// Tries each app's `verify` at each other server. A failure is only a note, because the operator may want a firewall
 /// that admits only a CDN. A closed port is reported once, even if several apps share it.
-pub fn others(report: &mut Report, config: &Config) {
+pub fn others(report: &mut DoctorReport, config: &Config) {
     let mut failed = Vec::new();
     for app in &config.agent.apps {
         let (name, Some(verify)) = (&app.check.name, &app.policy.verify) else { continue };
@@ -43,7 +43,12 @@ pub fn others(report: &mut Report, config: &Config) {
 
 /// Reports the probes of one server. One address that answers is enough, as it is for the daemon. If none does, they
 /// are all added to `failed`.
-fn report_server(report: &Report, app: &str, probes: &mut [PortProbe<'_>], failed: &mut Vec<SocketAddr>) {
+fn report_server(
+    report: &DoctorReport,
+    app: &str,
+    probes: &mut [PortProbe<'_>],
+    failed: &mut Vec<SocketAddr>,
+) {
     let mut failure = None;
     for probe in &mut *probes {
         let outcome = probe.outcome();

@@ -36,7 +36,7 @@ const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show
 "#;
 
 #[derive(Debug, Default, PartialEq)]
-pub struct Options {
+pub struct InitOptions {
     /// The site's names. The first may be the URL of the page to check.
     pub names: Vec<String>,
     /// The file to write instead of standard output. If it exists, its gossip key is kept.
@@ -73,7 +73,7 @@ pub struct Options {
 }
 
 /// Runs the command, and returns the exit code.
-pub fn init(options: &Options) -> u8 {
+pub fn init(options: &InitOptions) -> u8 {
     let (text, mut next) = match file(options) {
         Ok(made) => made,
         Err(error) => return fail(exit::USAGE, &error),
@@ -124,7 +124,7 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// The text of a valid configuration with a new key.
-pub fn text(options: &Options) -> Result<String, String> {
+pub fn text(options: &InitOptions) -> Result<String, String> {
     file(options).map(|(text, _)| text)
 }
 
@@ -144,7 +144,7 @@ fn has_content(path: &str) -> bool {
 }
 
 /// Returns a valid file, and the text that says what is left to do.
-fn file(options: &Options) -> Result<(String, String), String> {
+fn file(options: &InitOptions) -> Result<(String, String), String> {
     let keys = format!("[\"{}\"]", keygen(None)?);
     let earlier = options.output.as_deref().filter(|path| has_content(path));
     let site_names = earlier.and_then(|path| Earlier::read(path).ok()).map(|file| file.site_names());
@@ -193,7 +193,7 @@ pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
 }
 
 /// Returns the configuration for the given sites, which needs no edit, and the text that says what is left to do.
-fn complete_file(options: &Options, keys: &str, earlier: &SiteNames) -> Result<(String, String), String> {
+fn complete_file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Result<(String, String), String> {
     let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
     let provider = Provider::named(dns.trim())?;
     let handler = provider.handler;
@@ -281,7 +281,12 @@ fn mail_handler(recipients: &[String]) -> Result<String, String> {
 }
 
 /// The text that tells the operator what the new file has, and how to install it.
-fn next_steps(options: &Options, provider: &Provider<'_>, sites: &[SiteUrl], checked: &SiteUrl) -> String {
+fn next_steps(
+    options: &InitOptions,
+    provider: &Provider<'_>,
+    sites: &[SiteUrl],
+    checked: &SiteUrl,
+) -> String {
     let Provider { secrets, source, .. } = provider;
     let (servers, name) = (options.nodes.len(), if options.each { "each site" } else { &checked.name });
     let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
@@ -311,9 +316,9 @@ fn separate_sites(all: &[SiteUrl], earlier: &SiteNames) -> Result<(String, SiteU
         // The checked name comes first in the site's line.
         let mut page = page_to_check(&group)?.clone();
         let mut names = core::mem::replace(&mut page.name, "{host}".into());
-        let settings = app_settings(&page, &Options::default());
+        let settings = app_settings(&page, &InitOptions::default());
         let first_page = common.get_or_insert(page);
-        if settings != app_settings(first_page, &Options::default()) {
+        if settings != app_settings(first_page, &InitOptions::default()) {
             return Err(format!("{names}: with --each, give all sites the same scheme, port and path"));
         }
         for SiteUrl { name, .. } in &group {
@@ -349,7 +354,7 @@ fn page_to_check(sites: &[SiteUrl]) -> Result<&SiteUrl, &'static str> {
 }
 
 /// The settings of the site's app.
-fn app_settings(site: &SiteUrl, options: &Options) -> String {
+fn app_settings(site: &SiteUrl, options: &InitOptions) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
     let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
     let url = quote(&format!("{origin}{port}{path}"));
@@ -366,7 +371,7 @@ fn app_settings(site: &SiteUrl, options: &Options) -> String {
 }
 
 /// The further settings of an app with a primary.
-fn standby_settings(options: &Options) -> Result<String, String> {
+fn standby_settings(options: &InitOptions) -> Result<String, String> {
     let Some(primary) = &options.primary else {
         return if options.copy.is_empty() {
             Ok(String::new())
@@ -396,7 +401,11 @@ fn standby_settings(options: &Options) -> Result<String, String> {
 }
 
 /// The entries of the DNS handler's `"env"`.
-fn dns_handler_env(options: &Options, provider: &Provider<'_>, sites: &[SiteUrl]) -> Result<String, String> {
+fn dns_handler_env(
+    options: &InitOptions,
+    provider: &Provider<'_>,
+    sites: &[SiteUrl],
+) -> Result<String, String> {
     let mut names: Vec<&str> = Vec::new();
     for site in sites {
         if !names.contains(&&*site.name) {
@@ -460,7 +469,7 @@ fn node_entries(nodes: &[Node]) -> String {
 }
 
 /// The configuration to edit, with a comment for each setting.
-fn commented_file(options: &Options, keys: &str) -> String {
+fn commented_file(options: &InitOptions, keys: &str) -> String {
     let node = match &options.node {
         Some(node) => format!("\"node\": {},", quote(node)),
         None => "\"//node\": \"fra1\",".into(),

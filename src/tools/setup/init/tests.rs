@@ -1,12 +1,18 @@
 use super::*;
 
-fn site(name: &str, nodes: &str) -> Options {
+fn site(name: &str, nodes: &str) -> InitOptions {
     let nodes = nodes::parse(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
     let (dns, mail) = (Some("cloudflare".into()), vec!["you@shop.test".into()]);
-    Options { names: name.split(' ').map(Into::into).collect(), dns, mail, nodes, ..Options::default() }
+    InitOptions {
+        names: name.split(' ').map(Into::into).collect(),
+        dns,
+        mail,
+        nodes,
+        ..InitOptions::default()
+    }
 }
 
-fn variables(site: &Options) -> String {
+fn variables(site: &InitOptions) -> String {
     let (text, _) = file(site).unwrap();
     let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())).unwrap();
     assert!(!text.contains("\"//") && text.lines().count() < 25 && config.notes.is_empty(), "{text}");
@@ -32,7 +38,7 @@ fn the_file_needs_no_edit_and_keeps_records_for_which_no_server_has_an_address()
 fn the_ttl_comes_only_by_its_option() {
     let plain = site("www.shop.test", "fra1=203.0.113.10");
     assert!(!variables(&plain).contains("DNS_TTL"));
-    assert!(variables(&Options { ttl: Some(30), ..plain }).contains("DNS_TTL=30 "));
+    assert!(variables(&InitOptions { ttl: Some(30), ..plain }).contains("DNS_TTL=30 "));
 }
 
 #[test]
@@ -48,7 +54,7 @@ fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
     for (name, port) in [("www.shop.test", "443"), ("http://www.shop.test/", "80")] {
         let plain = site(name, "fra1=203.0.113.10,par1=198.51.100.7");
         assert!(!file(&plain).unwrap().0.contains("fence"));
-        let fenced = Options { refuse: true, ..plain };
+        let fenced = InitOptions { refuse: true, ..plain };
         assert!(variables(&fenced).contains("DNS_NAME"));
         assert!(file(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
     }
@@ -59,7 +65,7 @@ fn the_line_that_init_suggests_shows_the_names_on_the_page() {
     let plain = site("www.shop.test", "fra1=203.0.113.10,par1=198.51.100.7");
     assert!(!file(&plain).unwrap().1.contains("status page"));
 
-    let (text, next) = file(&Options { status_page: Some("/var/www/picored".into()), ..plain }).unwrap();
+    let (text, next) = file(&InitOptions { status_page: Some("/var/www/picored".into()), ..plain }).unwrap();
     let suggested = next.lines().find(|line| line.contains(r#""show""#)).expect(&next);
     let page = parse_for("fra1", &text.replace(r#""show": []"#, suggested)).agent.status_page.unwrap();
     assert!(page.names_apps && page.names_servers);
@@ -67,7 +73,8 @@ fn the_line_that_init_suggests_shows_the_names_on_the_page() {
 
 #[test]
 fn any_provider_of_lexicon_can_be_named() {
-    let with = |dns: &str| Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
+    let with =
+        |dns: &str| InitOptions { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
     assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
     let (text, next) = file(&with("lexicon:porkbun")).unwrap();
     assert!(
@@ -86,20 +93,24 @@ fn any_provider_of_lexicon_can_be_named() {
 fn what_is_missing_or_wrong_is_named() {
     let good = || site("www.shop.test", "fra1=203.0.113.10");
     for (site, said) in [
-        (Options { dns: None, ..good() }, "--dns must be one of"),
-        (Options { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
-        (Options { zone: Some("other.test".into()), ..good() }, "not in this zone"),
-        (Options { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
-        (Options { names: vec!["bücher.test".into()], ..good() }, "in ASCII"),
-        (Options { nodes: Vec::new(), ..good() }, "--nodes must list"),
+        (InitOptions { dns: None, ..good() }, "--dns must be one of"),
+        (InitOptions { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
+        (InitOptions { zone: Some("other.test".into()), ..good() }, "not in this zone"),
+        (InitOptions { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
+        (InitOptions { names: vec!["bücher.test".into()], ..good() }, "in ASCII"),
+        (InitOptions { nodes: Vec::new(), ..good() }, "--nodes must list"),
     ] {
         assert!(file(&site).unwrap_err().contains(said), "{said}");
     }
 }
 
 fn without_site(node: Option<&str>, join: &[String], nodes: &[Node]) -> Result<String, String> {
-    let options =
-        Options { node: node.map(Into::into), join: join.into(), nodes: nodes.into(), ..Options::default() };
+    let options = InitOptions {
+        node: node.map(Into::into),
+        join: join.into(),
+        nodes: nodes.into(),
+        ..InitOptions::default()
+    };
     file(&options).map(|(text, _)| text)
 }
 
@@ -181,7 +192,7 @@ fn a_site_is_taken_as_people_type_it() {
         ("*.a.test a.test A.test.", "*.a.test a.test", "https://a.test/ at 203.0.113.10:443"),
         ("a.test www.a.test/up", "a.test www.a.test", "https://www.a.test/up at 203.0.113.10:443"),
     ] {
-        let options = Options { dns: Some("deSEC".into()), ..site(typed, PAIR) };
+        let options = InitOptions { dns: Some("deSEC".into()), ..site(typed, PAIR) };
         assert!(variables(&options).contains(&format!("DNS_NAME={names} ")), "{typed}");
         let config = parse_for("fra1", &file(&options).unwrap().0);
         assert_eq!(config.agent.apps[0].check.checks[0].target.to_string(), check);
@@ -211,7 +222,8 @@ fn gossip_and_witnesses_use_a_family_that_all_servers_have() {
 
     let apart = site("a.test", "fra1=192.0.2.1,par1=2001:db8::2");
     let (_, next) =
-        file(&Options { dns: Some("bind".into()), dns_server: Some("192.0.2.53".into()), ..apart }).unwrap();
+        file(&InitOptions { dns: Some("bind".into()), dns_server: Some("192.0.2.53".into()), ..apart })
+            .unwrap();
     assert!(
         next.contains("fra1 has only IPv4 and par1 only IPv6") && next.contains("par1 has no address"),
         "{next}"
@@ -234,7 +246,7 @@ fn servers_with_one_name_do_not_become_one_node() {
 #[test]
 fn a_file_that_is_written_again_keeps_its_key_and_a_broken_one_stays() {
     let path = format!("{}/picored-init-{}", std::env::temp_dir().display(), std::process::id());
-    let write = |name| super::init(&Options { output: Some(path.clone()), ..site(name, PAIR) });
+    let write = |name| super::init(&InitOptions { output: Some(path.clone()), ..site(name, PAIR) });
     assert_eq!([write("a.test"), write("b.test")], [exit::DONE; 2]);
     let [old, new] = [&format!("{path}.old"), &path].map(|path| files::read_secret(path).unwrap());
     let below_stamp = |text: &str| text.lines().skip(2).collect::<String>();
@@ -244,16 +256,16 @@ fn a_file_that_is_written_again_keeps_its_key_and_a_broken_one_stays() {
     [&format!("{path}.old"), &path].into_iter().for_each(|path| fs::remove_file(path).unwrap());
 }
 
-fn many(sites: usize, servers: usize) -> Options {
+fn many(sites: usize, servers: usize) -> InitOptions {
     let name = |n| format!("www.{n}{0}.test {n}{0}.test", "a".repeat(if sites > 1 { 60 } else { 5 }));
     let nodes: Vec<_> = (0..servers).map(|n| format!("n{n}=198.18.{}.{}", n / 200, n % 200 + 1)).collect();
-    Options { each: true, ..site(&(0..sites).map(name).collect::<Vec<_>>().join(" "), &nodes.join(",")) }
+    InitOptions { each: true, ..site(&(0..sites).map(name).collect::<Vec<_>>().join(" "), &nodes.join(",")) }
 }
 
 #[test]
 fn each_site_takes_one_line() {
     let plain = |names| site(names, "fra1=203.0.113.10");
-    let each = |names| file(&Options { each: true, ..plain(names) });
+    let each = |names| file(&InitOptions { each: true, ..plain(names) });
     let (text, next) = each("*.a.test b-c.test www.a.test a.test A.test b.c.test").unwrap();
     for line in [
         r#""a-test": "www.a.test *.a.test a.test","#,
@@ -264,7 +276,7 @@ fn each_site_takes_one_line() {
     }
     assert!(each("a.test/up www.a.test b.test/up").unwrap().0.contains("https://{host}/up"));
     assert!(each("a.test/up b.test").unwrap_err().starts_with("b.test: with --each"));
-    assert!(file(&Options { refuse: true, ..many(2, 2) }).unwrap_err().contains("--refuse"));
+    assert!(file(&InitOptions { refuse: true, ..many(2, 2) }).unwrap_err().contains("--refuse"));
     assert!(file(&plain("a.test b.test")).unwrap().1.contains("--each"));
     assert!(!file(&plain("a.test www.a.test")).unwrap().1.contains("--each"));
 }

@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use std::net::TcpStream;
 
-use super::server::Server;
+use super::server::LocalServer;
 use super::terminal;
 use crate::config::{self, Config};
 use crate::driver::net::advertise;
@@ -15,7 +15,7 @@ use crate::text::{alike, typed};
 /// only a hint, because the file may have been copied from another server.
 pub fn find(
     config: &Config,
-    server: &Server,
+    server: &LocalServer,
     chosen: Option<&str>,
     in_file: Option<&str>,
 ) -> Result<String, String> {

@@ -10,19 +10,19 @@ use crate::config::Config;
 use crate::tools::host::page::Page;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::visit::home_page::{Grade, HomePage};
-use crate::tools::visit::site::{Site, TIMEOUT};
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::visit::site::{TIMEOUT, Website};
+use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::servers::{LineRemoval, SiteEdit, WebServers};
 
 /// What visitors get from this server.
 struct Answers<'a> {
-    pages: Vec<(Site<'a>, HomePage)>,
+    pages: Vec<(Website<'a>, HomePage)>,
     /// Each name's status at port 80, which usually redirects.
     plain: Vec<(HttpTarget, Option<u16>)>,
 }
 
 /// Returns the edits that the operator has agreed to.
-pub fn offer(plan: &Plan) -> Vec<SiteEdit> {
+pub fn offer(plan: &HandOverPlan) -> Vec<SiteEdit> {
     let edits = WebServers::find(plan.addr()).edits(plan);
     let Some(SiteEdit { web_server, obstacle, .. }) = edits.first() else { return Vec::new() };
     if let Some(obstacle) = obstacle {
@@ -38,7 +38,12 @@ pub fn offer(plan: &Plan) -> Vec<SiteEdit> {
 }
 
 /// Returns the web server's files as they are with the line. There is at least one edit. After an error, the operator's files are as before.
-pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) -> Result<WebFiles, String> {
+pub fn add(
+    shell: &mut Shell,
+    config: &Config,
+    plan: &HandOverPlan,
+    edits: &[SiteEdit],
+) -> Result<WebFiles, String> {
     let name = &edits[0].web_server;
     let before = Answers::of(Some(config), Some(plan));
     let result = write_with_line(shell, config, edits).and_then(|files| before.compare().map(|()| files));
@@ -56,7 +61,7 @@ pub fn add(shell: &mut Shell, config: &Config, plan: &Plan, edits: &[SiteEdit]) 
 pub fn take_out(
     shell: &mut Shell,
     config: Option<&Config>,
-    plan: Option<&Plan>,
+    plan: Option<&HandOverPlan>,
     line: &LineRemoval,
 ) -> Result<(), String> {
     let before = Answers::of(config, plan);
@@ -101,10 +106,10 @@ fn write(shell: &mut Shell, edits: &[SiteEdit]) -> Result<(), String> {
 }
 
 impl<'a> Answers<'a> {
-    fn of(config: Option<&'a Config>, plan: Option<&Plan>) -> Self {
+    fn of(config: Option<&'a Config>, plan: Option<&HandOverPlan>) -> Self {
         let mut pages = Vec::new();
         if let Some(config) = config {
-            for site in config.agent.apps.iter().filter_map(|app| Site::of(config, app)) {
+            for site in config.agent.apps.iter().filter_map(|app| Website::of(config, app)) {
                 let page = HomePage::visit(&site);
                 pages.push((site, page));
             }

@@ -30,14 +30,14 @@ use crate::driver::os::console::fail;
 use crate::driver::os::exit;
 pub use removal::Removal;
 pub use sources::Sources;
-pub use steps::Options;
+pub use steps::InstallOptions;
 use steps::Stop;
 
 /// The exit code of an install that has changed the server, but could not finish.
 const UNFINISHED: u8 = 2;
 
 /// Runs `install`, and returns the exit code.
-pub fn install(options: &Options, sources: Sources) -> u8 {
+pub fn install(options: &InstallOptions, sources: Sources) -> u8 {
     umask(Mode::from_raw_mode(0o022));
     match require_root().map_err(Stop::from).and_then(|()| steps::run(options, sources)) {
         Ok(()) => exit::DONE,

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::time::Instant;
 
-use super::server::Server;
+use super::server::LocalServer;
 use super::terminal::say;
 use super::wanted;
 use crate::check::AppState;
@@ -27,7 +27,7 @@ const ADMISSION_PATIENCE: Duration = Duration::from_secs(45);
 
 /// Makes the daemon forget the former servers. Errors are ignored, because it refuses that for a member that still
 /// runs.
-pub fn forget(server: &mut Server, former: &[Former]) {
+pub fn forget(server: &mut LocalServer, former: &[Former]) {
     for Former { name, .. } in former {
         let _ = server.shell.call(&["ask", "forget", name]);
     }
@@ -74,7 +74,7 @@ pub fn be_admitted() -> Result<(), String> {
 
 /// Waits until DNS has what the file asks for. A slow provider is not a failure, because it may take minutes and the
 /// daemon keeps comparing.
-pub fn publish(server: &mut Server, expected: &Expected) -> Result<(), String> {
+pub fn publish(server: &mut LocalServer, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
     if wait_for(&has_settled)? == WaitEnd::PeerIsDown {
         return Ok(());

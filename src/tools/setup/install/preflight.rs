@@ -1,18 +1,18 @@
 //! Runs `doctor` with the new program, handlers and files, which all lie beside the ones in use.
 
-use super::server::{INSTALLED, Server};
+use super::server::{INSTALLED, LocalServer};
 use super::terminal::say;
 use crate::encoding::json;
 use crate::tools::setup::daemon;
-use crate::tools::setup::doctor::{Finding, Test, Verdict};
+use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::tools::setup::facts::{UNPACKED, is_running};
 use crate::tools::setup::plan::admission::{self, Examination, Examined};
 
 /// What `doctor --json` has said.
-pub struct Findings(pub Vec<Finding>);
+pub struct Findings(pub Vec<DoctorFinding>);
 
 impl Findings {
-    pub fn of_doctor(server: &mut Server, node: &str) -> Result<Self, String> {
+    pub fn of_doctor(server: &mut LocalServer, node: &str) -> Result<Self, String> {
         server.shell.run("listen; stop_listening")?;
 
         let broken_apps = server.broken_apps();
@@ -26,7 +26,7 @@ impl Findings {
     }
 
     /// A dry run, or a test message from a handler for alerts.
-    pub fn of_handler(server: &mut Server, name: &str) -> Result<Self, String> {
+    pub fn of_handler(server: &mut LocalServer, name: &str) -> Result<Self, String> {
         Self::read(server.shell.call(&["try_handler", name]))
     }
 
@@ -44,34 +44,36 @@ impl Findings {
         Ok(findings)
     }
 
-    pub fn failures(&self) -> impl Iterator<Item = &Finding> {
-        self.0.iter().filter(|finding| finding.verdict == Verdict::Fail)
+    pub fn failures(&self) -> impl Iterator<Item = &DoctorFinding> {
+        self.0.iter().filter(|finding| finding.verdict == DoctorVerdict::Fail)
     }
 
     /// Makes it a failure that an address neither is on this server nor answers.
     pub fn distrust_address(&mut self) {
         for finding in self.0.iter_mut().filter(|finding| finding.test == Test::Address) {
-            finding.verdict = Verdict::Fail;
+            finding.verdict = DoctorVerdict::Fail;
             finding.advice = "If it does lead here, confirm this server's name with --node.".into();
         }
     }
 
     /// The other servers whose picored answers.
     pub fn running_peers(&self) -> Vec<String> {
-        let answered =
-            self.0.iter().filter(|finding| finding.test == Test::Port && finding.verdict == Verdict::Ok);
+        let answered = self
+            .0
+            .iter()
+            .filter(|finding| finding.test == Test::Port && finding.verdict == DoctorVerdict::Ok);
         answered.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()).collect()
     }
 
     /// Prints what has not passed. `picored doctor` has the rest.
     pub fn show(&self) {
-        for Finding { verdict, test, name, text, advice, .. } in
+        for DoctorFinding { verdict, test, name, text, advice, .. } in
             self.0.iter().filter(|one| one.app.is_empty())
         {
             let word = match verdict {
-                Verdict::Ok => continue,
-                Verdict::Note => "note",
-                Verdict::Fail => "FAIL",
+                DoctorVerdict::Ok => continue,
+                DoctorVerdict::Note => "note",
+                DoctorVerdict::Fail => "FAIL",
             };
             say(&format!("  {word}  {}: {text}", format!("{} {name}", &**test).trim()));
             if !advice.is_empty() {

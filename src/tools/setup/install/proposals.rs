@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::config::address::{is_private, plain_name};
 use crate::driver::net::advertise;
-use crate::tools::lookup::{Client, Kinds};
+use crate::tools::lookup::{DnsClient, Kinds};
 use crate::tools::web::servers::WebServers;
 
 const DNS_TIME_MAX: Duration = Duration::from_secs(8);
@@ -33,7 +33,8 @@ pub struct SiteDns {
 
 impl SiteDns {
     pub fn of(name: &str) -> Self {
-        let Some(answer) = Client::for_time(DNS_TIME_MAX).public_records(name, Kinds { a: true, aaaa: true })
+        let Some(answer) =
+            DnsClient::for_time(DNS_TIME_MAX).public_records(name, Kinds { a: true, aaaa: true })
         else {
             return Self::default();
         };

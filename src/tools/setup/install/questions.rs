@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use super::preflight::Findings;
 use super::proposals::{self, SiteDns};
 use super::remedies::{NONE, Remedies};
-use super::server::Server;
+use super::server::LocalServer;
 use super::terminal::{ask, ask_secret, confirm, say};
 use super::{identity, next_servers, setup_folder, wanted};
 use crate::check::attempt::{HttpTarget, Target};
@@ -36,19 +36,19 @@ const OWN_SERVER_TTL: u32 = 30;
 type QuestionResult = Result<Result<(), String>, String>;
 
 struct Interview<'a> {
-    server: &'a mut Server,
+    server: &'a mut LocalServer,
     /// The answers so far, with stand-ins for the later ones.
-    options: init::Options,
+    options: init::InitOptions,
     dns_secrets: String,
     zone: SiteDns,
 }
 
 /// Asks all questions, and writes the setup folder. Returns this server's name in the new file.
-pub fn run(server: &mut Server) -> Result<String, String> {
+pub fn run(server: &mut LocalServer) -> Result<String, String> {
     say("Press Enter to accept the answer in brackets. Nothing is installed until the last question.");
     let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
     let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
-    let options = init::Options { nodes, dns: Some("cloudflare".into()), ..init::Options::default() };
+    let options = init::InitOptions { nodes, dns: Some("cloudflare".into()), ..init::InitOptions::default() };
     let mut interview = Interview { server, options, dns_secrets: String::new(), zone: SiteDns::default() };
 
     for question in [
@@ -340,7 +340,7 @@ fn propose_data() -> String {
 
 fn test_data(config: &Config) -> Result<(), String> {
     for (_, finding) in readiness::findings(config, CONFIG.as_ref(), true) {
-        if let readiness::Finding::Fail(why) = finding {
+        if let readiness::CopyFinding::Fail(why) = finding {
             return Err(why);
         }
     }

@@ -12,12 +12,12 @@ use crate::driver::disk::files;
 use crate::driver::net::advertise;
 use crate::safety::ranking::Rank;
 use crate::text::alike;
-use crate::tools::lookup::{self, Client};
+use crate::tools::lookup::{self, DnsClient};
 use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::learned::Learned;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::render::relay;
 use crate::tools::web::servers::{Leftover, WebServers};
 
@@ -30,7 +30,7 @@ const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(8);
 /// configuration.
 pub struct Remains {
     pub config: Option<Config>,
-    pub plan: Option<Plan>,
+    pub plan: Option<HandOverPlan>,
 }
 
 /// Whether this server shares a DNS name with other servers.
@@ -95,11 +95,11 @@ fn fails(server: &Instance) -> bool {
 impl Remains {
     pub fn read() -> Self {
         let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
-        Self { config, plan: Plan::read_in(FOLDER).unwrap_or_default() }
+        Self { config, plan: HandOverPlan::read_in(FOLDER).unwrap_or_default() }
     }
 
     pub fn web_servers(&self) -> WebServers {
-        WebServers::find(self.plan.as_ref().and_then(Plan::addr))
+        WebServers::find(self.plan.as_ref().and_then(HandOverPlan::addr))
     }
 
     /// Returns a note if certificate renewals still need picored's relay in the web server.
@@ -192,7 +192,7 @@ impl Remains {
 
 fn in_dns(config: &Config) -> InDns {
     let names = lookup::managed(config);
-    let mut client = Client::for_time(LOOK_UP_TIME_MAX);
+    let mut client = DnsClient::for_time(LOOK_UP_TIME_MAX);
     let mut found = if names.is_empty() { InDns::Unknown } else { InDns::NotShared };
 
     for name in names {

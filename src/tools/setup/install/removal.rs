@@ -1,7 +1,7 @@
 //! One uninstall: ask, remove picored, take its line out of the web server, and say what stays.
 
 use super::remains::{self, Remains};
-use super::server::Server;
+use super::server::LocalServer;
 use super::shell::Shell;
 use super::sources::Sources;
 use super::terminal::{self, say};
@@ -19,7 +19,7 @@ pub struct Removal {
 
 /// Uninstalls picored. It writes nothing before picored's own files are deleted, so it also works on a full disk.
 pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
-    let mut shell = Server::start_shell(sources)?;
+    let mut shell = LocalServer::start_shell(sources)?;
     shell.call(&["give_way"])?;
     if shell.call(&["is_package"]).is_ok() {
         return Err("picored is installed as a package here; run `dpkg -r picored`".into());
@@ -81,7 +81,7 @@ fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
 /// Removes picored's include line from the web server. A failure is only a warning, because picored is already gone.
 fn take_out(shell: &mut Shell, remains: &Remains, line: &LineRemoval) {
     let name = &line.web_server;
-    let result = Server::begin_without_program(shell)
+    let result = LocalServer::begin_without_program(shell)
         .and_then(|()| include::take_out(shell, remains.config.as_ref(), remains.plan.as_ref(), line));
 
     match result {

@@ -18,14 +18,14 @@ pub const INSTALLED: &str = "/etc/picored/";
 const SOURCES: &str = "/etc/picored/.deploy/sources";
 const LOCK: &str = "/run/picored-install.lock";
 
-pub struct Server {
+pub struct LocalServer {
     pub shell: Shell,
     pub facts: Facts,
     /// The handlers and checks that the installer will replace.
     replaced: Vec<&'static str>,
 }
 
-impl Server {
+impl LocalServer {
     pub fn start_shell(sources: Sources) -> Result<Shell, String> {
         let functions = sources.script(&["deploy-here", "relay-here", "undo-here"]);
         Shell::start(&functions).map_err(|error| format!("/bin/sh: {}", files::reason(&error)))

@@ -6,7 +6,7 @@ use super::history::History;
 use super::next_servers::{NextServers, Origin};
 use super::preflight::Findings;
 use super::questions::{self, CERTIFICATE_ADVICE};
-use super::server::Server;
+use super::server::LocalServer;
 use super::shell::command_line;
 use super::sources::Sources;
 use super::terminal::{self, say};
@@ -18,7 +18,7 @@ use crate::tools::setup::doctor::Test;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
 use crate::tools::setup::plan::work::{self, Work};
-use crate::tools::setup::plan::{self, Plan, Request, Surveyed};
+use crate::tools::setup::plan::{self, Plan, PlanRequest, Surveyed};
 use crate::tools::setup::verify::Expected;
 use crate::tools::setup::{apply, records, survey, visits, web_ahead};
 use crate::tools::standby::readiness::awaits_first_copy;
@@ -26,7 +26,7 @@ use crate::tools::standby::saves_folder;
 use crate::tools::web::servers::SiteEdit;
 
 #[derive(Debug, PartialEq)]
-pub struct Options {
+pub struct InstallOptions {
     pub file: Option<PathBuf>,
     pub is_confirmed: bool,
     pub node: Option<String>,
@@ -53,8 +53,8 @@ impl From<String> for Stop {
 }
 
 struct Install<'a> {
-    options: &'a Options,
-    server: Server,
+    options: &'a InstallOptions,
+    server: LocalServer,
     wanted: Wanted,
     web: WebFiles,
     plan: Plan,
@@ -65,7 +65,7 @@ struct Install<'a> {
     differed: Vec<String>,
 }
 
-pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
+pub fn run(options: &InstallOptions, sources: Sources) -> Result<(), Stop> {
     let mut install = Install::prepare(options, sources)?;
     let findings = install.test()?;
 
@@ -82,9 +82,9 @@ pub fn run(options: &Options, sources: Sources) -> Result<(), Stop> {
 }
 
 impl<'a> Install<'a> {
-    fn prepare(options: &'a Options, sources: Sources) -> Result<Self, String> {
-        let mut server = Server::survey(sources)?;
-        let mut for_plan = plan::Options { no_cron: options.no_cron, ..plan::Options::default() };
+    fn prepare(options: &'a InstallOptions, sources: Sources) -> Result<Self, String> {
+        let mut server = LocalServer::survey(sources)?;
+        let mut for_plan = plan::PlanOptions { no_cron: options.no_cron, ..plan::PlanOptions::default() };
         // The plan would refuse these too, but only after the questions.
         work::refuse_other_program(&server.facts, &for_plan)?;
         work::supervisor(&server.facts, options.no_cron)?;
@@ -309,14 +309,14 @@ impl<'a> Install<'a> {
         let authorized = report(apply::authorize_copy(&self.work));
         let joined = outcome::join(&findings.running_peers());
         // A server that still has the old file may have told this one of a dead member.
-        let again = request(&mut self.server, &self.wanted, plan::Options::default())?;
+        let again = request(&mut self.server, &self.wanted, plan::PlanOptions::default())?;
         outcome::forget(&mut self.server, &plan::members::former(&again)?);
 
         let config = &self.wanted.config;
         apply::number_release(&self.work);
         let copied = authorized.and_then(|()| {
             let faults = apply::copy_data(&|line| say(&format!("  {line}")))?;
-            report(Ok(apply::Done { lines: Vec::new(), faults }))
+            report(Ok(apply::StepReport { lines: Vec::new(), faults }))
         });
         let mut result = joined
             .and(copied.clone())
@@ -399,14 +399,22 @@ impl<'a> Install<'a> {
     }
 }
 
-fn request(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<Request, String> {
+fn request(
+    server: &mut LocalServer,
+    wanted: &Wanted,
+    options: plan::PlanOptions,
+) -> Result<PlanRequest, String> {
     let facts = server.survey_for(&wanted.files)?;
     let own =
         Surveyed { name: wanted.node.clone(), files: wanted.files.clone(), facts, digest: String::new() };
-    Ok(Request { servers: vec![own], options, ..Request::default() })
+    Ok(PlanRequest { servers: vec![own], options, ..PlanRequest::default() })
 }
 
-fn make_plan(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Result<(Plan, Work), String> {
+fn make_plan(
+    server: &mut LocalServer,
+    wanted: &Wanted,
+    options: plan::PlanOptions,
+) -> Result<(Plan, Work), String> {
     let mut request = request(server, wanted, options)?;
     let mut plan = plan::make(&request)?;
     server.facts = request.servers.remove(0).facts;
@@ -415,13 +423,13 @@ fn make_plan(server: &mut Server, wanted: &Wanted, options: plan::Options) -> Re
     work.obstacle.take().map_or(Ok((plan, work)), Err)
 }
 
-fn report(done: Result<apply::Done, String>) -> Result<(), String> {
-    let apply::Done { lines, faults } = done?;
+fn report(done: Result<apply::StepReport, String>) -> Result<(), String> {
+    let apply::StepReport { lines, faults } = done?;
     lines.iter().for_each(|line| say(&format!("  {line}")));
     if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
 }
 
-fn refuse_old_file(wanted: &Wanted, server: &Server) -> Result<(), String> {
+fn refuse_old_file(wanted: &Wanted, server: &LocalServer) -> Result<(), String> {
     let Some(changes) = History::read().undone_by(&server.facts.settings(), wanted) else { return Ok(()) };
     Err(format!(
         "{} goes back to an earlier version of this server's files. It would {changes}.\n\
@@ -441,7 +449,7 @@ fn about(path: &Path, fault: &str) -> String {
 }
 
 /// `None` if there is no file, and the operator can be asked.
-fn find_file(options: &Options) -> Result<Option<PathBuf>, String> {
+fn find_file(options: &InstallOptions) -> Result<Option<PathBuf>, String> {
     if let Some(named) = &options.file {
         let path = if named.is_dir() { named.join("picored.json") } else { named.clone() };
         if path.canonicalize().is_ok_and(|real| real == Path::new(&format!("{CONFIG}.new"))) {
@@ -470,7 +478,7 @@ fn find_file(options: &Options) -> Result<Option<PathBuf>, String> {
 }
 
 /// The operator may have corrected his answers there, or copied the folder from another server.
-fn prefers_setup_folder(options: &Options) -> bool {
+fn prefers_setup_folder(options: &InstallOptions) -> bool {
     if !setup_folder::is_newer_than(CONFIG) {
         return false;
     }

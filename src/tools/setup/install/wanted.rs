@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::identity;
-use super::server::Server;
+use super::server::LocalServer;
 use crate::config::{Config, ReadSecret};
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::encoding::json;
@@ -26,7 +26,7 @@ pub struct Wanted {
 }
 
 impl Wanted {
-    pub fn read(path: &Path, server: &Server, chosen: Option<&str>) -> Result<Self, String> {
+    pub fn read(path: &Path, server: &LocalServer, chosen: Option<&str>) -> Result<Self, String> {
         let text = read_text(path)?;
         let host_name = &server.facts.host_name;
         let listed = parse(path, &text, host_name, &mut |secret| check_config::stand_in(path, secret))?;

@@ -11,8 +11,8 @@ use crate::encoding::json;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
 use crate::tools::web::facts::learned::Renewals;
-use crate::tools::web::facts::plan::Plan;
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::plan::HandOverPlan;
+use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::hand_over::survey::survey;
 use crate::tools::web::includes::{self, Files};
 use crate::tools::web::renewals;
@@ -24,7 +24,7 @@ pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 
 /// The web server's files as `install` wants them.
 pub struct WebFiles {
-    sites: Option<Survey>,
+    sites: Option<WebSurvey>,
     renewals: Renewals,
     wanted: Files,
     pub update: WebUpdate,
@@ -33,7 +33,7 @@ pub struct WebFiles {
 /// The part of `__renewals` with the result of its test.
 #[derive(Default, Deserialize)]
 struct RelayTest {
-    faults: Vec<renewals::Fault>,
+    faults: Vec<renewals::RenewalFault>,
 }
 
 impl WebFiles {
@@ -46,7 +46,7 @@ impl WebFiles {
         Ok(Self { sites, renewals, wanted, update })
     }
 
-    pub fn sites(&self) -> Option<&Plan> {
+    pub fn sites(&self) -> Option<&HandOverPlan> {
         self.sites.as_ref().map(|survey| &survey.plan)
     }
 
@@ -65,7 +65,7 @@ impl WebFiles {
 
     /// Stages the files, and returns the command that puts them into effect. [`show_applied`] reads its output.
     pub fn stage(&self, shell: &mut Shell) -> Result<String, String> {
-        if let Some(Survey { plan, .. }) = &self.sites {
+        if let Some(WebSurvey { plan, .. }) = &self.sites {
             let folders =
                 [&plan.marks].into_iter().chain(&plan.marks_in_memory).filter_map(|path| path.to_str());
             shell.call(&Vec::from_iter(["make_marks"].into_iter().chain(folders)))?;
@@ -90,7 +90,7 @@ impl WebFiles {
     /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while this
     /// server `awaits_peer`, so they are not reported then.
     pub fn report(&self, awaits_peer: bool) {
-        let Some(Survey { plan, lines, preparations, .. }) = &self.sites else { return };
+        let Some(WebSurvey { plan, lines, preparations, .. }) = &self.sites else { return };
         if !self.update.reloads.is_empty() {
             std::thread::sleep(RELOAD_TIME);
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::encoding::json::objects;
-use crate::tools::setup::doctor::{Finding, Test, Verdict};
+use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::tools::visit::home_page::{Grade, HomePage, Loss};
 
 const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's firewall, and in its provider's. If the \
@@ -31,7 +31,7 @@ objects! {
     #[derive(Serialize)]
     pub struct Examined {
         pub name: String,
-        pub findings: Vec<Finding>,
+        pub findings: Vec<DoctorFinding>,
         /// The apps that were broken there before.
         pub broken_apps: Vec<String>,
         /// Why it could not open its gossip port for the others' tests.
@@ -52,7 +52,7 @@ objects! {
         pub must_answer: bool,
         pub new_apps: Vec<String>,
         pub awaits_admission: bool,
-        pub findings: Vec<Finding>,
+        pub findings: Vec<DoctorFinding>,
         pub visits: Vec<Visit>,
     }
 
@@ -80,9 +80,9 @@ pub fn excuse(Examination { mut servers, mut absent }: Examination) -> Vec<Exami
     for server in &mut servers {
         server.findings.retain(|finding| !is_excused(finding, &absent, &failing));
         if let Some(error) = &server.listen_error
-            && server.findings.iter().all(|finding| finding.verdict != Verdict::Fail)
+            && server.findings.iter().all(|finding| finding.verdict != DoctorVerdict::Fail)
         {
-            server.findings.push(Finding::new(Verdict::Fail, Test::Port, "", error, ""));
+            server.findings.push(DoctorFinding::new(DoctorVerdict::Fail, Test::Port, "", error, ""));
         }
     }
     servers
@@ -90,17 +90,17 @@ pub fn excuse(Examination { mut servers, mut absent }: Examination) -> Vec<Exami
 
 fn has_failing_site(server: &Examined) -> bool {
     !server.broken_apps.is_empty()
-        || server.findings.iter().any(|one| one.test == Test::Check && one.verdict == Verdict::Fail)
+        || server.findings.iter().any(|one| one.test == Test::Check && one.verdict == DoctorVerdict::Fail)
 }
 
 /// `absent` and `failing` are names of servers.
-fn is_excused(finding: &Finding, absent: &[String], failing: &[String]) -> bool {
+fn is_excused(finding: &DoctorFinding, absent: &[String], failing: &[String]) -> bool {
     match finding.test.known() {
         Some(Test::Port) => absent.contains(&finding.name),
         // A site that fails on its own server says nothing about the way there.
         Some(Test::Verify) => absent.contains(&finding.name) || failing.contains(&finding.name),
         // The plan says which supervisor a server without one gets.
-        Some(Test::Supervisor) => finding.verdict == Verdict::Note,
+        Some(Test::Supervisor) => finding.verdict == DoctorVerdict::Note,
         _ => false,
     }
 }
@@ -115,7 +115,7 @@ pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     for ((server, is_unproven), pages) in servers.iter_mut().zip(unproven).zip(pages) {
         server.awaits_admission = is_unproven;
         if is_alone && server.must_answer && server.visits.iter().any(|visit| !visit.is_published) {
-            server.findings.push(Finding::new(Verdict::Note, Test::Newcomer, "", ALONE, TRY_IT));
+            server.findings.push(DoctorFinding::new(DoctorVerdict::Note, Test::Newcomer, "", ALONE, TRY_IT));
         }
         server.findings.extend(pages.into_iter().filter(|_| !admits_any_page));
         server.visits.clear();
@@ -123,7 +123,7 @@ pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     servers
 }
 
-fn probes(server: &Tested) -> impl Iterator<Item = &Finding> {
+fn probes(server: &Tested) -> impl Iterator<Item = &DoctorFinding> {
     server.findings.iter().filter(|finding| finding.test == Test::Verify)
 }
 
@@ -131,15 +131,16 @@ fn probes(server: &Tested) -> impl Iterator<Item = &Finding> {
 fn lacks_probe(server: &Tested, all: &[Tested]) -> bool {
     server.must_answer
         && server.visits.iter().any(|visit| !visit.live.is_empty())
-        && probes(server).any(|probe| probe.verdict == Verdict::Ok)
+        && probes(server).any(|probe| probe.verdict == DoctorVerdict::Ok)
         && all.iter().flat_map(probes).all(|probe| probe.name != server.name)
 }
 
 /// Gives each server that nobody reaches one finding, in place of each observer's.
 fn judge_ports(servers: &mut [Tested]) {
     let attempts = Vec::from_iter(servers.iter().flat_map(probes).cloned());
-    let reached =
-        BTreeSet::from_iter(attempts.iter().filter(|one| one.verdict == Verdict::Ok).map(|one| &one.name));
+    let reached = BTreeSet::from_iter(
+        attempts.iter().filter(|one| one.verdict == DoctorVerdict::Ok).map(|one| &one.name),
+    );
     let failed_at = |name: &String| attempts.iter().find(|one| one.name == *name && !reached.contains(name));
     let closed = Vec::from_iter(servers.iter().filter_map(|server| failed_at(&server.name)));
 
@@ -151,19 +152,19 @@ fn judge_ports(servers: &mut [Tested]) {
 
         let text = format!("no other server reaches it: {}", probe.text);
         server.findings.push(if reached.is_empty() && closed.len() > 1 {
-            Finding::new(Verdict::Note, Test::Verify, "", CLOSED_TO_ALL, "")
+            DoctorFinding::new(DoctorVerdict::Note, Test::Verify, "", CLOSED_TO_ALL, "")
         } else if !reached.is_empty()
             && server.must_answer
             && server.visits.iter().all(|visit| !visit.awaits_copy)
         {
-            Finding::new(Verdict::Fail, Test::Verify, "", &text, OPEN_IT)
+            DoctorFinding::new(DoctorVerdict::Fail, Test::Verify, "", &text, OPEN_IT)
         } else {
-            Finding::new(Verdict::Note, Test::Verify, "", &text, &probe.advice)
+            DoctorFinding::new(DoctorVerdict::Note, Test::Verify, "", &text, &probe.advice)
         });
     }
 }
 
-fn of_pages(server: &Tested, all: &[Tested]) -> Vec<Finding> {
+fn of_pages(server: &Tested, all: &[Tested]) -> Vec<DoctorFinding> {
     let visits =
         server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app) && !visit.awaits_copy);
     visits.filter_map(|visit| of_page(visit, all.iter().filter(|other| other.name != server.name))).collect()
@@ -171,7 +172,7 @@ fn of_pages(server: &Tested, all: &[Tested]) -> Vec<Finding> {
 
 /// A page must be like that of a live server, and no worse than that of any other. A server's own visit also counts
 /// where a firewall admits only a CDN.
-fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Option<Finding> {
+fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Option<DoctorFinding> {
     let mut live = Vec::from_iter(visit.live.iter().map(|(server, page)| (&**server, page)));
     let mut all = live.clone();
     for other in others {
@@ -187,7 +188,13 @@ fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Op
     if let Some((server, loss)) = worse.or_else(|| unlike_all(visit, &live)) {
         let way_out = if loss.may_be_intended { " If that is intended, add --any-page." } else { "" };
         let advice = format!("Visitors would not get the site of {server} here, so repair it.{way_out}");
-        return Some(Finding::new(Verdict::Fail, Test::Newcomer, &visit.app, &loss.text, &advice));
+        return Some(DoctorFinding::new(
+            DoctorVerdict::Fail,
+            Test::Newcomer,
+            &visit.app,
+            &loss.text,
+            &advice,
+        ));
     }
 
     let (server, page) = live.first().filter(|_| live.iter().all(|(_, page)| page.grade == Grade::Error))?;
@@ -195,8 +202,8 @@ fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Op
         "it is unknown whether this server shows the same site as {server}, which gives: {}",
         page.text
     );
-    Some(Finding::new(
-        Verdict::Note,
+    Some(DoctorFinding::new(
+        DoctorVerdict::Note,
         Test::Newcomer,
         &visit.app,
         &text,

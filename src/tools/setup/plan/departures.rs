@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::members::{Former, may_go_on};
 use super::names;
-use super::request::Request;
+use super::request::PlanRequest;
 use crate::check::AppState;
 use crate::config::Config;
 use crate::control::Instance;
@@ -19,13 +19,13 @@ use crate::tools::setup::facts::{CONFIG, Facts, LastRun, ManagedName, listed};
 pub struct Departures {
     /// The plan's lines for the operator.
     pub lines: Vec<String>,
-    /// The last runs that each surveyed server has to make, in the order of [`Request::surveyed`].
+    /// The last runs that each surveyed server has to make, in the order of [`PlanRequest::surveyed`].
     pub runs: Vec<Vec<LastRun>>,
 }
 
 /// Plans the last runs. `old` has the installed configuration of each surveyed server.
 pub fn find(
-    request: &Request,
+    request: &PlanRequest,
     old: &[Option<Config>],
     new: &Config,
     former: &[Former],
@@ -87,7 +87,7 @@ pub fn find(
 /// The addresses that the cluster had and that are not among the `staying` ones. It is empty for a file without
 /// `nodes`, which does not tell.
 fn gone_addresses(
-    request: &Request,
+    request: &PlanRequest,
     old: &[Option<Config>],
     staying: &BTreeSet<String>,
     former: &[Former],

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::names;
-use super::request::{Request, Surveyed};
+use super::request::{PlanRequest, Surveyed};
 use crate::check::AppState;
 use crate::config::Config;
 use crate::control::{App, Instance};
@@ -28,7 +28,7 @@ pub struct Former {
 }
 
 /// Finds the servers that the new file retires. A file without `nodes` retires none.
-pub fn former(request: &Request) -> Result<Vec<Former>, String> {
+pub fn former(request: &PlanRequest) -> Result<Vec<Former>, String> {
     let file = file_of(request);
     let nodes = &file["nodes"];
     if members(nodes).next().is_none() {
@@ -76,7 +76,7 @@ pub fn former(request: &Request) -> Result<Vec<Former>, String> {
 }
 
 /// The servers that were retired while their picored could not be stopped. They stay out until they are in `nodes` again.
-pub fn kept_out(request: &Request, former: &[Former]) -> Vec<String> {
+pub fn kept_out(request: &PlanRequest, former: &[Former]) -> Vec<String> {
     let file = file_of(request);
     let installed = request.servers.iter().map(|server| server.facts.settings());
 
@@ -91,7 +91,7 @@ pub fn kept_out(request: &Request, former: &[Former]) -> Vec<String> {
 
 /// Fails if a site would lose its only working servers. That is allowed if the site also gets a new server, because
 /// that one is tested before the change.
-pub fn refuse_last_server(request: &Request, new: &Config, former: &[Former]) -> Result<(), String> {
+pub fn refuse_last_server(request: &PlanRequest, new: &Config, former: &[Former]) -> Result<(), String> {
     let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
 
     for app in apps {
@@ -134,13 +134,13 @@ fn is_new_to_site(server: &Surveyed, new: &Config, app: &App) -> bool {
 }
 
 /// Whether picored may keep running on the former server after this run, or may come back there.
-pub fn may_go_on(former: &Former, request: &Request) -> bool {
+pub fn may_go_on(former: &Former, request: &PlanRequest) -> bool {
     let is_stopped = request.leaving.iter().any(|server| server.name == former.name);
     !former.is_replaced && !is_stopped && !request.gone.contains(&former.name)
 }
 
 /// The operator's new configuration as JSON.
-fn file_of(request: &Request) -> Value {
+fn file_of(request: &PlanRequest) -> Value {
     let Some(server) = request.servers.first() else { return Value::Null };
     let files =
         server.files.iter().map(|(path, text)| (path.clone(), text.trim_start_matches('\u{feff}').into()));
@@ -152,7 +152,7 @@ fn first_address(entry: &Value) -> String {
 }
 
 /// Fails if the server still runs in another cluster. Otherwise all members of that cluster would be retired.
-fn refuse_stranger(server: &Surveyed, request: &Request, nodes: &Value) -> Result<(), String> {
+fn refuse_stranger(server: &Surveyed, request: &PlanRequest, nodes: &Value) -> Result<(), String> {
     let Facts { members, .. } = &server.facts;
     let running = members.iter().filter(|member| is_running(member) && !member.is_self);
     let outside = Vec::from_iter(running.map(|member| &member.name).filter(|name| nodes[*name].is_null()));

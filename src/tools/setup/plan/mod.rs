@@ -21,7 +21,7 @@ use crate::encoding::json;
 use crate::tools::web::includes::Files;
 use json_edit::{member, with_member};
 use members::Former;
-pub use request::{Options, Request, Surveyed};
+pub use request::{PlanOptions, PlanRequest, Surveyed};
 use work::Work;
 
 #[derive(Serialize)]
@@ -35,7 +35,7 @@ pub struct Plan {
     pub work: Vec<Work>,
 }
 
-pub fn make(request: &Request) -> Result<Plan, String> {
+pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     let former = members::former(request)?;
     let kept_out = members::kept_out(request, &former);
     let release = request.servers.iter().map(|server| last_release(&server.facts.members)).max().unwrap_or(0);

@@ -7,14 +7,14 @@ use crate::tools::setup::facts::Facts;
 use crate::tools::web::includes::Files;
 
 objects! {
-    pub struct Request {
+    pub struct PlanRequest {
         /// The servers of the file that this run changes.
         pub servers: Vec<Surveyed>,
         /// The former servers on which this run will stop picored.
         pub leaving: Vec<Surveyed>,
         /// The former servers whose address now leads to a machine without their picored.
         pub gone: Vec<String>,
-        pub options: Options,
+        pub options: PlanOptions,
     }
 
     /// One server, with the files meant for it and what the survey has found there.
@@ -28,7 +28,7 @@ objects! {
         pub digest: String,
     }
 
-    pub struct Options {
+    pub struct PlanOptions {
         pub no_cron: bool,
         /// The value of `--prefix`, or empty.
         pub prefix: String,
@@ -42,7 +42,7 @@ objects! {
     }
 }
 
-impl Request {
+impl PlanRequest {
     pub fn surveyed(&self) -> impl Iterator<Item = &Surveyed> {
         self.servers.iter().chain(&self.leaving)
     }

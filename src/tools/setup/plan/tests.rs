@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::admission::{self, Tested};
 use super::*;
-use crate::tools::setup::doctor::Verdict;
+use crate::tools::setup::doctor::DoctorVerdict;
 use crate::tools::setup::facts::{Facts, ManagedName};
 
 fn address(name: char) -> String {
@@ -47,7 +47,7 @@ fn read<T: serde::de::DeserializeOwned>(value: &Value) -> T {
     json::read(&value.to_string()).unwrap()
 }
 
-fn request(wanted: &Value, servers: &[Value]) -> Request {
+fn request(wanted: &Value, servers: &[Value]) -> PlanRequest {
     let surveyed = |facts: &Value| json!({ "name": facts["host_name"], "files": { CONFIG: wanted.to_string() }, "facts": facts, "digest": "digest" });
     read(
         &json!({ "servers": Value::from_iter(servers.iter().map(surveyed)), "options": { "is_for_all": true } }),
@@ -62,7 +62,7 @@ fn refusal(wanted: &Value, servers: &[Value]) -> String {
     make(&request(wanted, servers)).err().unwrap()
 }
 
-fn former(request: &Request) -> String {
+fn former(request: &PlanRequest) -> String {
     make(request).unwrap().former.into_iter().map(|former| former.name).collect()
 }
 
@@ -146,7 +146,7 @@ fn only_a_difference_is_work() {
     assert_eq!(changed.lines, [format!("write {CONFIG}")]);
     assert_eq!(changed.settings, [r#"change handlers.dns.env.DNS_NAME from "www" to "www shop""#]);
 
-    let changes: [fn(&mut Request); 3] = [
+    let changes: [fn(&mut PlanRequest); 3] = [
         |request| request.servers[0].digest = "other".into(),
         |request| request.options.user = "picored".into(),
         |request| request.options.prefix = "/opt/".into(),
@@ -269,9 +269,9 @@ fn judged(servers: Vec<Value>) -> Vec<Tested> {
 fn verdicts(servers: Vec<Value>) -> String {
     let letter = |server: Tested| {
         let has = |verdict| server.findings.iter().any(|finding| finding.verdict == verdict);
-        if has(Verdict::Fail) {
+        if has(DoctorVerdict::Fail) {
             'F'
-        } else if has(Verdict::Note) {
+        } else if has(DoctorVerdict::Note) {
             'n'
         } else {
             '-'

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::changes;
-use super::request::{Options, Surveyed};
+use super::request::{PlanOptions, Surveyed};
 use crate::config::Config;
 use crate::delivery::{self, Mode};
 use crate::encoding::json::{members, objects};
@@ -50,7 +50,7 @@ objects! {
 }
 
 impl Work {
-    pub fn of(server: &Surveyed, files: Files, config: &Config, options: &Options, release: u64) -> Self {
+    pub fn of(server: &Surveyed, files: Files, config: &Config, options: &PlanOptions, release: u64) -> Self {
         let (facts, settings) = (&server.facts, settings_in(&files));
         let old = facts.config();
         let supervisor = supervisor(facts, options.no_cron);
@@ -86,7 +86,7 @@ impl Work {
     pub fn of_leaving(server: &Surveyed) -> Self {
         Self {
             name: server.name.clone(),
-            prefix: prefix(&server.facts, &Options::default()),
+            prefix: prefix(&server.facts, &PlanOptions::default()),
             ..Self::default()
         }
     }
@@ -96,7 +96,7 @@ impl Work {
     }
 
     /// Decides whether the program must be installed or upgraded, and fills in `installer`.
-    fn plan_program(&mut self, Surveyed { facts, digest, .. }: &Surveyed, options: &Options) {
+    fn plan_program(&mut self, Surveyed { facts, digest, .. }: &Surveyed, options: &PlanOptions) {
         let is_same = if digest.is_empty() { facts.has_new_program } else { facts.release == *digest };
         let has_other_user = !options.user.is_empty() && options.user != facts.user;
         let differs = !is_same || facts.program != self.program() || has_other_user;
@@ -170,7 +170,7 @@ pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
 }
 
 /// Fails if picored is installed as a package, and this run would install a second program beside it.
-pub fn refuse_other_program(facts: &Facts, options: &Options) -> Result<(), String> {
+pub fn refuse_other_program(facts: &Facts, options: &PlanOptions) -> Result<(), String> {
     let has_other_user = !options.user.is_empty() && options.user != facts.user;
     let is_moved = facts.program != format!("{}/bin/picored", prefix(facts, options));
 
@@ -184,7 +184,7 @@ pub fn refuse_other_program(facts: &Facts, options: &Options) -> Result<(), Stri
     Ok(())
 }
 
-fn prefix(facts: &Facts, options: &Options) -> String {
+fn prefix(facts: &Facts, options: &PlanOptions) -> String {
     let named = Some(&*options.prefix).filter(|prefix| !prefix.is_empty());
     let prefix = named.or(facts.program.strip_suffix("/bin/picored")).unwrap_or("/usr/local");
     prefix.trim_end_matches('/').into()

@@ -2,7 +2,7 @@
 
 use crate::collections::sorted_set;
 use crate::membership::Cidr;
-use crate::tools::lookup::Answer;
+use crate::tools::lookup::NameAnswer;
 use crate::tools::lookup::others::Others;
 
 /// The longest TTL in seconds that gets no warning. It is the default of the DNS handlers, and many providers allow no
@@ -25,7 +25,7 @@ pub struct Record {
     /// How long a slow provider's name servers may take to show a change, or 0.
     pub patience_secs: u64,
     /// The name's addresses, or `None` if no name server has answered.
-    pub answer: Option<Answer>,
+    pub answer: Option<NameAnswer>,
     #[serde(flatten)]
     pub others: Others,
     /// The addresses that the file's servers publish.
@@ -90,7 +90,7 @@ impl Record {
     }
 
     fn of_answer(&self) -> Option<String> {
-        let Some(Answer { ttl, .. }) = self.answer else {
+        let Some(NameAnswer { ttl, .. }) = self.answer else {
             return Some(
                 "No name server answers for {name}, so only the handler {handler} can confirm its records."
                     .into(),
@@ -181,8 +181,8 @@ mod tests {
     use super::*;
     use crate::tools::lookup::others::MailServer;
 
-    fn record(name: &str, change: impl Fn(&mut Answer)) -> Record {
-        let mut answer = Answer::default();
+    fn record(name: &str, change: impl Fn(&mut NameAnswer)) -> Record {
+        let mut answer = NameAnswer::default();
         answer.addresses.push("192.0.2.1".into());
         change(&mut answer);
         let servers = vec!["192.0.2.1".into(), "192.0.2.2".into()];

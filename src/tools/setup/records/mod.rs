@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::config::Config;
 use crate::driver::disk::files;
 use crate::encoding::json;
-use crate::tools::lookup::{self, Client, Managed};
+use crate::tools::lookup::{self, DnsClient, Managed};
 pub use advice::{Record, TTL_GOOD};
 
 pub const RECORDS: &str = "__records";
@@ -24,7 +24,7 @@ pub fn look_up(config: &Config) -> Vec<Record> {
     let related = related_names(&managed);
     let servers: Vec<_> = lookup::server_addresses(config).iter().map(ToString::to_string).collect();
 
-    let mut client = Client::default();
+    let mut client = DnsClient::default();
     let mut records = Vec::new();
     for (index, name) in managed.iter().chain(&related).enumerate() {
         records.push(Record {

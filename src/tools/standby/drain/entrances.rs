@@ -37,7 +37,7 @@ pub struct Entrances {
 }
 
 impl Ports {
-    pub fn of(site: &StandbyApp<'_>, web_site: &plan::Site, container: Option<&Container>) -> Self {
+    pub fn of(site: &StandbyApp<'_>, web_site: &plan::SharedSite, container: Option<&Container>) -> Self {
         let mut public = BTreeSet::from([HTTPS, HTTP]);
         let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
         for check in apps.flat_map(|app| &app.check.checks) {

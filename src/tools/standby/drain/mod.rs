@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::site::StandbyApp;
 use crate::safety::ranking::position::Stage;
-use crate::tools::web::facts::plan::{self, Plan};
+use crate::tools::web::facts::plan::{self, HandOverPlan};
 use crate::tools::web::hand_over::standby;
 use entrances::Ports;
 use obstacle::DrainObstacle;
@@ -49,7 +49,7 @@ pub struct Drained {
 /// Waits until the web server refuses writes and the earlier requests have ended, and closes their connections. With
 /// `is_forced`, an obstacle is returned as a risk instead of an error.
 pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
-    let plan = Plan::read(site.path)?.ok_or(LACKS_LINE)?;
+    let plan = HandOverPlan::read(site.path)?.ok_or(LACKS_LINE)?;
     let web_site = plan.sites.iter().find(|web_site| web_site.app == site.app).ok_or(LACKS_LINE)?;
     let freeze = retry(REFUSAL_MAX, || require_refusal(site, web_site))?;
     let deadline = Instant::now() + REQUESTS_MAX;
@@ -102,7 +102,7 @@ fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Re
 }
 
 /// Returns the number of the freeze, if the web server refuses new writes.
-fn require_refusal(site: &StandbyApp<'_>, web_site: &plan::Site) -> Result<u64, String> {
+fn require_refusal(site: &StandbyApp<'_>, web_site: &plan::SharedSite) -> Result<u64, String> {
     let freeze = current_freeze(site)?;
     if standby::takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
 }

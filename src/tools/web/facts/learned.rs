@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::FOLDER;
 use super::challenges::CHALLENGES;
-use super::survey::Survey;
+use super::survey::WebSurvey;
 use crate::encoding::json;
 
 pub const FILE: &str = "learned.json";
@@ -82,11 +82,11 @@ impl Learned {
     }
 
     /// Drops the source addresses of servers that are no longer in the configuration, because they may go to a stranger.
-    pub fn forget_retired(&mut self, own: &Survey) {
+    pub fn forget_retired(&mut self, own: &WebSurvey) {
         self.sources.retain(|source| own.servers.contains(&source.server));
     }
 
-    pub fn add_sources(&mut self, other: &Survey, own: &Survey) {
+    pub fn add_sources(&mut self, other: &WebSurvey, own: &WebSurvey) {
         let Some(site) = other.plan.sites.first() else { return };
         let unknown = other.sources.iter().filter(|addr| !own.servers.contains(addr));
         self.sources.extend(unknown.map(|&addr| SourceAddress { addr, server: site.addr }));

@@ -13,7 +13,7 @@ use super::challenges::Challenges;
 
 /// This server's sites and their peers. The daemon's children test and mark the sites by it.
 #[derive(Serialize, Deserialize)]
-pub struct Plan {
+pub struct HandOverPlan {
     pub node: String,
     /// The folder of the marks.
     pub marks: PathBuf,
@@ -35,7 +35,7 @@ pub struct Plan {
     pub has_other_proxy: bool,
     /// The peers of all sites. The web servers' files number them from 1.
     pub peers: Vec<Peer>,
-    pub sites: Vec<Site>,
+    pub sites: Vec<SharedSite>,
     /// The web server's container, or `None` if the web server runs on the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Container>,
@@ -52,14 +52,14 @@ pub struct Peer {
 
 /// An app that this server shares with at least one peer.
 #[derive(Serialize, Deserialize)]
-pub struct Site {
+pub struct SharedSite {
     pub app: String,
     /// This server's address for the site.
     pub addr: IpAddr,
     pub names: Vec<String>,
     /// Each name's counterpart with or without `www`. The site may or may not serve it.
     pub aliases: Vec<String>,
-    /// The site's peers, as positions in [`Plan::peers`].
+    /// The site's peers, as positions in [`HandOverPlan::peers`].
     pub peers: Vec<usize>,
     /// Set if `publish_max` is 1.
     #[serde(default)]
@@ -94,13 +94,13 @@ impl Copied {
     }
 }
 
-impl Site {
+impl SharedSite {
     pub fn all_names(&self) -> impl Iterator<Item = &String> {
         self.names.iter().chain(&self.aliases)
     }
 }
 
-impl Plan {
+impl HandOverPlan {
     /// The folder with the plan for a configuration file: /etc/picored-web for /etc/picored.json.
     pub fn folder_of(config: &Path) -> String {
         format!("{}-web", config.with_extension("").display())
@@ -126,7 +126,7 @@ impl Plan {
     }
 
     /// The site's peers, each with the number that it has in the web servers' files.
-    pub fn peers_of(&self, site: &Site) -> Vec<(usize, &Peer)> {
+    pub fn peers_of(&self, site: &SharedSite) -> Vec<(usize, &Peer)> {
         site.peers.iter().filter_map(|&position| Some((position + 1, self.peers.get(position)?))).collect()
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::challenges::Challenges;
-use super::plan::Plan;
+use super::plan::HandOverPlan;
 use super::trust::Trust;
 
 /// The file in picored's folder that says `yes` or `no`, for a web server with which the operator must choose the
@@ -14,8 +14,8 @@ use super::trust::Trust;
 pub const CHOICE_FILE: &str = "hand-over";
 
 #[derive(Serialize, Deserialize)]
-pub struct Survey {
-    pub plan: Plan,
+pub struct WebSurvey {
+    pub plan: HandOverPlan,
     /// The text with which this server answers a test.
     pub answer: String,
     /// All addresses of all servers in picored's configuration.

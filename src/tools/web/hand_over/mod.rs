@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::facts::plan::Plan;
+use super::facts::plan::HandOverPlan;
 use super::servers::command::follow_marks;
 use super::{marks, renewals};
 use crate::agent::HandOverJob;
@@ -31,7 +31,7 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
     if step == "survey" {
         return survey::text(config);
     }
-    let Some(plan) = Plan::read(config)? else { return Ok(String::new()) };
+    let Some(plan) = HandOverPlan::read(config)? else { return Ok(String::new()) };
 
     // The web server has another user.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
@@ -41,19 +41,19 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
         Some(HandOverJob::Mark) => {
             let written =
                 io::read_to_string(io::stdin()).and_then(|input| marks::write(&plan, MarksMessage(&input)));
-            let followed = follow_marks(&plan, &Plan::folder_of(config));
+            let followed = follow_marks(&plan, &HandOverPlan::folder_of(config));
             written.map_err(about_marks).and(followed).map(|()| String::new())
         }
         None => Ok(test(&plan)),
     }
 }
 
-fn test(plan: &Plan) -> String {
+fn test(plan: &HandOverPlan) -> String {
     let mut tester = Tester::new(plan);
     plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
 }
 
-fn prove(plan: &Plan, config: &Path) -> io::Result<String> {
+fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
     let mut tester = Tester::new(plan);
     let mut output = String::new();
 

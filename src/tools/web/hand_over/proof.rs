@@ -13,7 +13,7 @@ use crate::check::attempt::HttpTarget;
 use crate::safety::hand_over::Protection;
 use crate::tools::host::page::Page;
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Peer, Plan, Site};
+use crate::tools::web::facts::plan::{HandOverPlan, Peer, SharedSite};
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, peer_test_path, request};
 use crate::tools::web::servers::WebServers;
@@ -50,7 +50,7 @@ pub struct Proof {
 
 /// Tests one site after another, and remembers the servers that time out.
 pub struct Tester<'a> {
-    plan: &'a Plan,
+    plan: &'a HandOverPlan,
     /// The web servers that listen at `addr`.
     web_servers: WebServers,
     /// The address of the site that is being tested.
@@ -110,12 +110,12 @@ struct HomePageRequests {
 }
 
 impl<'a> Tester<'a> {
-    pub fn new(plan: &'a Plan) -> Self {
+    pub fn new(plan: &'a HandOverPlan) -> Self {
         let addr = plan.addr();
         Self { plan, web_servers: WebServers::find(addr), addr, silent: Vec::new(), hanging: Vec::new() }
     }
 
-    pub fn test(&mut self, site: &Site) -> Proof {
+    pub fn test(&mut self, site: &SharedSite) -> Proof {
         if self.addr != Some(site.addr) {
             self.addr = Some(site.addr);
             self.web_servers = WebServers::find(self.addr);
@@ -184,7 +184,7 @@ impl<'a> Tester<'a> {
 
     /// Tests that a standby refuses writes. It tries again for a while, because the server may have become a standby only a
     /// moment ago.
-    fn test_writes(&self, site: &Site) -> Option<Writes> {
+    fn test_writes(&self, site: &SharedSite) -> Option<Writes> {
         let deadline = Instant::now() + (2 * self.mark_delay(site)).min(TIMEOUT);
         loop {
             match standby::test(self.plan, site) {
@@ -195,20 +195,20 @@ impl<'a> Tester<'a> {
     }
 
     /// Whether a visitor of each name is now answered by a peer.
-    pub fn hands_over(&mut self, site: &Site) -> bool {
+    pub fn hands_over(&mut self, site: &SharedSite) -> bool {
         let plan = self.plan;
         let mut names = site.names.iter().filter(|name| marks::had_line(plan, name)).peekable();
         names.peek().is_some() && names.all(|name| self.hands_name_over(site, name))
     }
 
     /// How long it can take until all of the web server's processes follow a new mark.
-    pub fn mark_delay(&self, site: &Site) -> Duration {
+    pub fn mark_delay(&self, site: &SharedSite) -> Duration {
         site.names.iter().map(|name| self.web_servers.mark_delay(self.plan, name)).max().unwrap_or_default()
     }
 
     /// Whether a visitor of this name is now answered by a peer. With the files of version 0.6, it only tests that a chosen
     /// peer can be reached.
-    fn hands_name_over(&mut self, site: &Site, name: &str) -> bool {
+    fn hands_name_over(&mut self, site: &SharedSite, name: &str) -> bool {
         let mut peers = self.plan.peers_of(site);
         peers.retain(|(_, peer)| marks::passes_to(self.plan, name, peer.addr));
         if !self.plan.has_real_tests || peers.is_empty() {
@@ -221,7 +221,7 @@ impl<'a> Tester<'a> {
         answer.is_ok_and(|page| peers.iter().any(|(_, peer)| is_from(&page, &peer.node)))
     }
 
-    fn test_name(&mut self, site: &Site, name: &str) -> NameResult {
+    fn test_name(&mut self, site: &SharedSite, name: &str) -> NameResult {
         let lacks_pools = match Page::fetch(&request(site, name, TEST_PATH, ""), TIMEOUT) {
             Ok(page) if is_from(&page, &self.plan.node) => page.header("picored-pools") == Some("()"),
             Ok(page) if page.status / 100 == 3 => return NameResult::Redirects,
@@ -268,7 +268,7 @@ impl<'a> Tester<'a> {
         NameResult::Line { has_working_peer, lacks_pools, usable_peers, faults }
     }
 
-    fn test_peer(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> PeerResult {
+    fn test_peer(&mut self, site: &SharedSite, name: &str, number: usize, peer: &Peer) -> PeerResult {
         if self.silent.contains(&peer.addr) {
             return PeerResult::Silent;
         }
@@ -289,7 +289,7 @@ impl<'a> Tester<'a> {
     }
 
     /// Compares the home page that is handed over to the peer with the same page straight from that peer.
-    fn compare(&mut self, site: &Site, name: &str, number: usize, peer: &Peer) -> PageEffect {
+    fn compare(&mut self, site: &SharedSite, name: &str, number: usize, peer: &Peer) -> PageEffect {
         let here = request(site, name, "/", "");
         let there = to_peer(peer, here.clone());
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
@@ -336,7 +336,7 @@ impl<'a> Tester<'a> {
 
     /// Whether the peer may be marked `out`, and so refuses what it is handed. Such a peer passes a visitor's request on.
     /// If it has no server for that, only this server's own marks hint at it.
-    fn may_be_out(&self, site: &Site, name: &str, peer: &Peer) -> bool {
+    fn may_be_out(&self, site: &SharedSite, name: &str, peer: &Peer) -> bool {
         let as_visitor = to_peer(peer, request(site, name, TEST_PATH, AS_VISITOR));
         marks::is_out_without(self.plan, site, peer.addr)
             || !Page::fetch(&as_visitor, TIMEOUT).is_ok_and(|page| is_from(&page, &peer.node))

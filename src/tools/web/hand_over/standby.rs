@@ -1,7 +1,7 @@
 //! Tests that a read-only standby refuses writes, with an empty POST to a path that no application has.
 
 use crate::tools::host::page::Page;
-use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, fetch_at_any_port, request};
 
@@ -32,7 +32,7 @@ impl Writes {
 
 /// Finds out what this server does with writes as a standby. Returns `None` for a site without a primary, and on the
 /// primary of read-only standbys.
-pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
+pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
     let Some(writer) = &site.only_writer else {
         return if site.has_primary { Some(Writes::Taken) } else { None };
     };
@@ -56,7 +56,7 @@ pub fn test(plan: &Plan, site: &Site) -> Option<Writes> {
 }
 
 /// Whether any of the site's names lets a test write through. A name that redirects or does not answer lets none through.
-pub fn takes_test_write(site: &Site) -> bool {
+pub fn takes_test_write(site: &SharedSite) -> bool {
     let mut pages = site.names.iter().filter_map(|name| post(site, name).ok());
     pages.any(|page| !is_refusal(&page) && page.status / 100 != 3)
 }
@@ -65,7 +65,7 @@ fn is_refusal(page: &Page) -> bool {
     page.status == 503 && page.header("picored-read-only").is_some()
 }
 
-fn post(site: &Site, name: &str) -> Result<Page, String> {
+fn post(site: &SharedSite, name: &str) -> Result<Page, String> {
     let mut secure = request(site, name, TEST_PATH, "Content-Length: 0\r\n");
     secure.extras.is_post = true;
     fetch_at_any_port(&secure)

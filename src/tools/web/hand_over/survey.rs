@@ -17,8 +17,8 @@ use crate::tools::lookup;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Container, Copied, Peer, Plan, Site, answer_of};
-use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
+use crate::tools::web::facts::plan::{Container, Copied, HandOverPlan, Peer, SharedSite, answer_of};
+use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::facts::trust::Trust;
 use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
 use crate::tools::web::names::{https_checks, names_of_app};
@@ -37,7 +37,7 @@ pub fn text(path: &Path) -> Result<String, String> {
 /// Surveys this server. Returns `None` if it has never shared a site.
 ///
 /// `choose` is called with the web server's caveat if the operator must choose the hand-over, and no choice is stored.
-pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<Survey> {
+pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut plan = plan(config, own);
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
@@ -54,7 +54,7 @@ pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<
         Some(addr) if plan.container.is_none() => addr,
         _ => Ipv4Addr::LOCALHOST.into(),
     };
-    let mut survey = Survey {
+    let mut survey = WebSurvey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().flat_map(all_addresses).collect(),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
@@ -87,8 +87,8 @@ fn stored_choice() -> Option<bool> {
 }
 
 /// Adds the facts about the web server to the plan: its container, its settings, and the names that it must not hand over.
-fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
-    let stored = Plan::read_in(FOLDER).unwrap_or_default();
+fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
+    let stored = HandOverPlan::read_in(FOLDER).unwrap_or_default();
     let is_first_install = !Path::new(CONFIG_DEFAULT).exists();
     plan.has_other_proxy = web_servers.has_other_proxy()
         && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
@@ -111,12 +111,12 @@ fn describe_web_server(plan: &mut Plan, web_servers: &WebServers) {
         web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
     };
     plan.forbidden =
-        plan.sites.iter().flat_map(Site::all_names).filter(|name| !is_safe(name)).cloned().collect();
+        plan.sites.iter().flat_map(SharedSite::all_names).filter(|name| !is_safe(name)).cloned().collect();
 }
 
 /// The part of the plan that follows from picored's configuration.
-fn plan(config: &Config, own: &Server) -> Plan {
-    let mut plan = Plan {
+fn plan(config: &Config, own: &Server) -> HandOverPlan {
+    let mut plan = HandOverPlan {
         node: own.name.to_string(),
         marks: MARKS.into(),
         marks_in_memory: Some(MARKS_IN_MEMORY.into()),
@@ -146,7 +146,7 @@ fn plan(config: &Config, own: &Server) -> Plan {
         if !names.is_empty() && !peers.is_empty() {
             let peers = peers.into_iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
             let policy = policy_of(config, app);
-            plan.sites.push(Site {
+            plan.sites.push(SharedSite {
                 app: app.to_string(),
                 addr,
                 names,
@@ -226,6 +226,6 @@ fn source_towards(peer: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip()).filter(|source| !is_private(*source))
 }
 
-fn ca_file<'a>(config: &'a Config, site: &Site) -> Option<&'a str> {
+fn ca_file<'a>(config: &'a Config, site: &SharedSite) -> Option<&'a str> {
     https_checks(config, &site.app).into_iter().find_map(|request| request.tls.as_ref()?.ca_file.as_deref())
 }

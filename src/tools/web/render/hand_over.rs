@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::relay::{RelayInput, TIMEOUT_SECS, in_url};
 use super::template::{merged, only_if};
 use crate::tools::web::facts::learned::Learned;
-use crate::tools::web::facts::plan::Site;
-use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
+use crate::tools::web::facts::plan::SharedSite;
+use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::marks::{ANY_NAME, READ_ONLY_FOLDER};
 
 /// The address from which a web server sends a request to itself. No server has it. 127.0.0.1 would not do, because a
@@ -29,7 +29,7 @@ pub type Rendered = Vec<(&'static str, String)>;
 
 /// The input from which the adapters render one server's files for the hand-over.
 pub struct HandOverInput<'a> {
-    pub own: &'a Survey,
+    pub own: &'a WebSurvey,
     pub learned: &'a Learned,
     pub relay: &'a RelayInput,
     pub folder: &'a str,
@@ -38,7 +38,7 @@ pub struct HandOverInput<'a> {
 impl HandOverInput<'_> {
     /// The files that belong to no single web server.
     pub fn common_files(&self) -> Rendered {
-        let Survey { answer, plan, trust, wants_hand_over, .. } = self.own;
+        let WebSurvey { answer, plan, trust, wants_hand_over, .. } = self.own;
         let plan = serde_json::to_string_pretty(plan).unwrap_or_default() + "\n";
 
         let mut files = vec![("answer", answer.clone()), ("plan.json", plan)];
@@ -129,7 +129,7 @@ impl HandOverInput<'_> {
 
 /// Whether the site's connections to its peers are kept open. Not with a primary: a standby hands over all the time, and on
 /// a kept connection its visitors would wait longer when the primary dies.
-pub fn keeps_connections(site: &Site) -> bool {
+pub fn keeps_connections(site: &SharedSite) -> bool {
     !site.has_primary
 }
 

@@ -12,7 +12,7 @@ use super::template::{merged, only_if, rows};
 use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::CHALLENGES;
 use crate::tools::web::facts::learned::{Learned, Renewals, is_plain};
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::survey::WebSurvey;
 
 pub const FOLDER: &str = "/etc/picored-acme";
 pub const TOKEN_CONTENT: &str = "relayed by picored\n";
@@ -35,7 +35,7 @@ pub struct RelayInput {
 }
 
 impl RelayInput {
-    pub fn new(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> Self {
+    pub fn new(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> Self {
         let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
         let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
         let addrs = distinct(&own.peers);
@@ -91,7 +91,7 @@ fn distinct(peers: &[IpAddr]) -> Vec<IpAddr> {
 }
 
 /// The folders in which the relay looks for tokens.
-fn folders(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> BTreeSet<String> {
+fn folders(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> BTreeSet<String> {
     let mut folders = learned.folders.clone();
     folders.extend(own_folders(sites));
     folders.extend(own.renewals.iter().map(|renewal| renewal.source.clone()));
@@ -101,7 +101,7 @@ fn folders(own: &Renewals, sites: Option<&Survey>, learned: &Learned) -> BTreeSe
     folders
 }
 
-fn own_folders(sites: Option<&Survey>) -> Vec<String> {
+fn own_folders(sites: Option<&WebSurvey>) -> Vec<String> {
     let mut folders = vec![format!("{FOLDER}/webroot{CHALLENGES}")];
     if sites.is_some_and(|sites| sites.plan.container.is_some()) {
         folders.push(format!("{}/tokens", facts::FOLDER));

@@ -13,8 +13,8 @@ use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
-use crate::tools::web::facts::plan::{Copied, Plan};
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::plan::{Copied, HandOverPlan};
+use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::marks::MARKS;
 use crate::tools::web::place::Place;
 use crate::tools::web::place::process::Process;
@@ -42,7 +42,7 @@ pub trait Adapter {
     fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered;
 
     /// Applies changed marks, for a web server that cannot look at them itself. `folder` is the one that has `plan.json`.
-    fn follow_marks(&self, _plan: &Plan, _folder: &str) -> Result<(), String> {
+    fn follow_marks(&self, _plan: &HandOverPlan, _folder: &str) -> Result<(), String> {
         Ok(())
     }
 }
@@ -71,7 +71,7 @@ pub trait WebServer {
 
     /// The changes that the operator must make in his files, other than what [`LineAdvice::advice`] and [`Self::flaws`]
     /// say.
-    fn changes(&self, _survey: &Survey) -> Changes {
+    fn changes(&self, _survey: &WebSurvey) -> Changes {
         Changes::default()
     }
 
@@ -96,18 +96,18 @@ pub trait WebServer {
         Vec::new()
     }
 
-    /// See [`Survey::preparations`].
-    fn preparations(&self, _survey: &Survey) -> Vec<String> {
+    /// See [`WebSurvey::preparations`].
+    fn preparations(&self, _survey: &WebSurvey) -> Vec<String> {
         self.instance().missing_mounts()
     }
 
-    /// See [`Survey::warnings`].
-    fn warnings(&self, _survey: &Survey) -> Vec<String> {
+    /// See [`WebSurvey::warnings`].
+    fn warnings(&self, _survey: &WebSurvey) -> Vec<String> {
         Vec::new()
     }
 
     /// The reason why the web server does not follow the marks now, if it does not.
-    fn fault(&self, _plan: &Plan) -> Option<String> {
+    fn fault(&self, _plan: &HandOverPlan) -> Option<String> {
         None
     }
 
@@ -136,7 +136,7 @@ pub trait WebServer {
         None
     }
 
-    /// See [`Survey::pools_file`].
+    /// See [`WebSurvey::pools_file`].
     fn pools_file(&self) -> Option<PathBuf> {
         None
     }
@@ -171,7 +171,7 @@ pub struct WebInstance {
 
 /// One name of a site.
 pub struct ServedName<'a> {
-    pub plan: &'a Plan,
+    pub plan: &'a HandOverPlan,
     pub name: &'a str,
     /// Set if a request has shown that picored's line is in effect for the name.
     pub has_line: bool,

@@ -9,7 +9,7 @@ use super::adapter::Reloaded;
 use super::{ADAPTERS, WebServers};
 use crate::tools::host::sandbox;
 use crate::tools::web::facts::FOLDER;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::HandOverPlan;
 
 pub const WEB_SERVER: &str = "__web-server";
 
@@ -19,7 +19,7 @@ const DROP_IN_TEXT: &str = "# picored has written this. It reads the web server'
 
 pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
     let words = Vec::from_iter(args.map(|word| word.to_string_lossy().into_owned()));
-    let plan = Plan::read_in(FOLDER).unwrap_or_default();
+    let plan = HandOverPlan::read_in(FOLDER).unwrap_or_default();
 
     match Vec::from_iter(words.iter().map(String::as_str))[..] {
         ["users", ref folders @ ..] => {
@@ -38,7 +38,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
 }
 
 /// `folder` has the `plan`.
-pub fn follow_marks(plan: &Plan, folder: &str) -> Result<(), String> {
+pub fn follow_marks(plan: &HandOverPlan, folder: &str) -> Result<(), String> {
     ADAPTERS.iter().try_for_each(|adapter| adapter.follow_marks(plan, folder))
 }
 
@@ -62,6 +62,6 @@ pub fn reload(name: &str) -> Result<Option<String>, String> {
 
 /// The web servers of the plan that is in effect.
 fn find() -> WebServers {
-    let plan = Plan::read_in(FOLDER).unwrap_or_default();
-    WebServers::find(plan.as_ref().and_then(Plan::addr))
+    let plan = HandOverPlan::read_in(FOLDER).unwrap_or_default();
+    WebServers::find(plan.as_ref().and_then(HandOverPlan::addr))
 }

@@ -21,8 +21,8 @@ use super::facts::FOLDER;
 use super::facts::challenges::Challenges;
 use super::facts::flaw::Flaw;
 use super::facts::learned::Renewal;
-use super::facts::plan::{Container, Copied, Plan, Site};
-use super::facts::survey::Survey;
+use super::facts::plan::{Container, Copied, HandOverPlan, SharedSite};
+use super::facts::survey::WebSurvey;
 use super::place::Place;
 use super::place::front::{self, Front, FrontListener};
 use super::place::process::Process;
@@ -137,8 +137,8 @@ impl WebServers {
         self.each().filter_map(WebServer::line).collect()
     }
 
-    /// The texts for [`Survey::lines`]. If it is known which web server serves the site, the others are left out as unused.
-    pub fn line_advice(&self, survey: &Survey) -> Vec<String> {
+    /// The texts for [`WebSurvey::lines`]. If it is known which web server serves the site, the others are left out as unused.
+    pub fn line_advice(&self, survey: &WebSurvey) -> Vec<String> {
         let mut servers = Vec::from_iter(self.each());
         if servers.iter().any(|server| server.instance().front().is_some()) {
             servers.retain(|server| server.instance().front().is_some());
@@ -162,8 +162,8 @@ impl WebServers {
         self.each().flat_map(WebServer::renewals).collect()
     }
 
-    /// The lines for [`Survey::preparations`].
-    pub fn preparations(&self, survey: &Survey) -> Vec<String> {
+    /// The lines for [`WebSurvey::preparations`].
+    pub fn preparations(&self, survey: &WebSurvey) -> Vec<String> {
         let mut lines = Vec::new();
         for server in self.each() {
             lines.extend(server.preparations(survey));
@@ -180,8 +180,8 @@ impl WebServers {
         lines
     }
 
-    /// The texts for [`Survey::warnings`].
-    pub fn warnings(&self, survey: &Survey) -> Vec<String> {
+    /// The texts for [`WebSurvey::warnings`].
+    pub fn warnings(&self, survey: &WebSurvey) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(program) = self.unknown_proxy()
             && self.is_secure
@@ -202,7 +202,7 @@ impl WebServers {
         warnings
     }
 
-    pub fn fault(&self, plan: &Plan) -> Option<String> {
+    pub fn fault(&self, plan: &HandOverPlan) -> Option<String> {
         self.each().find_map(|server| server.fault(plan))
     }
 
@@ -214,8 +214,8 @@ impl WebServers {
         self.each().find_map(WebServer::pools_file)
     }
 
-    pub fn edits(&self, plan: &Plan) -> Vec<SiteEdit> {
-        let names = Vec::from_iter(plan.sites.iter().flat_map(Site::all_names).map(String::as_str));
+    pub fn edits(&self, plan: &HandOverPlan) -> Vec<SiteEdit> {
+        let names = Vec::from_iter(plan.sites.iter().flat_map(SharedSite::all_names).map(String::as_str));
         self.each().flat_map(|server| server.edits(&names)).collect()
     }
 
@@ -266,7 +266,7 @@ impl WebServers {
         self.each().any(WebServer::relays_behind_redirect)
     }
 
-    pub fn mark_delay(&self, plan: &Plan, name: &str) -> Duration {
+    pub fn mark_delay(&self, plan: &HandOverPlan, name: &str) -> Duration {
         let site = ServedName { plan, name, has_line: true };
         self.each().map(|server| server.mark_delay(&site)).max().unwrap_or_default()
     }
@@ -275,7 +275,7 @@ impl WebServers {
     ///
     /// `has_line` says that picored's line is in effect for the name. If no configuration that picored has read has the
     /// line, the web server must be running with another one, and that is a flaw too.
-    pub fn flaws(&self, plan: &Plan, name: &str, has_line: bool) -> Vec<Flaw> {
+    pub fn flaws(&self, plan: &HandOverPlan, name: &str, has_line: bool) -> Vec<Flaw> {
         let site = ServedName { plan, name, has_line };
         let (mut found, mut is_line_read) = (Vec::new(), false);
         for server in self.each() {
@@ -305,7 +305,7 @@ impl WebServers {
 
 /// The advice on adding picored's line to one web server. Once that has the line anywhere, its other changes are listed as
 /// preparations instead, because they are due even if all tests pass.
-fn line_advice(server: &dyn WebServer, survey: &Survey) -> Option<String> {
+fn line_advice(server: &dyn WebServer, survey: &WebSurvey) -> Option<String> {
     let (line, changes) = (server.line()?, server.changes(survey));
     let mut text = Vec::new();
     if changes.diff.is_empty() {

@@ -31,9 +31,9 @@ fn nginx(text: &str) -> WebServers {
     read(&nginx::Nginx, text, "")
 }
 
-fn plan(found: &WebServers) -> Plan {
+fn plan(found: &WebServers) -> HandOverPlan {
     let plan = json!({"node": "", "marks": "", "peers": [{"node": "", "addr": "::3"}], "sites": []});
-    Plan { copied: found.copied(), ..serde_json::from_value(plan).unwrap() }
+    HandOverPlan { copied: found.copied(), ..serde_json::from_value(plan).unwrap() }
 }
 
 fn flaws(found: &WebServers) -> Vec<Flaw> {
@@ -197,10 +197,10 @@ fn each_flaw_of_caddy_is_found_also_in_a_snippet() {
     }
 }
 
-fn survey(found: &WebServers) -> Survey {
+fn survey(found: &WebServers) -> WebSurvey {
     let site =
         json!({"app": "web", "addr": "::1", "names": ["www.a.test"], "aliases": ["a.test"], "peers": [0]});
-    let plan = Plan { sites: vec![serde_json::from_value(site).unwrap()], ..plan(found) };
+    let plan = HandOverPlan { sites: vec![serde_json::from_value(site).unwrap()], ..plan(found) };
     let survey = json!({
         "plan": plan, "answer": "", "servers": ["::1", "::3"], "sources": [], "local": "::1",
         "trust": {"bundle": ""}, "lines": [],

@@ -14,7 +14,7 @@ use super::traces::{LINE, Traces, is_picoreds};
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::place::process::option;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
@@ -117,7 +117,7 @@ impl ApacheServer {
 
     /// The servers that Apache does not allow to name a visitor in the operator's `RemoteIPHeader`. Without a list of
     /// proxies, it allows all.
-    fn untrusted(&self, survey: &Survey) -> Vec<String> {
+    fn untrusted(&self, survey: &WebSurvey) -> Vec<String> {
         let lists = self.arguments("RemoteIPInternalProxy").chain(self.arguments("RemoteIPTrustedProxy"));
         let trusted = Vec::from_iter(lists.flatten().cloned());
 
@@ -181,7 +181,7 @@ impl WebServer for ApacheServer {
         Some(if self.uses_connection() { vec![Flaw::RuleForPeer] } else { Vec::new() })
     }
 
-    fn changes(&self, survey: &Survey) -> Changes {
+    fn changes(&self, survey: &WebSurvey) -> Changes {
         let mut notes = Vec::new();
         if !self.includes(LINE) && self.uses_connection() {
             notes.push(Flaw::RuleForPeer.text().into());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::addresses::{is_fastcgi, proxies, sets, uses_connection};
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::render::relay;
 use crate::tools::web::servers::adapter::Changes;
 use crate::tools::web::servers::directives::{Directive, FileLine};
@@ -27,7 +27,7 @@ const HAS_TRUSTED_PROXIES: &str = "{picored_visitor} ignores a proxy's own trust
 #[derive(Default)]
 struct Diff(BTreeMap<FileLine, Vec<String>>);
 
-pub fn changes(tree: &Directive, plan: &Plan) -> Changes {
+pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
     let blocks = site_blocks(tree);
     let mut own = Vec::from_iter(plan.sites.iter().flat_map(|site| serving(site, &blocks)));
     // A redirect to HTTPS leads the CA to a block with the relay, and the relay alone comes before any redirect.
@@ -59,7 +59,7 @@ pub fn changes(tree: &Directive, plan: &Plan) -> Changes {
 
 /// Describes the problems of a block that the diff does not fix. Once the block has picored's line, the test of the
 /// hand-over reports them instead.
-fn notes(block: &Directive, plan: &Plan) -> Vec<String> {
+fn notes(block: &Directive, plan: &HandOverPlan) -> Vec<String> {
     if block.has(LINE) {
         return Vec::new();
     }
@@ -83,7 +83,7 @@ fn site_blocks(tree: &Directive) -> Vec<Directive> {
 
 /// The blocks that serve the site at port 80 or 443. A name without a block of its own may be served by a wildcard or a
 /// variable.
-fn serving<'a>(site: &Site, blocks: &'a [Directive]) -> Vec<&'a Directive> {
+fn serving<'a>(site: &SharedSite, blocks: &'a [Directive]) -> Vec<&'a Directive> {
     let mut found = Vec::new();
     for name in site.all_names() {
         let mut named = with_host(blocks, |host| host.eq_ignore_ascii_case(name));

@@ -19,8 +19,8 @@ use crate::tools::host::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
-use crate::tools::web::facts::plan::{Copied, Plan};
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::plan::{Copied, HandOverPlan};
+use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::place::process::{Process, option};
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
@@ -154,7 +154,7 @@ impl WebServer for CaddyServer {
         Some(blocks.into_iter().flat_map(|block| flaws(block, site.plan)).collect())
     }
 
-    fn changes(&self, survey: &Survey) -> Changes {
+    fn changes(&self, survey: &WebSurvey) -> Changes {
         advice::changes(&self.tree, &survey.plan)
     }
 
@@ -201,7 +201,7 @@ impl WebServer for CaddyServer {
         BTreeSet::from_iter(names).iter().map(|name| Renewal::new("Caddy", name, source)).collect()
     }
 
-    fn warnings(&self, _: &Survey) -> Vec<String> {
+    fn warnings(&self, _: &WebSurvey) -> Vec<String> {
         let uses_only_tls = self.renewals().iter().any(|renewal| renewal.source == Renewal::OTHER);
         let warning = "Caddy gets its certificates with TLS-ALPN, which no server can pass on. Most renewals will fail \
                        unless you remove `disable_http_challenge`.";
@@ -213,7 +213,7 @@ impl WebServer for CaddyServer {
     }
 }
 
-fn flaws(site: &Directive, plan: &Plan) -> Vec<Flaw> {
+fn flaws(site: &Directive, plan: &HandOverPlan) -> Vec<Flaw> {
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
     let seen_addresses = addresses::seen_addresses(site);
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(LINE));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::tools::web::facts::plan::Site;
+use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::render::hand_over::{
     HandOverInput, IDLE_SECS, KEPT_MAX, Rendered, keeps_connections, one_of,
 };
@@ -69,9 +69,10 @@ fn values(input: &HandOverInput<'_>, settings: &CaddySettings) -> Value {
 }
 
 /// The lines of a `map` from a read-only site's names to its first. Caddy's `{host}` is as the visitor has written it.
-fn spellings(sites: &[Site]) -> String {
-    let line =
-        |site: &Site| Some(format!("~(?i)^({})[.]?$ {}", one_of(site.all_names()), site.names.first()?));
+fn spellings(sites: &[SharedSite]) -> String {
+    let line = |site: &SharedSite| {
+        Some(format!("~(?i)^({})[.]?$ {}", one_of(site.all_names()), site.names.first()?))
+    };
     Vec::from_iter(sites.iter().filter(|site| site.only_writer.is_some()).filter_map(line)).join("\n\t")
 }
 

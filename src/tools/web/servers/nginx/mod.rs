@@ -22,7 +22,7 @@ use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenge
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::Copied;
-use crate::tools::web::facts::survey::Survey;
+use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::place::process::option;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
@@ -167,7 +167,7 @@ impl WebServer for NginxServer {
     }
 
     /// Describes the flaws that a site would have once it gets picored's line.
-    fn changes(&self, survey: &Survey) -> Changes {
+    fn changes(&self, survey: &WebSurvey) -> Changes {
         let mut notes = Vec::new();
         for name in survey.plan.sites.iter().flat_map(|site| &site.names) {
             let servers = blocks_named(name, self.servers());
@@ -226,11 +226,11 @@ impl WebServer for NginxServer {
         renewals
     }
 
-    fn preparations(&self, _: &Survey) -> Vec<String> {
+    fn preparations(&self, _: &WebSurvey) -> Vec<String> {
         if self.is_managed() { Vec::new() } else { self.instance.missing_mounts() }
     }
 
-    fn warnings(&self, _: &Survey) -> Vec<String> {
+    fn warnings(&self, _: &WebSurvey) -> Vec<String> {
         let warning = format!(
             "Nginx Proxy Manager serves the site, and cannot pass the CA's challenges on to the other servers. Most renewals \
              will fail unless you request each certificate again with \"Use a DNS Challenge\". {REFUSE_ADVICE}"

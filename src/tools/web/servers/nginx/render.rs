@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::settings::{self, ErrorPages, NginxSettings};
-use crate::tools::web::facts::plan::{Copied, Site};
+use crate::tools::web::facts::plan::{Copied, SharedSite};
 use crate::tools::web::facts::trust::HASHED_FOLDER;
 use crate::tools::web::render::hand_over::{
     HOP, HandOverInput, KEPT_MAX, ODD, Rendered, escaped, keeps_connections, one_of,
@@ -63,7 +63,7 @@ fn values(input: &HandOverInput<'_>) -> Value {
     let port = input.port().to_string();
 
     let kept_pools = pools(input, &keeps_connections);
-    let own_pools = Vec::from_iter(own.plan.sites.iter().flat_map(Site::all_names));
+    let own_pools = Vec::from_iter(own.plan.sites.iter().flat_map(SharedSite::all_names));
     // A connection from nginx to itself counts at both ends.
     let kept = ALL_KEPT_MAX / (kept_pools.len() + 2 * own_pools.len()).max(1);
 
@@ -102,7 +102,7 @@ fn values(input: &HandOverInput<'_>) -> Value {
 }
 
 /// The template's rows for the pools of connections: one for each name and peer of the chosen sites.
-fn pools(input: &HandOverInput<'_>, is_chosen: &dyn Fn(&Site) -> bool) -> Vec<Value> {
+fn pools(input: &HandOverInput<'_>, is_chosen: &dyn Fn(&SharedSite) -> bool) -> Vec<Value> {
     let peers = input.peers();
     let mut pools = Vec::new();
     for site in input.own.plan.sites.iter().filter(|site| is_chosen(site)) {

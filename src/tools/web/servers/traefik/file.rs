@@ -11,7 +11,7 @@ use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags, flock, openat, renam
 use super::render::{self, KEY, TraefikSettings, VALUES_FILE};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
-use crate::tools::web::facts::plan::Plan;
+use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::marks::{self, NameMarks};
 use crate::tools::web::place::{Place, link_to, open_shared_folder};
 use crate::tools::web::request::{fetch_at_any_port, request};
@@ -29,7 +29,7 @@ const ALL_MARKS: NameMarks =
 
 /// picored's file for Traefik, as it should be with the current marks.
 struct WantedFile<'a> {
-    plan: &'a Plan,
+    plan: &'a HandOverPlan,
     settings: TraefikSettings,
     folder: File,
     text: String,
@@ -47,14 +47,14 @@ enum FolderAccess {
 
 /// Writes the file for the current marks, and waits until Traefik has loaded it. `own_folder` is the one that has
 /// `plan.json`.
-pub fn follow_marks(plan: &Plan, own_folder: &str) -> Result<(), String> {
+pub fn follow_marks(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
     let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Write)? else { return Ok(()) };
     wanted.write(&wanted.text)?;
     wanted.wait_until_loaded()
 }
 
 /// Like [`follow_marks`], but puts the old file back if Traefik does not load the new one.
-pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
+pub fn replace_and_test(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
     let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Write)? else { return Ok(()) };
     let old = wanted.present();
     wanted.write(&wanted.text)?;
@@ -69,7 +69,7 @@ pub fn replace_and_test(plan: &Plan, own_folder: &str) -> Result<(), String> {
 }
 
 /// Checks that the file is up to date, and that Traefik has loaded it. This changes nothing.
-pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
+pub fn check(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
     let Some(wanted) = WantedFile::new(plan, own_folder, FolderAccess::Read)? else { return Ok(()) };
     if wanted.present().as_ref() != Some(&wanted.text) {
         let folder = wanted.settings.folder.display();
@@ -82,7 +82,7 @@ pub fn check(plan: &Plan, own_folder: &str) -> Result<(), String> {
 
 impl<'a> WantedFile<'a> {
     /// Renders the file. Returns `None` if the plan has no settings for Traefik.
-    fn new(plan: &'a Plan, own_folder: &str, access: FolderAccess) -> Result<Option<Self>, String> {
+    fn new(plan: &'a HandOverPlan, own_folder: &str, access: FolderAccess) -> Result<Option<Self>, String> {
         let Some(settings) = plan.copied.get::<TraefikSettings>(KEY) else { return Ok(None) };
 
         let path = format!("{own_folder}/{VALUES_FILE}");

@@ -17,8 +17,8 @@ use crate::encoding::json;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
-use crate::tools::web::facts::plan::{Copied, Plan, Site};
-use crate::tools::web::facts::survey::{CHOICE_FILE, Survey};
+use crate::tools::web::facts::plan::{Copied, HandOverPlan, SharedSite};
+use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::place::mounts;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
@@ -105,7 +105,7 @@ impl Adapter for Traefik {
         Rendered::new()
     }
 
-    fn follow_marks(&self, plan: &Plan, folder: &str) -> Result<(), String> {
+    fn follow_marks(&self, plan: &HandOverPlan, folder: &str) -> Result<(), String> {
         file::follow_marks(plan, folder)
     }
 }
@@ -195,7 +195,7 @@ impl TraefikServer {
 
     /// The key and the new value of `trustedIPs`, if it lacks a server. The application would then not learn the address of
     /// a visitor who was handed over.
-    fn missing_for_hand_over(&self, survey: &Survey) -> Option<(String, String)> {
+    fn missing_for_hand_over(&self, survey: &WebSurvey) -> Option<(String, String)> {
         let headers = format!("entryPoints.{}.forwardedHeaders", self.secure_entry_point()?);
         let key = format!("{headers}.trustedIPs");
         let trusted = Vec::from_iter(
@@ -357,7 +357,7 @@ impl WebServer for TraefikServer {
     }
 
     fn reload(&self) -> Result<Reloaded, String> {
-        Plan::read_in(FOLDER)?.iter().try_for_each(|plan| file::replace_and_test(plan, FOLDER))?;
+        HandOverPlan::read_in(FOLDER)?.iter().try_for_each(|plan| file::replace_and_test(plan, FOLDER))?;
         Ok(Reloaded::Done)
     }
 
@@ -381,7 +381,7 @@ impl WebServer for TraefikServer {
         renewals
     }
 
-    fn preparations(&self, survey: &Survey) -> Vec<String> {
+    fn preparations(&self, survey: &WebSurvey) -> Vec<String> {
         let mut lines = Vec::new();
         // An older Traefik does not start with an option that it does not know.
         if !survey.plan.copied.has(render::KEY) && !self.is_new_enough() {
@@ -424,7 +424,7 @@ impl WebServer for TraefikServer {
         lines
     }
 
-    fn warnings(&self, survey: &Survey) -> Vec<String> {
+    fn warnings(&self, survey: &WebSurvey) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.resolvers_with(Renewal::OTHER).iter().map(|resolver| {
             format!(
                 "Traefik's resolver {resolver} uses TLS-ALPN, which no server can pass on. Most renewals will fail unless you \
@@ -439,7 +439,7 @@ impl WebServer for TraefikServer {
         warnings
     }
 
-    fn fault(&self, plan: &Plan) -> Option<String> {
+    fn fault(&self, plan: &HandOverPlan) -> Option<String> {
         file::check(plan, FOLDER).err()
     }
 
@@ -470,7 +470,7 @@ fn as_argument(path: &Path) -> String {
 }
 
 /// Whether a site with read-only standbys serves its home page without the middleware `picored-guard`.
-fn lacks_guard(site: &Site) -> bool {
+fn lacks_guard(site: &SharedSite) -> bool {
     let is_unguarded = |name: &String| {
         let page = fetch_at_any_port(&request(site, name, "/", ""));
         page.is_ok_and(|page| page.status / 100 == 2 && page.header("picored-guard").is_none())

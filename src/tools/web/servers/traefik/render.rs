@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::tools::web::facts::plan::{Plan, Site};
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::marks::NameMarks;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered, one_of};
 use crate::tools::web::render::relay::{in_url, is_plain_name};
@@ -38,7 +38,7 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let clients = Vec::from_iter(input.servers().iter().map(|addr| format!("ClientIP(`{addr}`)")));
 
     let mut values = input.values(json!({
-        "hosts": hosts(plan.sites.iter().flat_map(Site::all_names)),
+        "hosts": hosts(plan.sites.iter().flat_map(SharedSite::all_names)),
         "first_name": plan.sites.iter().flat_map(|site| &site.names).find(|name| is_plain_name(name)),
         "watched_folder": settings.folder,
         "entry_points": settings.entry_points,
@@ -86,10 +86,10 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
 
 /// Renders Traefik's file from the `values` in [`VALUES_FILE`] and from each name's marks.
 pub fn with_marks(
-    plan: &Plan,
+    plan: &HandOverPlan,
     values: &Value,
     revision: &str,
-    marks_of: &dyn Fn(&Site, &str) -> NameMarks,
+    marks_of: &dyn Fn(&SharedSite, &str) -> NameMarks,
 ) -> String {
     let hands_over = values["hands_over"] == only_if(true);
     let [mut ways, mut passing, mut out, mut read_only] = [const { Vec::new() }; 4];
