@@ -1,11 +1,15 @@
 //! Replaces a file in one step, so that a reader or a crash finds either the old content or the new.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use crate::driver::disk::paths::{folder, give_to_owner, remove, temp_path};
+
+/// The contents of text files, by their paths.
+pub type Files = BTreeMap<String, String>;
 
 /// Who may read a file.
 #[derive(Clone, Copy, PartialEq)]

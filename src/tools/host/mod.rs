@@ -3,6 +3,7 @@
 pub mod exec_failure;
 pub mod file;
 pub mod page;
+pub mod place;
 pub mod program;
 pub mod sandbox;
 pub mod users;

@@ -12,7 +12,7 @@ pub use crate::driver::disk::paths::CONFIG_DEFAULT as CONFIG;
 use crate::encoding::json::{self, objects};
 use crate::membership::{State, Target};
 use crate::tags::Name;
-use crate::tools::web::includes::Files;
+use crate::tools::host::file::Files;
 
 /// The folder that holds the new program and handlers during the tests. deploy-here has the same path.
 pub const UNPACKED: &str = "/etc/picored/.deploy/release/";

@@ -13,8 +13,8 @@ use super::plan::{self, admission, members};
 use super::web_ahead::{self, PendingUpdate};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
+use crate::tools::host::file::Files;
 use crate::tools::web;
-use crate::tools::web::includes::Files;
 use crate::tools::web::report::{self, HandOverReport};
 use crate::tools::web::update::{self, WebUpdate};
 

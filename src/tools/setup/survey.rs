@@ -13,8 +13,8 @@ use crate::config::Config;
 use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
+use crate::tools::host::file::Files;
 use crate::tools::lookup::{self, DnsClient};
-use crate::tools::web::includes::Files;
 
 /// Collects the facts. `lines` is the output of the shell function `facts` in deploy-here. `wanted` has the new files,
 /// as far as they are known.

@@ -1,6 +1,5 @@
 //! Makes the files that web servers include from the servers' surveys. `scripts/lib/relay-here` puts them into effect.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use serde::Deserialize;
@@ -13,12 +12,10 @@ use super::render::hand_over::HandOverInput;
 use super::render::relay::{self, RelayInput};
 use super::servers::ADAPTERS;
 use crate::encoding::json;
+use crate::tools::host::file::Files;
 
 /// The command for `scripts/deploy`. It reads a [`Request`], and prints the [`Files`]. It runs on any machine.
 pub const WEB_FILES: &str = "__web-files";
-
-/// The contents of files, by their paths.
-pub type Files = BTreeMap<String, String>;
 
 /// The input of [`WEB_FILES`]: the surveys that deploy has collected.
 #[derive(Default, Deserialize)]

@@ -5,7 +5,6 @@ pub mod hand_over;
 pub mod includes;
 pub mod marks;
 mod names;
-pub mod place;
 pub mod render;
 pub mod renewals;
 pub mod report;

@@ -12,12 +12,12 @@ use serde::Serialize;
 use super::facts::plan::HandOverPlan;
 use super::facts::survey::WebSurvey;
 use super::facts::{FOLDER, learned};
-use super::includes::Files;
 use super::render::relay;
 use super::servers::{WebServers, command};
 use crate::driver::disk::files::reason;
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::encoding::json::objects;
+use crate::tools::host::file::Files;
 
 const PLAN_FILE: &str = "plan.json";
 

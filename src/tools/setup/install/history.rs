@@ -14,10 +14,10 @@ use super::wanted::Wanted;
 use crate::encoding::hash::Fnv;
 use crate::encoding::json::{self, members};
 use crate::text::alike;
+use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::changes;
 use crate::tools::setup::survey::read_text;
-use crate::tools::web::includes::Files;
 
 const PATH: &str = "/etc/picored/.deployed/history";
 const VERSIONS_MAX: usize = 100;

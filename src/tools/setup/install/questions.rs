@@ -14,6 +14,7 @@ use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::limits::PING_TIME_MAX;
+use crate::tools::host::file::Files;
 use crate::tools::host::page::Page;
 use crate::tools::lookup;
 use crate::tools::setup::doctor::pages::{self, RequiredText};
@@ -22,7 +23,6 @@ use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider,
 use crate::tools::setup::records::TTL_GOOD;
 use crate::tools::standby::{proposal, readiness};
 use crate::tools::visit::site::{TIMEOUT, health_pages};
-use crate::tools::web::includes::Files;
 use crate::tools::web::servers::WebServers;
 
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \

@@ -9,10 +9,10 @@ use super::shell::Shell;
 use super::sources::Sources;
 use crate::check::https;
 use crate::driver::disk::files::{self, DNS_PROGRAM};
+use crate::tools::host::file::Files;
 use crate::tools::setup::broken::{self, CheckResults, ServerBefore};
 use crate::tools::setup::facts::{CONFIG, Facts, UNPACKED};
 use crate::tools::setup::survey;
-use crate::tools::web::includes::Files;
 
 pub const INSTALLED: &str = "/etc/picored/";
 const SOURCES: &str = "/etc/picored/.deploy/sources";

@@ -11,10 +11,10 @@ use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
 use crate::driver::disk::files;
+use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init;
 use crate::tools::setup::survey::read_text;
-use crate::tools::web::includes::Files;
 
 pub const FOLDER: &str = "picored-setup";
 /// The folder that takes the place of [`FOLDER`] if the configuration was edited in place, or came from elsewhere.

@@ -9,10 +9,10 @@ use super::server::LocalServer;
 use crate::config::{Config, ReadSecret};
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::encoding::json;
+use crate::tools::host::file::Files;
 use crate::tools::setup::check_config;
 use crate::tools::setup::facts::{CONFIG, Facts, settings_in};
 use crate::tools::setup::survey::read_text;
-use crate::tools::web::includes::Files;
 
 pub struct Wanted {
     /// The configuration and the secrets to install, by their paths on the server.

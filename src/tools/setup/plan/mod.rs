@@ -18,7 +18,7 @@ use super::copy_lists;
 use super::facts::{CONFIG, last_release};
 use crate::config::Config;
 use crate::encoding::json;
-use crate::tools::web::includes::Files;
+use crate::tools::host::file::Files;
 use json_edit::{member, with_member};
 use members::Former;
 pub use request::{PlanOptions, PlanRequest, Surveyed};

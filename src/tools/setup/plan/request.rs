@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::encoding::json::objects;
+use crate::tools::host::file::Files;
 use crate::tools::setup::facts::Facts;
-use crate::tools::web::includes::Files;
 
 objects! {
     pub struct PlanRequest {

@@ -8,9 +8,9 @@ use super::request::{PlanOptions, Surveyed};
 use crate::config::Config;
 use crate::delivery::{self, Mode};
 use crate::encoding::json::{members, objects};
+use crate::tools::host::file::Files;
 use crate::tools::lookup::providers;
 use crate::tools::setup::facts::{CONFIG, Facts, LastRun, predates, settings_in};
-use crate::tools::web::includes::Files;
 
 objects! {
     #[derive(Serialize)]

@@ -11,7 +11,7 @@ use rustix::net::{
     AddressFamily, RecvFlags, SocketFlags, SocketType, ipproto, recvfrom, socket_with, sockopt,
 };
 
-use crate::tools::web::place::network::Network;
+use crate::tools::host::place::network::Network;
 
 /// The size of a raw socket's receive buffer. The kernel doubles it, which gives room for about 3,500 full datagrams between
 /// two reads.

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use super::obstacle::DrainObstacle;
 use crate::check::attempt::Target;
 use crate::driver::net::advertise;
+use crate::tools::host::place::front::{self, Front};
+use crate::tools::host::place::network::Network;
+use crate::tools::host::place::process::Process;
 use crate::tools::standby::site::StandbyApp;
 use crate::tools::web::facts::plan::{self, Container};
-use crate::tools::web::place::front::{self, Front};
-use crate::tools::web::place::network::Network;
-use crate::tools::web::place::process::Process;
 
 const HTTPS: u16 = 443;
 const HTTP: u16 = 80;

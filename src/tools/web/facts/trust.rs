@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::check::https::BUNDLES;
-use crate::tools::web::place::Place;
+use crate::tools::host::place::Place;
 
 pub const HASHED_FOLDER: &str = "/etc/ssl/certs";
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";

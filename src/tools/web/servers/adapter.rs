@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::traces::Traces;
+use crate::tools::host::place::Place;
+use crate::tools::host::place::process::Process;
 use crate::tools::host::program;
 use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::Challenges;
@@ -16,8 +18,6 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::marks::MARKS;
-use crate::tools::web::place::Place;
-use crate::tools::web::place::process::Process;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 

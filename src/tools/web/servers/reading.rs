@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::traces::Traces;
+use crate::tools::host::place::{Place, is_missing, is_pattern};
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::place::{Place, is_missing, is_pattern};
 
 const FILES_MAX: usize = 20_000;
 const BYTES_MAX: usize = 32 << 20;

@@ -11,11 +11,11 @@ use super::adapter::{
 };
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces, is_picoreds};
+use crate::tools::host::place::process::option;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::place::process::option;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 

@@ -15,13 +15,13 @@ use super::adapter::{
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
+use crate::tools::host::place::process::{Process, option};
 use crate::tools::host::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::place::process::{Process, option};
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 use addresses::SeenAddress;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::text::visible;
 use crate::tools::host::page::Page;
-use crate::tools::web::place::process::Process;
+use crate::tools::host::place::process::Process;
 use crate::tools::web::servers::adapter::{Reloaded, run};
 use crate::tools::web::servers::directives::Directive;
 

@@ -17,13 +17,13 @@ use super::adapter::{
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
+use crate::tools::host::place::process::option;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::place::process::option;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 use settings::{NginxSettings, in_effect, is_on, time};

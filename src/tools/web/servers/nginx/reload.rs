@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use rustix::process::Signal;
 
-use crate::tools::web::place::process::Process;
+use crate::tools::host::place::process::Process;
 use crate::tools::web::servers::adapter::{WebInstance, run};
 use crate::tools::web::servers::traces::HEADING;
 

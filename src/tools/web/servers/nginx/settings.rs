@@ -179,7 +179,7 @@ fn bytes(size: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::web::place::Place;
+    use crate::tools::host::place::Place;
     use crate::tools::web::servers::directives::Syntax;
     use crate::tools::web::servers::reading::ConfigReading;
 

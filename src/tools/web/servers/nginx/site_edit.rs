@@ -112,7 +112,7 @@ fn insertion(block: &str) -> Insertion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::web::place::Place;
+    use crate::tools::host::place::Place;
     use crate::tools::web::servers::directives::Syntax;
     use crate::tools::web::servers::reading::ConfigReading;
 

@@ -11,9 +11,9 @@ use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags, flock, openat, renam
 use super::render::{self, KEY, TraefikSettings, VALUES_FILE};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
+use crate::tools::host::place::{Place, link_to, open_shared_folder};
 use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::marks::{self, NameMarks};
-use crate::tools::web::place::{Place, link_to, open_shared_folder};
 use crate::tools::web::request::{fetch_at_any_port, request};
 
 /// The time in which Traefik takes at most one change, by default.

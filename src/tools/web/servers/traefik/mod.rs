@@ -14,12 +14,12 @@ use super::adapter::{Adapter, LineAdvice, Reloaded, ServedName, WebInstance, Web
 use super::reading::ConfigReading;
 use super::traces::Traces;
 use crate::encoding::json;
+use crate::tools::host::place::mounts;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan, SharedSite};
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
-use crate::tools::web::place::mounts;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::request::{fetch_at_any_port, request};

@@ -4,8 +4,8 @@
 
 use std::path::PathBuf;
 
-use crate::tools::web::place::Place;
-use crate::tools::web::place::process::{Process, option};
+use crate::tools::host::place::Place;
+use crate::tools::host::place::process::{Process, option};
 use crate::tools::web::servers::reading::ConfigReading;
 
 /// Options as keys and values. A key's parts are joined with dots, and the items of a list with commas.
