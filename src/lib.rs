@@ -34,7 +34,7 @@ pub mod driver;
 // layer 12
 pub mod daemon;
 // layer 13
-pub mod tools;
+mod tools;
 // layer 14
 #[cfg(feature = "https")]
 pub mod https;

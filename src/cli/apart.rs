@@ -16,11 +16,15 @@ use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::driver::parsers::Parsers;
 use crate::tools::dispatch;
-use crate::tools::setup::install::{Sources, remains};
-use crate::tools::setup::{check_config, doctor, last_run, phases, records};
+use crate::tools::setup::{
+    LAST_RUN, LIST, RECORDS, SETUP, Sources, TRY_HANDLER, UNINSTALL, last_run, list_config, list_records,
+    run_phase, run_uninstall_step, try_handler,
+};
 use crate::tools::standby;
 use crate::tools::visit;
-use crate::tools::web::{hand_over, includes, renewals, servers};
+use crate::tools::web::{
+    RENEWALS, WEB_FILES, WEB_SERVER, list_renewals, render_files, run_hand_over_step, run_web_server_step,
+};
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 
 /// See `src/shipped.rs`.
@@ -129,15 +133,15 @@ impl Internal {
             visit::VISIT => Self::Visit,
             STORE => Self::Store,
             READ_FILE => Self::ReadFile,
-            check_config::LIST => Self::List,
-            records::RECORDS => Self::Records,
-            last_run::LAST_RUN => Self::LastRun,
-            renewals::RENEWALS => Self::Renewals,
-            servers::command::WEB_SERVER => Self::WebServer,
-            includes::WEB_FILES => Self::WebFiles,
-            doctor::TRY_HANDLER => Self::TryHandler,
-            phases::SETUP => Self::Setup,
-            remains::UNINSTALL => Self::Uninstall,
+            LIST => Self::List,
+            RECORDS => Self::Records,
+            LAST_RUN => Self::LastRun,
+            RENEWALS => Self::Renewals,
+            WEB_SERVER => Self::WebServer,
+            WEB_FILES => Self::WebFiles,
+            TRY_HANDLER => Self::TryHandler,
+            SETUP => Self::Setup,
+            UNINSTALL => Self::Uninstall,
             _ => return None,
         })
     }
@@ -147,22 +151,22 @@ impl Internal {
             Self::Parse => parse::run(args),
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
-            Self::HandOver => hand_over::run(args),
+            Self::HandOver => run_hand_over_step(args),
             Self::Copy => standby::run_internal(args),
             Self::Visit => visit::run(args),
             Self::Store => store::run(args),
             Self::ReadFile => version::run(&path(args)),
-            Self::List => print_or_fail(check_config::list(&path(args)), exit::CONFIGURATION),
-            Self::Records => print_or_fail(records::list(&path(args)), exit::CONFIGURATION),
-            Self::LastRun => print_or_fail(last_run::run(&path(args)), exit::SYSTEM),
-            Self::WebServer => print_or_fail(servers::command::run(args), exit::REFUSED),
-            Self::WebFiles => print_or_fail(includes::serve(), exit::REFUSED),
+            Self::List => print_or_fail(list_config(&path(args)), exit::CONFIGURATION),
+            Self::Records => print_or_fail(list_records(&path(args)), exit::CONFIGURATION),
+            Self::LastRun => print_or_fail(last_run(&path(args)), exit::SYSTEM),
+            Self::WebServer => print_or_fail(run_web_server_step(args), exit::REFUSED),
+            Self::WebFiles => print_or_fail(render_files(), exit::REFUSED),
             Self::Setup => {
-                print_or_fail(phases::run(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)
+                print_or_fail(run_phase(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)
             }
-            Self::Uninstall => print_or_fail(remains::run(args), exit::REFUSED),
-            Self::TryHandler => doctor::try_handler(args),
-            Self::Renewals => print_or_fail(renewals::list(&path(args)), exit::CONFIGURATION),
+            Self::Uninstall => print_or_fail(run_uninstall_step(args), exit::REFUSED),
+            Self::TryHandler => try_handler(args),
+            Self::Renewals => print_or_fail(list_renewals(&path(args)), exit::CONFIGURATION),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::text::{parse_duration, shortened, typed};
 use crate::tools::dispatch::{Command, CommonOptions};
 use crate::tools::release;
-use crate::tools::setup::{doctor, init, install};
+use crate::tools::setup::{Chat, DoctorOptions, InitOptions, InstallOptions, Removal, parse_nodes};
 
 /// The longest host name (RFC 1035, 2.3.4).
 const HOST_MAX: usize = 253;
@@ -180,7 +180,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
                 "install and uninstall take no --config or --socket; write `picored install FILE`".into()
             );
         }
-        ("install", [] | [_]) => Command::Install(install::InstallOptions {
+        ("install", [] | [_]) => Command::Install(InstallOptions {
             file: words.first().map(PathBuf::from),
             is_confirmed: args.has("yes"),
             node: args.value("node"),
@@ -188,7 +188,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
             goes_back: args.has("go-back"),
             admits_any_page: args.has("any-page"),
         }),
-        ("uninstall", []) => Command::Uninstall(install::Removal {
+        ("uninstall", []) => Command::Uninstall(Removal {
             is_confirmed: args.has("yes"),
             leaves: args.has("leave"),
             purges: args.has("purge"),
@@ -197,7 +197,7 @@ fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, Stri
         ("doctor", []) if args.has("listen") && args.json => {
             return Err("use either --json or --listen".into());
         }
-        ("doctor", []) => Command::Doctor(doctor::DoctorOptions {
+        ("doctor", []) => Command::Doctor(DoctorOptions {
             user: args.value("user"),
             is_staged: args.has("staged"),
             listens: args.has("listen"),
@@ -262,7 +262,7 @@ fn wrong_words(name: &str, first: &str) -> String {
     }
 }
 
-fn init_options(words: &[String], args: &RawArgs) -> Result<init::InitOptions, String> {
+fn init_options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
     let needs_site = !words.is_empty()
         || has_any(&[
@@ -294,7 +294,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::InitOptions, S
         names.extend(parts.filter(|part| !part.is_empty() || word.is_empty()).map(String::from));
     }
     let ttl = args.value("ttl").map(|secs| secs.parse()).transpose();
-    Ok(init::InitOptions {
+    Ok(InitOptions {
         names,
         output: args.value("output"),
         dns: args.value("dns"),
@@ -302,7 +302,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::InitOptions, S
         zone: args.value("zone"),
         ttl: ttl.map_err(|_| "--ttl takes whole seconds, such as 30")?,
         mail: args.list("mail"),
-        chat: args.value("chat").map(|url| init::Chat::new(&url)),
+        chat: args.value("chat").map(|url| Chat::new(&url)),
         lowers_ttl: false,
         body_contains: None,
         check_settings: Vec::new(),
@@ -311,7 +311,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::InitOptions, S
         primary: args.value("primary").map(|name| name.trim().into()),
         copy: args.list("copy"),
         refuse: args.has("refuse"),
-        nodes: init::nodes::parse(&args.list("nodes"))?,
+        nodes: parse_nodes(&args.list("nodes"))?,
         node: args.value("node"),
         join: args.list("join"),
     })

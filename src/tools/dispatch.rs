@@ -5,13 +5,16 @@ use std::path::PathBuf;
 
 use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime, withdraw};
 use super::release;
-use super::setup::{check_config, doctor, init, install};
 use super::standby;
-use super::web::marks;
 use crate::control::Request;
 use crate::driver::os::console::{complain, fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::text::typed;
+use crate::tools::setup::{
+    DoctorOptions, InitOptions, InstallOptions, Removal, Sources, check_config, check_for, doctor, init,
+    install, keygen, uninstall,
+};
+use crate::tools::web::is_primary_for_anyone;
 
 /// The options that every command takes.
 #[derive(Debug, PartialEq)]
@@ -34,16 +37,16 @@ pub enum Command {
     /// `run --cron`.
     Cron,
     /// Prints a new configuration.
-    Init(init::InitOptions),
+    Init(InitOptions),
     /// Sets this server up, or brings it up to date.
-    Install(install::InstallOptions),
-    Uninstall(install::Removal),
+    Install(InstallOptions),
+    Uninstall(Removal),
     /// Validates the configuration. `show` prints its effective values.
     CheckConfig {
         show: bool,
     },
     /// Tries everything that a failover needs.
-    Doctor(doctor::DoctorOptions),
+    Doctor(DoctorOptions),
     /// Prints a gossip key: a random one, or the given bytes in base64.
     Keygen {
         from_raw: Option<String>,
@@ -87,7 +90,7 @@ pub enum Command {
 }
 
 /// Runs the command, and returns the exit code.
-pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) -> u8 {
+pub fn run(command: Command, common: &CommonOptions, sources: Sources) -> u8 {
     let CommonOptions { ref config, is_named, json, .. } = *common;
 
     let checks_file_itself =
@@ -105,19 +108,19 @@ pub fn run(command: Command, common: &CommonOptions, sources: install::Sources) 
 
     match command {
         Command::Cron => cron::run(config, common.socket.as_deref()),
-        Command::Init(options) => init::init(&options),
-        Command::Install(options) => install::install(&options, sources),
-        Command::Uninstall(removal) => install::uninstall(&removal, sources),
-        Command::Doctor(options) => doctor::doctor(config, &options, json),
+        Command::Init(options) => init(&options),
+        Command::Install(options) => install(&options, sources),
+        Command::Uninstall(removal) => uninstall(&removal, sources),
+        Command::Doctor(options) => doctor(config, &options, json),
         Command::CheckConfig { show } => {
-            let (text, code) = check_config::check_config(config, show);
+            let (text, code) = check_config(config, show);
             print(&text).max(code)
         }
         Command::Keygen { from_raw } => {
-            print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
+            print_or_fail(keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
         }
         Command::IsPrimary { app } => {
-            requests::is_primary(&common.control_socket(), &app, &|| marks::is_primary_for_anyone(&app))
+            requests::is_primary(&common.control_socket(), &app, &|| is_primary_for_anyone(&app))
         }
         Command::Copy { app, is_forced } => standby::copy(config, app.as_deref(), is_forced),
         Command::Promote { app, is_forced } => standby::promote(config, &app, is_forced),
@@ -151,7 +154,7 @@ fn ask_daemon(request: Request, common: &CommonOptions) -> u8 {
     let has_config = socket.is_none() || config.exists();
     let named = client::named(config);
     if request == Request::Restart && has_config {
-        let (text, code) = check_config::check_for(socket.as_ref().unwrap_or(&named.control), config);
+        let (text, code) = check_for(socket.as_ref().unwrap_or(&named.control), config);
         if code != exit::DONE {
             let said = text.trim_start_matches("picored: ").trim_end();
             return fail(code, &format!("{said}\nnothing was done; the daemon keeps running unchanged"));

@@ -34,7 +34,7 @@ fn every_command_is_understood() {
     let join = vec!["a".to_owned(), "b".into(), "c".into()];
     assert_eq!(
         asked("init --node n --join a,b --join c"),
-        Command::Init(init::InitOptions { node: Some("n".into()), join, ..init::InitOptions::default() })
+        Command::Init(InitOptions { node: Some("n".into()), join, ..InitOptions::default() })
     );
     assert_eq!(
         asked("app web down --for 15m"),

@@ -7,7 +7,7 @@ use std::io;
 use super::machine::Caller;
 use crate::driver::os::clock;
 use crate::time::Instant;
-use crate::tools::visit::release::PublishedFolder;
+use crate::tools::visit::PublishedFolder;
 
 /// The viewer's process ID. A process that has this variable is the worker.
 pub const VIEWER: &str = "PICORED_TURN_VIEWER";

@@ -6,9 +6,7 @@ use std::collections::VecDeque;
 
 use crate::agent::AppConfig;
 use crate::config::Config;
-use crate::tools::visit::home_page::HomePage;
-use crate::tools::visit::release::{PublishedFolder, RunningRelease, STALE_ADVICE};
-use crate::tools::visit::site::Website;
+use crate::tools::visit::{HomePage, PublishedFolder, RunningRelease, STALE_ADVICE, Website};
 
 const IF_INTENDED: &str = ". If that is intended, add --any-page";
 

@@ -6,8 +6,7 @@ use std::path::Path;
 use crate::control::{App, Status};
 use crate::safety::hand_over::Protection;
 use crate::text::duration;
-use crate::tools::web::facts::plan::HandOverPlan;
-use crate::tools::web::hand_over::proof::Tester;
+use crate::tools::web::{HandOverPlan, Tester};
 
 /// The time from the beginning of a turn until the daemon has set the mark.
 const MARKING_TIME: Duration = Duration::from_secs(2);

@@ -10,7 +10,7 @@ use super::machine::Progress;
 use crate::config::Config;
 use crate::driver::children::trampoline;
 use crate::driver::os::console::print;
-use crate::tools::standby::turns::{self, BeforeCommand};
+use crate::tools::standby::{BeforeCommand, before_command};
 
 /// Runs `picored copy` for one app after the other. It runs as a child process, because the worker has to renew its lease.
 pub struct StandbyCopies<'a> {
@@ -23,7 +23,7 @@ pub struct StandbyCopies<'a> {
 
 impl<'a> StandbyCopies<'a> {
     pub fn new(config: &Config, file: &'a Path, app: Option<&str>) -> Self {
-        let mut waiting = turns::before_command(config, file, app);
+        let mut waiting = before_command(config, file, app);
         waiting.reverse();
         Self { file, waiting, running: None }
     }

@@ -27,7 +27,7 @@ use crate::text::visible;
 use crate::tools::host::file::{Access, Owner, Replacement};
 use crate::tools::host::program::all_output;
 use crate::tools::lookup::{self, DnsClient};
-use crate::tools::standby;
+use crate::tools::standby::{authorize_peers, set_up_copies};
 
 /// Where the old configuration is written, so that a handler's last run can load it.
 const EARLIER: &str = "/etc/picored/.deploy/earlier.json";
@@ -108,14 +108,14 @@ pub fn finish_names(work: &Work) -> Result<StepReport, String> {
 
 /// Lets the other servers copy this server's data. Call it once the daemon runs.
 pub fn authorize_copy(work: &Work) -> Result<StepReport, String> {
-    let line = standby::set_up::authorize(&installed_config()?, CONFIG.as_ref(), &work.program())?;
+    let line = authorize_peers(&installed_config()?, CONFIG.as_ref(), &work.program())?;
     Ok(StepReport { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
 }
 
 /// Makes a standby's first copy, and carries out a promotion that the file asks for. Call it after [`authorize_copy`]
 /// has run on the primary.
 pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
-    Ok(standby::set_up::catch_up(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
+    Ok(set_up_copies(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
 }
 
 fn installed_config() -> Result<Config, String> {

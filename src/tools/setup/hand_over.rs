@@ -13,9 +13,9 @@ use super::facts::CONFIG;
 use crate::control::{App, Request};
 use crate::encoding::json::objects;
 use crate::safety::hand_over::Protection;
-use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
-use crate::tools::web::marks;
-use crate::tools::web::report::{self, HandOverReport, LineAdvice, SiteResult};
+use crate::tools::web::{
+    HandOverPlan, HandOverReport, LineAdvice, SharedSite, SiteResult, is_primary, is_read_only, test_sites,
+};
 
 /// How long a daemon that has just started may take to set its marks.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
@@ -42,7 +42,7 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
     wait_for_standby_marks(&plan);
 
     let began = Instant::now();
-    let mut sites = report::test(&plan);
+    let mut sites = test_sites(&plan);
     let patience = DAEMON_TEST_TIME + 3 * began.elapsed();
 
     let had_worked = forget_sites_without_line(&plan, &sites);
@@ -65,12 +65,12 @@ fn wait_for_standby_marks(plan: &HandOverPlan) {
 /// Whether the marks say what this server does with the site's writes, as far as the test needs that.
 fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
     site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
-        || marks::is_read_only(plan, site)
-        || marks::is_primary(plan, site)
+        || is_read_only(plan, site)
+        || is_primary(plan, site)
 }
 
 /// The operator is told about these sites now, so a line that he has removed is no alarm. Returns whether the hand-over
-/// of one had worked. See [`marks::has_ever_worked`].
+/// of one had worked. See `has_ever_worked` in `web/marks.rs`.
 fn forget_sites_without_line(plan: &HandOverPlan, sites: &[SiteResult]) -> bool {
     let folder = plan.marks.join("worked");
     // The daemon's user owns the marks, and must not lead root to another folder.
@@ -112,7 +112,7 @@ fn note_disputes(sites: &mut [SiteResult], apps: &[App]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::web::hand_over::proof::Proof;
+    use crate::tools::web::Proof;
 
     #[test]
     fn it_works_only_if_the_daemon_agrees() {

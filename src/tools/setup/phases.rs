@@ -14,9 +14,7 @@ use super::web_ahead::{self, PendingUpdate};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
 use crate::tools::host::file::Files;
-use crate::tools::web;
-use crate::tools::web::report::{self, HandOverReport};
-use crate::tools::web::update::{self, WebUpdate};
+use crate::tools::web::{HandOverReport, WebSurvey, WebUpdate, report_for_deploy};
 
 pub const SETUP: &str = "__setup";
 /// It changes with each release in which a step or its JSON changes.
@@ -29,10 +27,10 @@ objects! {
         files: Files,
     }
 
-    /// The arguments of [`update::plan`].
+    /// The arguments of [`WebUpdate::plan`].
     struct WantedWebFiles {
         files: Files,
-        sites: Option<web::facts::survey::WebSurvey>,
+        sites: Option<WebSurvey>,
         token: String,
     }
 }
@@ -77,13 +75,13 @@ pub fn run(step: &str) -> Result<String, String> {
         "verify-dns" => serve(|expected| Ok(verify::dns(&expected))),
 
         "web-plan" => serve(|WantedWebFiles { files, sites, token }| {
-            let update = update::plan(&files, sites.as_ref(), &token);
+            let update = WebUpdate::plan(&files, sites.as_ref(), &token);
             Ok(PlannedWebFiles { step: update.step_for_deploy(), update })
         }),
         "web-ahead" => serve(|servers: Vec<PendingUpdate>| Ok(web_ahead::for_deploy(&servers))),
-        "web-apply" => serve(|planned| Ok(update::apply(&planned))),
+        "web-apply" => serve(|update: WebUpdate| Ok(update.apply())),
         "web-test" => serve(|request| Ok(hand_over::test(request))),
-        "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report::for_deploy(&reports))),
+        "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report_for_deploy(&reports))),
         _ => Err(format!("there is no step {step}")),
     }
 }

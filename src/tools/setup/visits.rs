@@ -9,9 +9,8 @@ use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::limits::PING_TIME_MAX;
 use crate::tools::lookup::{self, DnsClient};
-use crate::tools::standby::readiness::awaits_first_copy;
-use crate::tools::visit::home_page::{Grade, HomePage};
-use crate::tools::visit::site::{OTHERS_MAX, Website};
+use crate::tools::standby::awaits_first_copy;
+use crate::tools::visit::{Grade, HomePage, OTHERS_MAX, Website};
 
 objects! {
     pub struct Apps {

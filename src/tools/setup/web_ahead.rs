@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::encoding::json::objects;
-use crate::tools::web::update::WebUpdate;
+use crate::tools::web::WebUpdate;
 
 objects! {
     /// A server whose files would change, with what `doctor` has found there.

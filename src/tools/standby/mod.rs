@@ -13,18 +13,23 @@ mod link;
 mod look_up;
 mod loss;
 mod promotion;
-pub mod proposal;
-pub mod readiness;
+mod proposal;
+mod readiness;
 mod record;
 mod rights;
 mod rules;
 mod serve;
-pub mod set_up;
+mod set_up;
 mod site;
 mod sshd;
 mod state;
 mod store;
-pub mod turns;
+mod turns;
+
+pub use proposal::find as find_site_data;
+pub use readiness::{CopyFinding, awaits_first_copy, findings as copy_findings};
+pub use set_up::{authorize as authorize_peers, catch_up as set_up_copies};
+pub use turns::{BeforeCommand, before_command};
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

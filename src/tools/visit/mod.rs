@@ -1,11 +1,16 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
 
 mod assets;
-pub mod cache;
-pub mod home_page;
+mod cache;
+mod home_page;
 mod outline;
-pub mod release;
-pub mod site;
+mod release;
+mod site;
+
+pub use cache::evidence as cache_evidence;
+pub use home_page::{Grade, HomePage, Loss};
+pub use release::{PublishedFolder, RunningRelease, STALE_ADVICE};
+pub use site::{OTHERS_MAX, TIMEOUT, Website, health_pages};
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -19,9 +24,6 @@ use crate::driver::disk::files;
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
-use home_page::{Grade, HomePage};
-use release::{PublishedFolder, RunningRelease};
-use site::Website;
 
 /// The internal command for `scripts/deploy`. `FOLDER` limits it to the sites that are published there.
 ///

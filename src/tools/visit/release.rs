@@ -16,7 +16,7 @@ use crate::check::attempt::Target;
 use crate::config::Config;
 use crate::text::visible;
 use crate::tools::host::page::Page;
-use crate::tools::web::servers::WebServers;
+use crate::tools::web::WebServers;
 
 pub const STALE_ADVICE: &str =
     "Let the release restart the application, or keep PHP's opcache from holding old files; see releases.md";

@@ -1,7 +1,7 @@
 //! Which of the web servers' files change on this server, and how they are put into effect.
 //!
-//! The caller stages each changed file as `PATH.new` between [`plan`] and [`apply`]. So a full disk stops a set-up before it
-//! has changed anything.
+//! The caller stages each changed file as `PATH.new` between [`WebUpdate::plan`] and [`WebUpdate::apply`]. So a full disk
+//! stops a set-up before it has changed anything.
 
 use std::fs;
 use std::io;
@@ -39,7 +39,7 @@ objects! {
         pub is_awaited: bool,
     }
 
-    /// What the operator must be told after [`apply`].
+    /// What the operator must be told after [`WebUpdate::apply`].
     #[derive(Serialize)]
     pub struct AppliedUpdate {
         pub notes: Vec<String>,
@@ -48,59 +48,50 @@ objects! {
     }
 }
 
-/// Compares the `wanted` files with those on this server. It changes nothing.
-pub fn plan(wanted: &Files, sites: Option<&WebSurvey>, token: &str) -> WebUpdate {
-    let changed = wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));
-    let mut update = WebUpdate {
-        paths: changed.map(|(path, _)| path.clone()).collect(),
-        pools_file: sites.and_then(|survey| survey.pools_file.clone()),
-        token: token.into(),
-        is_first: !Path::new(FOLDER).join(PLAN_FILE).exists(),
-        ..WebUpdate::default()
-    };
-
-    let addr = sites.and_then(|survey| survey.plan.addr());
-    let web_servers = WebServers::find(addr.or_else(|| HandOverPlan::read_in(FOLDER).ok()??.addr()));
-    update.reloads = web_servers.users(&update.folders_to_reload());
-    update.is_awaited = is_awaited(&update.folders(), sites, &web_servers);
-    update
-}
-
-/// Whether a web server waits for files in these `folders`. One whose configuration was copied from another server cannot
-/// start without them. One in a container may also need them to get its first certificate.
-fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServers) -> bool {
-    let has_container = sites.is_some_and(|survey| survey.plan.container.is_some());
-    if has_container && !folders.is_empty() && !Path::new(CONFIG_DEFAULT).exists() {
-        return true;
-    }
-    folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
-}
-
-/// Puts the staged files into effect. If a web server refuses them, the old ones come back.
-pub fn apply(update: &WebUpdate) -> AppliedUpdate {
-    let mut notes = Vec::new();
-    let failure = replace_and_reload(update, &mut notes).err();
-
-    for path in &update.paths {
-        if failure.is_some() {
-            // A new file has no old one. It stays, because a web server may include it already.
-            let _ = fs::rename(old_copy(path), path);
-        }
-        let _ = fs::remove_file(old_copy(path));
-    }
-    if let (Some(_), Some(file)) = (&failure, &update.pools_file) {
-        let _ = fs::remove_file(file);
-    }
-
-    if update.changes(relay::FOLDER) {
-        for folder in [format!("{}/webroot", relay::FOLDER), format!("{FOLDER}/tokens")] {
-            remove_other_tokens(folder.as_ref(), &update.token);
-        }
-    }
-    AppliedUpdate { notes, failure }
-}
-
 impl WebUpdate {
+    /// Compares the `wanted` files with those on this server. It changes nothing.
+    pub fn plan(wanted: &Files, sites: Option<&WebSurvey>, token: &str) -> Self {
+        let changed =
+            wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));
+        let mut update = Self {
+            paths: changed.map(|(path, _)| path.clone()).collect(),
+            pools_file: sites.and_then(|survey| survey.pools_file.clone()),
+            token: token.into(),
+            is_first: !Path::new(FOLDER).join(PLAN_FILE).exists(),
+            ..Self::default()
+        };
+
+        let addr = sites.and_then(|survey| survey.plan.addr());
+        let web_servers = WebServers::find(addr.or_else(|| HandOverPlan::read_in(FOLDER).ok()??.addr()));
+        update.reloads = web_servers.users(&update.folders_to_reload());
+        update.is_awaited = is_awaited(&update.folders(), sites, &web_servers);
+        update
+    }
+
+    /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
+    pub fn apply(&self) -> AppliedUpdate {
+        let mut notes = Vec::new();
+        let failure = replace_and_reload(self, &mut notes).err();
+
+        for path in &self.paths {
+            if failure.is_some() {
+                // A new file has no old one. It stays, because a web server may include it already.
+                let _ = fs::rename(old_copy(path), path);
+            }
+            let _ = fs::remove_file(old_copy(path));
+        }
+        if let (Some(_), Some(file)) = (&failure, &self.pools_file) {
+            let _ = fs::remove_file(file);
+        }
+
+        if self.changes(relay::FOLDER) {
+            for folder in [format!("{}/webroot", relay::FOLDER), format!("{FOLDER}/tokens")] {
+                remove_other_tokens(folder.as_ref(), &self.token);
+            }
+        }
+        AppliedUpdate { notes, failure }
+    }
+
     /// Also reloads this web server, whether or not one of its files changes.
     pub fn add_reload(&mut self, web_server: &str) {
         if self.reloads.iter().all(|name| name != web_server) {
@@ -172,6 +163,16 @@ impl WebUpdate {
         }
         folders
     }
+}
+
+/// Whether a web server waits for files in these `folders`. One whose configuration was copied from another server cannot
+/// start without them. One in a container may also need them to get its first certificate.
+fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServers) -> bool {
+    let has_container = sites.is_some_and(|survey| survey.plan.container.is_some());
+    if has_container && !folders.is_empty() && !Path::new(CONFIG_DEFAULT).exists() {
+        return true;
+    }
+    folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
 }
 
 fn is_only_for_picored(path: &str) -> bool {
@@ -256,7 +257,7 @@ mod tests {
             fs::write(path, text).unwrap();
         }
 
-        assert!(apply(&changing(&[&first, &second])).failure.is_some());
+        assert!(changing(&[&first, &second]).apply().failure.is_some());
         assert_eq!([&first, &second].map(|path| fs::read_to_string(path).unwrap()), ["old"; 2]);
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
         fs::remove_dir_all(folder).unwrap();

@@ -7,11 +7,11 @@ use crate::config::Config;
 use crate::control::{CopyStepName, Request, Why};
 use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
-use crate::tools::standby::readiness::{self, CopyFinding};
+use crate::tools::standby::{CopyFinding, copy_findings};
 
 /// Reports what `standby::readiness` finds. `is_staged` is set for a file that is not installed yet.
 pub fn test(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
-    for (app, finding) in readiness::findings(config, path, is_staged) {
+    for (app, finding) in copy_findings(config, path, is_staged) {
         report.begin(Test::Copy, app);
         match finding {
             CopyFinding::Ok(text) => report.ok(&text),

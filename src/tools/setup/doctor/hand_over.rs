@@ -7,11 +7,7 @@ use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::safety::hand_over::Protection;
 use crate::text::alike;
-use crate::tools::web::facts::plan::HandOverPlan;
-use crate::tools::web::hand_over::standby::Writes;
-use crate::tools::web::hand_over::survey::survey;
-use crate::tools::web::report::proofs;
-use crate::tools::web::servers::WebServers;
+use crate::tools::web::{HandOverPlan, WebServers, Writes, proofs, survey_sites};
 
 pub fn test(report: &mut DoctorReport, path: &Path, config: &Config) {
     report.begin(Test::HandOver, "");
@@ -57,7 +53,7 @@ pub fn test(report: &mut DoctorReport, path: &Path, config: &Config) {
         );
     }
 
-    let Some(survey) = survey(config, &|_| None) else { return };
+    let Some(survey) = survey_sites(config, &|_| None) else { return };
     survey.warnings.iter().chain(&survey.preparations).for_each(|line| report.note(line));
     if !lacking.is_empty() {
         for advice in &survey.lines {

@@ -25,9 +25,9 @@ use crate::check::version::{self, Reading};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
-use crate::tools::standby::readiness::awaits_first_copy;
-use crate::tools::visit::release::PublishedFolder;
-use crate::tools::web;
+use crate::tools::standby::awaits_first_copy;
+use crate::tools::visit::PublishedFolder;
+use crate::tools::web::find_renewals;
 use handlers::DryRunOptions;
 use ports::PeerState;
 pub use report::{DoctorFinding, DoctorVerdict, Test};
@@ -66,7 +66,7 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
         true => PeerState::Listening,
     };
     // deploy tests the relay and the hand-over by itself, once it has written them.
-    let renewals = (!options.is_staged).then(web::renewals::find);
+    let renewals = (!options.is_staged).then(find_renewals);
     // The supervisor's files may be readable only by root.
     if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
         && let Some(config) = file(&mut report, path, options.is_staged, &user)

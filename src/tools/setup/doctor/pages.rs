@@ -7,10 +7,10 @@ use crate::check::attempt::Body;
 use crate::config::Config;
 use crate::limits::HTTP_BODY_MAX;
 use crate::tools::host::page::Page;
-use crate::tools::visit::cache;
-use crate::tools::visit::release::{PublishedFolder, RunningRelease, STALE_ADVICE};
-use crate::tools::visit::site::{TIMEOUT, health_pages};
-use crate::tools::web::servers::WebServers;
+use crate::tools::visit::{
+    PublishedFolder, RunningRelease, STALE_ADVICE, TIMEOUT, cache_evidence, health_pages,
+};
+use crate::tools::web::WebServers;
 
 pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]) {
     let web_servers = WebServers::find(None);
@@ -79,7 +79,7 @@ fn cache_before_every_page(app: &check::Config, web_servers: &WebServers) -> Opt
     let mut evidence = None;
     for request in health_pages(app) {
         let directive = web_servers.page_cache(&request.host).filter(|_| app.names.is_asked_by(request));
-        evidence = Some(cache::evidence(request, directive)?);
+        evidence = Some(cache_evidence(request, directive)?);
     }
     evidence
 }

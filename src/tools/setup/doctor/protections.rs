@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::delivery::{self, EventKind, Mode};
 use crate::safety::Waiver;
 use crate::text::alike;
-use crate::tools::web::facts::plan::HandOverPlan;
+use crate::tools::web::HandOverPlan;
 
 pub fn missing(report: &mut DoctorReport, path: &Path, config: &Config) {
     let handlers = &config.agent.handlers;

@@ -2,12 +2,13 @@
 
 use super::report::{DoctorReport, Test};
 use crate::config::Config;
-use crate::tools::web::facts::learned::Renewal;
-use crate::tools::web::renewals::survey;
+use crate::tools::web::{Renewal, survey_renewals};
 
 /// Reports the obstacles to a renewal. Each is only a note, because failover works anyway.
 pub(super) fn test(report: &mut DoctorReport, config: &Config, renewals: &[Renewal]) {
-    let Some(survey) = survey(config, renewals).filter(|survey| survey.is_needed) else { return };
+    let Some(survey) = survey_renewals(config, renewals).filter(|survey| survey.is_needed) else {
+        return;
+    };
 
     for fault in &survey.faults {
         report.begin(Test::Renewal, &fault.server);

@@ -9,10 +9,8 @@ use crate::check::attempt::HttpTarget;
 use crate::config::Config;
 use crate::tools::host::page::Page;
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::visit::home_page::{Grade, HomePage};
-use crate::tools::visit::site::{TIMEOUT, Website};
-use crate::tools::web::facts::plan::HandOverPlan;
-use crate::tools::web::servers::{LineRemoval, SiteEdit, WebServers};
+use crate::tools::visit::{Grade, HomePage, TIMEOUT, Website};
+use crate::tools::web::{HandOverPlan, LineRemoval, SiteEdit, WebServers};
 
 /// What visitors get from this server.
 struct Answers<'a> {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
 use crate::config::Config;
-use crate::tools::web::render::relay::in_url;
+use crate::tools::web::in_url;
 
 pub const SSH_PORT: u16 = 22;
 /// sudo and a shell or two stand between sshd and this program.

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::config::address::{is_private, plain_name};
 use crate::driver::net::advertise;
 use crate::tools::lookup::{DnsClient, Kinds};
-use crate::tools::web::servers::WebServers;
+use crate::tools::web::WebServers;
 
 const DNS_TIME_MAX: Duration = Duration::from_secs(8);
 /// The endings of the host names of name servers, each with the provider that it belongs to.

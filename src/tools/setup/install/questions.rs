@@ -21,9 +21,9 @@ use crate::tools::setup::doctor::pages::{self, RequiredText};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, Chat, DNS_SECRETS, Provider, nodes};
 use crate::tools::setup::records::TTL_GOOD;
-use crate::tools::standby::{proposal, readiness};
-use crate::tools::visit::site::{TIMEOUT, health_pages};
-use crate::tools::web::servers::WebServers;
+use crate::tools::standby::{CopyFinding, copy_findings, find_site_data};
+use crate::tools::visit::{TIMEOUT, health_pages};
+use crate::tools::web::WebServers;
 
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
     in DNS, and make the change to its web server that it prints. Get the certificate on the new server, and then install there.";
@@ -329,7 +329,7 @@ fn check_site(config: &Config) -> Result<(), String> {
 /// The proposed answer for the data to copy. It is empty if there are several folders or databases, because nothing
 /// tells which are this site's, and a wrong copy would overwrite another site's data on the standby.
 fn propose_data() -> String {
-    let found = proposal::find();
+    let found = find_site_data();
     let entries = [&found.folders[..], &found.databases].concat().join(" ");
     if found.folders.len() <= 1 && found.databases.len() <= 1 {
         return entries;
@@ -339,8 +339,8 @@ fn propose_data() -> String {
 }
 
 fn test_data(config: &Config) -> Result<(), String> {
-    for (_, finding) in readiness::findings(config, CONFIG.as_ref(), true) {
-        if let readiness::CopyFinding::Fail(why) = finding {
+    for (_, finding) in copy_findings(config, CONFIG.as_ref(), true) {
+        if let CopyFinding::Fail(why) = finding {
             return Err(why);
         }
     }

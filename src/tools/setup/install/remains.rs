@@ -15,11 +15,7 @@ use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient};
 use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::web::facts::FOLDER;
-use crate::tools::web::facts::learned::Learned;
-use crate::tools::web::facts::plan::HandOverPlan;
-use crate::tools::web::render::relay;
-use crate::tools::web::servers::{Leftover, WebServers};
+use crate::tools::web::{HandOverPlan, Learned, Leftover, RELAY_FOLDER, WEB_FOLDER, WebServers};
 
 /// The internal command `picored __uninstall STEP`, which prints this file's notes for `scripts/lib/uninstall-here`.
 pub const UNINSTALL: &str = "__uninstall";
@@ -95,7 +91,7 @@ fn fails(server: &Instance) -> bool {
 impl Remains {
     pub fn read() -> Self {
         let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
-        Self { config, plan: HandOverPlan::read_in(FOLDER).unwrap_or_default() }
+        Self { config, plan: HandOverPlan::read_in(WEB_FOLDER).unwrap_or_default() }
     }
 
     pub fn web_servers(&self) -> WebServers {
@@ -134,7 +130,7 @@ impl Remains {
 
     /// Returns notes that name the files that stay, and say when they can be deleted.
     pub fn about_files(&self) -> Vec<String> {
-        let folders = [FOLDER, relay::FOLDER].into_iter().filter(|folder| Path::new(folder).exists());
+        let folders = [WEB_FOLDER, RELAY_FOLDER].into_iter().filter(|folder| Path::new(folder).exists());
         let mut own = Vec::from_iter(folders.map(String::from));
         let web_servers = self.web_servers();
 

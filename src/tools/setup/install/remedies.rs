@@ -7,7 +7,7 @@ use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::driver::blocking;
 use crate::encoding::json;
 use crate::tools::host::page::Page;
-use crate::tools::visit::site::TIMEOUT;
+use crate::tools::visit::TIMEOUT;
 use crate::wire::base64;
 
 /// The answer with which the operator declines a question.

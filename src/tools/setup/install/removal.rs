@@ -7,7 +7,7 @@ use super::sources::Sources;
 use super::terminal::{self, say};
 use super::{include, setup_folder};
 use crate::tools::setup::daemon;
-use crate::tools::web::servers::LineRemoval;
+use crate::tools::web::LineRemoval;
 
 /// The options of `uninstall`: `--yes`, `--leave` and `--purge`.
 #[derive(Debug, PartialEq)]

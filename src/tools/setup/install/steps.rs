@@ -21,9 +21,8 @@ use crate::tools::setup::plan::work::{self, Work};
 use crate::tools::setup::plan::{self, Plan, PlanRequest, Surveyed};
 use crate::tools::setup::verify::Expected;
 use crate::tools::setup::{apply, records, survey, visits, web_ahead};
-use crate::tools::standby::readiness::awaits_first_copy;
-use crate::tools::standby::saves_folder;
-use crate::tools::web::servers::SiteEdit;
+use crate::tools::standby::{awaits_first_copy, saves_folder};
+use crate::tools::web::SiteEdit;
 
 #[derive(Debug, PartialEq)]
 pub struct InstallOptions {

@@ -11,14 +11,10 @@ use crate::encoding::json;
 use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
-use crate::tools::web::facts::learned::Renewals;
-use crate::tools::web::facts::plan::HandOverPlan;
-use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::hand_over::survey::survey;
-use crate::tools::web::includes;
-use crate::tools::web::renewals;
-use crate::tools::web::report::{LineAdvice, warning};
-use crate::tools::web::update::{self, AppliedUpdate, WebUpdate};
+use crate::tools::web::{
+    AppliedUpdate, HandOverPlan, LineAdvice, RenewalFault, Renewals, WebSurvey, WebUpdate, list_renewals,
+    own_files, survey_sites, warning,
+};
 
 /// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
@@ -34,16 +30,16 @@ pub struct WebFiles {
 /// The part of `__renewals` with the result of its test.
 #[derive(Default, Deserialize)]
 struct RelayTest {
-    faults: Vec<renewals::RenewalFault>,
+    faults: Vec<RenewalFault>,
 }
 
 impl WebFiles {
     /// `file` has the `config`. It changes nothing.
     pub fn plan(config: &Config, file: &str, may_ask: bool) -> Result<Self, String> {
-        let sites = survey(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
-        let renewals: Renewals = json::read(&renewals::list(file.as_ref())?).unwrap_or_default();
-        let wanted = includes::alone(&renewals, sites.as_ref());
-        let update = update::plan(&wanted, sites.as_ref(), &renewals.token);
+        let sites = survey_sites(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
+        let renewals: Renewals = json::read(&list_renewals(file.as_ref())?).unwrap_or_default();
+        let wanted = own_files(&renewals, sites.as_ref());
+        let update = WebUpdate::plan(&wanted, sites.as_ref(), &renewals.token);
         Ok(Self { sites, renewals, wanted, update })
     }
 
@@ -53,7 +49,9 @@ impl WebFiles {
 
     /// Says what would break once DNS has several servers.
     pub fn show_warnings(&self) {
-        let Some(survey) = self.sites.as_ref().filter(|survey| !survey.warnings.is_empty()) else { return };
+        let Some(survey) = self.sites.as_ref().filter(|survey| !survey.warnings.is_empty()) else {
+            return;
+        };
         survey.warnings.iter().for_each(|warning| say(&format!("\nWARNING: {warning}")));
         self.show_preparations();
     }
@@ -125,7 +123,7 @@ fn choose_hand_over(caveat: &str) -> bool {
 }
 
 fn report_relay() {
-    let Ok(Ok(RelayTest { faults })) = renewals::list(CONFIG.as_ref()).map(|text| json::read(&text)) else {
+    let Ok(Ok(RelayTest { faults })) = list_renewals(CONFIG.as_ref()).map(|text| json::read(&text)) else {
         return;
     };
     let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));

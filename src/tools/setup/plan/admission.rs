@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::encoding::json::objects;
 use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
-use crate::tools::visit::home_page::{Grade, HomePage, Loss};
+use crate::tools::visit::{Grade, HomePage, Loss};
 
 const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's firewall, and in its provider's. If the \
                        firewall is to admit only a CDN, write \"outside\": \"off\" in the app.";

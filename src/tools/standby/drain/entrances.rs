@@ -10,7 +10,7 @@ use crate::tools::host::place::front::{self, Front};
 use crate::tools::host::place::network::Network;
 use crate::tools::host::place::process::Process;
 use crate::tools::standby::site::StandbyApp;
-use crate::tools::web::facts::plan::{self, Container};
+use crate::tools::web::{Container, SharedSite};
 
 const HTTPS: u16 = 443;
 const HTTP: u16 = 80;
@@ -37,7 +37,7 @@ pub struct Entrances {
 }
 
 impl Ports {
-    pub fn of(site: &StandbyApp<'_>, web_site: &plan::SharedSite, container: Option<&Container>) -> Self {
+    pub fn of(site: &StandbyApp<'_>, web_site: &SharedSite, container: Option<&Container>) -> Self {
         let mut public = BTreeSet::from([HTTPS, HTTP]);
         let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
         for check in apps.flat_map(|app| &app.check.checks) {

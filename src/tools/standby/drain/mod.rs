@@ -19,8 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::site::StandbyApp;
 use crate::safety::ranking::position::Stage;
-use crate::tools::web::facts::plan::{self, HandOverPlan};
-use crate::tools::web::hand_over::standby;
+use crate::tools::web::{HandOverPlan, SharedSite, takes_test_write};
 use entrances::Ports;
 use obstacle::DrainObstacle;
 use watch::ConnectionWatch;
@@ -102,9 +101,9 @@ fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Re
 }
 
 /// Returns the number of the freeze, if the web server refuses new writes.
-fn require_refusal(site: &StandbyApp<'_>, web_site: &plan::SharedSite) -> Result<u64, String> {
+fn require_refusal(site: &StandbyApp<'_>, web_site: &SharedSite) -> Result<u64, String> {
     let freeze = current_freeze(site)?;
-    if standby::takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
+    if takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
 }
 
 fn current_freeze(site: &StandbyApp<'_>) -> Result<u64, String> {
