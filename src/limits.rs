@@ -8,13 +8,14 @@ use core::time::Duration;
 pub const MEMBERS_MAX: usize = 1_000;
 /// Metadata of one member (memberlist's `MetaMaxSize`).
 pub const META_MAX: usize = 512;
-/// All tags of one member, as they travel when they exceed [`META_MAX`]. A file may need half; the rest is for causes.
+/// The bytes of one member's long tags, which carry all its tags when they exceed [`META_MAX`]. The configuration may
+/// use half of this; the rest is for the causes of failures.
 pub const LONG_TAGS_MAX: usize = 48 * 1024;
-/// Their number. An app has up to eight.
+/// The number of one member's long tags. An app has up to eight.
 pub const LONG_TAGS_COUNT_MAX: usize = 1_024;
-/// The servers of a file that needs long tags. Each change of them costs every node a push/pull.
+/// Servers in a configuration that needs long tags. Each change of long tags costs every node a push/pull.
 pub const LONG_TAGS_NODES_MAX: usize = 64;
-/// Its servers times its apps. Every pass looks at each of these.
+/// Servers times apps in a configuration that needs long tags. Every pass looks at each of these instances.
 pub const INSTANCES_MAX: usize = 1_024;
 /// A node's name in bytes (Serf's limit).
 pub const NAME_MAX: usize = 128;
@@ -39,7 +40,7 @@ pub const MESSAGES_PER_PACKET_MAX: usize = 512;
 pub const STREAMS_MAX: usize = 32;
 /// Streams reserved for this node's joins, push/pulls and TCP pings.
 pub const OWN_STREAMS: usize = 8;
-/// One stream, inflated. 1,000 members of 700 bytes fit.
+/// The bytes of one stream after decompression. 1,000 members of 700 bytes fit.
 pub const STREAM_MAX: usize = 1 << 20;
 /// Received bytes held by all streams together; [`STREAM_MAX`] of them are for those that we opened.
 pub const STREAMS_TOTAL_MAX: usize = 4 << 20;
@@ -71,7 +72,7 @@ pub const RESOLVES_MAX: usize = 4;
 
 /// Operators' pings and joins running at once. Each uses a stream. Joins leave one slot free for pings.
 pub const TRIES_MAX: usize = OWN_STREAMS / 2;
-/// Clients whose pings or joins are under way or wait for their turn.
+/// Control clients whose pings or joins are running or waiting to start.
 pub const TRYING_CLIENTS_MAX: usize = 4;
 /// Addresses of one `picored join`.
 pub const JOIN_ONCE_MAX: usize = 16;
@@ -84,7 +85,7 @@ pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
 /// Names removed by `picored forget`. The oldest is dropped first.
 pub const TOMBSTONES_MAX: usize = 256;
 
-/// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, all checks do.
+/// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, the checks of all apps hang too.
 pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32;
 /// Servers that one node observes for an app with `outside`. It is two if every node is an observer. Each takes 10 bytes
 /// of the gossip metadata.
@@ -103,39 +104,40 @@ pub const APPS_MAX: usize = 64;
 pub const NODES_MAX: usize = 512;
 /// Configured handlers: one for each app, and some for all.
 pub const HANDLERS_MAX: usize = APPS_MAX + 16;
-/// Runs and dry runs of `sync` and `picored1` handlers at once. Alerts and doors never wait for them.
+/// Runs and dry runs of `sync` and `picored1` handlers at once. Alerts and `fence` handlers never wait for these runs.
 pub const RUNS_MAX: usize = 16;
-/// Those of one program, unless `parallel` allows more. It never counts for more, so a provider that hangs leaves room for
-/// the others.
+/// Runs of one handler program at once, unless `parallel` allows more. A program never counts for more than this
+/// against [`RUNS_MAX`], so a provider that hangs leaves room for the others.
 pub const RUNS_PER_PROGRAM_MAX: usize = 4;
-/// The most for `parallel`. Two rounds of Hetzner's slowest writes still remove a server from 64 sites in time.
+/// The highest value of a handler's `parallel`. At this value, a server is removed from 64 sites in two rounds, which
+/// is in time even with Hetzner's slowest writes.
 pub const PARALLEL_MAX: usize = 32;
 /// Checks of one app.
 pub const CHECKS_MAX: usize = 16;
 /// The head of an HTTP response, including interim responses. Browsers and proxies with large buffers accept as much.
 pub const HTTP_HEAD_MAX: usize = 64 * 1024;
-/// As much of an HTTP body as is searched. A check stores none of it, and few pages have a tenth of this.
+/// The bytes of an HTTP body that a check searches. The check stores none of them, and few pages have a tenth of this.
 pub const HTTP_BODY_MAX: usize = 16 << 20;
 /// The text of `body_contains` or `body_equals`, in bytes.
 pub const BODY_TEXT_MAX: usize = 64 * 1024;
 /// A reason shown to the operator, such as a check's output or an error, in bytes.
 pub const REASON_MAX: usize = 200;
-/// The end of a handler's output that is kept.
+/// The bytes that are kept from the end of a handler's output.
 pub const OUTPUT_MAX: usize = 4 * 1024;
 /// Events queued for one `event` handler.
 pub const HANDLER_QUEUE_MAX: usize = 256;
 /// How long an event stays queued. This outlasts a pause of the handler on all nodes.
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
-/// The same for an alert. This outlasts a mail server's bad night.
+/// How long an alert stays queued. This outlasts a mail server that is down all night.
 pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// Events in one run of a handler with `group`: enough for a reboot with all apps.
 /// Their text stays below Linux's limit of 128 KiB for a variable.
 pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
-/// Outages that a node follows at once. Further ones are told when others end.
+/// Outages that a node tracks at once. Further outages are reported when others end.
 pub const OUTAGES_MAX: usize = 256;
 /// Entries in the alert log of an `event` handler. After a partition, an outage may have one from each side.
 pub const SENT_ALERTS_MAX: usize = 2 * OUTAGES_MAX;
-/// Recoveries among them. They keep an old copy of the record from opening their alarms again.
+/// Recoveries in the alert log of an `event` handler. They keep an old copy of the record from reopening their alarms.
 pub const SENT_RECOVERIES_MAX: usize = GROUP_MAX;
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
@@ -146,7 +148,7 @@ pub const RECORD_RUNS_MAX: usize = 64;
 pub const RUN_NUMBER_JUMP_MAX: u32 = 100_000_000;
 /// Peers that a node asks for their records when it starts. Asking all would take a million requests among 1,000 nodes.
 pub const FETCH_PEERS_MAX: usize = 8;
-/// Earlier published sets that the max_remove rule keeps apart for one job.
+/// Earlier published sets that the max_remove rule remembers separately for one job.
 pub const REMOVAL_HISTORY_MAX: usize = 16;
 
 /// Members in all queued calls of a `serf` handler. One batch about every member fits with room to spare.
@@ -173,24 +175,24 @@ pub const CONFIG_FILE_MAX: usize = 1 << 20;
 /// The state file. A thousand members with full tags take a third of this.
 pub const STATE_FILE_MAX: usize = 4 << 20;
 
-/// The rows of the history of uptime: six apps on the most servers, and some that are gone.
+/// Rows in the uptime history: enough for six apps on [`NODES_MAX`] servers, and for some that were removed.
 pub const HISTORY_ROWS_MAX: usize = 8 * NODES_MAX;
-/// The spans of one row, enough for about twenty outages of its app. Older ones are summed up.
+/// Spans in one row of the history, enough for about twenty outages of its app. Older spans are merged into sums.
 pub const HISTORY_SPANS_MAX: usize = 64;
-/// The changes of DNS that it remembers from the time that is summed up.
+/// DNS changes that a row of the history remembers from the time that it has merged into sums.
 pub const HISTORY_DNS_CHANGES_MAX: usize = 4;
-/// Its sums: 91 days and 26 hours.
+/// Sums in one row of the history: 91 for days and 26 for hours.
 pub const HISTORY_SUMS_MAX: usize = 117;
-/// The rows for a peer in one round, in bytes. They pass through both daemons.
+/// The bytes of history rows that are sent to a peer in one round. They pass through both daemons.
 pub const HISTORY_ANSWER_MAX: usize = STREAM_MAX / 4;
-/// Spans that wait to be written, in bytes.
+/// The bytes of history spans that wait to be written.
 pub const HISTORY_JOURNAL_MAX: usize = 256 * 1024;
 
 /// Datagrams read in one turn of the loop, so that a flood does not delay deadlines.
 pub const PACKETS_PER_TURN: usize = 64;
 /// The minimum time between throttled log lines of one kind.
 pub const LOG_REPEAT: Duration = Duration::from_secs(60);
-/// The event loop counts as stalled if it wakes up later than this.
+/// How late the event loop may wake up before it counts as stalled.
 pub const LATE: Duration = Duration::from_secs(2);
 /// Addresses that one instance may publish. With [`MEMBERS_MAX`], this bounds a handler's input.
 pub const ADDRESSES_PER_INSTANCE_MAX: usize = 8;

@@ -1,6 +1,6 @@
-//! The files that `picored install` brings, as one text: a NUL before each path, and before each content.
+//! The files that `picored install` installs, joined into one string. A NUL precedes each path and each file's content.
 //!
-//! They are not in the library, so that an edit to a script or a page does not compile that again. One text needs no table
+//! They are not in the library, so that editing a script or a page does not recompile it. One string needs no table
 //! of pointers, which every daemon would relocate.
 
 macro_rules! files {
@@ -9,13 +9,14 @@ macro_rules! files {
     };
 }
 
-/// `scripts/dev/link` finds the text through this function, and keeps it out of the daemon's memory.
+/// Returns the shipped files. `scripts/dev/link` finds the string through this function, and keeps it out of the
+/// daemon's memory.
 #[inline(never)]
 pub fn files() -> &'static str {
     core::hint::black_box(FILES)
 }
 
-/// `tests/servers/one_file/` fails if one is missing.
+/// The shipped files, by folder. `tests/servers/one_file/` fails if one is missing.
 const FILES: &str = files! {
     "": "LICENSE-APACHE" "LICENSE-MIT" "LICENSE-THIRD-PARTY" "README.md";
     "etc/": "picored.json" "picored.schema.json";

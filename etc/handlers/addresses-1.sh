@@ -10,10 +10,11 @@
 
 [ "${me-}" ] || { echo "addresses-1.sh is a library for the handlers; it does nothing by itself" >&2; exit 78; }
 
-# Functions for awk.
+# The source of some awk functions, to put in front of an awk program.
 # canonical(TEXT) returns "A 192.0.2.1" or "AAAA 2001:db8::1", or "" if TEXT is not an address. It uses the canonical
 # form (RFC 5952), so that addresses can be compared as strings.
 addresses='
+    # Returns 1 if TEXT is an IPv4 address in dotted form, without leading zeros.
     function octets(text,   part, n, i) {
         n = split(text, part, ".")
         if (n != 4) return 0
@@ -73,7 +74,8 @@ typed() {
         { it = canonical($0); if (it == "") { print "not an address: " $0; exit 3 }; print it }'
 }
 
-# A server behind a NAT knows only its private address, and publishes that unless "publish" gives another.
+# Succeeds if the address is private, link-local or in the range for carrier-grade NAT. A server behind a NAT knows only
+# such an address, and publishes it unless "publish" gives another.
 is_private() {
     case $1 in
     10.* | 192.168.* | 172.1[6-9].* | 172.2[0-9].* | 172.3[01].* | 169.254.*) ;;
@@ -82,8 +84,9 @@ is_private() {
     *) return 1 ;;
     esac
 }
-# Succeeds if only private addresses would replace public ones. If the name already has a private address, the operator
-# is assumed to want that.
+
+# Succeeds if only private addresses (WANTED) would replace a name's public ones (THERE). If the name already has a
+# private address, the operator is assumed to want that.
 hides_public() { # WANTED THERE
     [ -n "$1" ] && [ "${DNS_PRIVATE-}" != 1 ] || return 1
     for address in $1; do is_private "$address" || return 1; done

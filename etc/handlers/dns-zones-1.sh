@@ -27,13 +27,18 @@
 [ "${me-}" ] || { echo "dns-zones-1.sh is a library for the DNS handlers; it does nothing by itself" >&2; exit 78; }
 nl='
 '
-# Enough for thirty zones in the default time, and few enough for a small server. A handler may change it.
+
+# The number of jobs that run at once. It is enough for thirty zones within the default timeout, and few enough for a
+# small server. A handler may change it.
 jobs_max=8
+
+# $finds_zones is 1 if DNS_ZONE is not set, and $stopped is 1 once a signal has arrived. $no_zone is the error message
+# for a name without a zone. The header explains $listed and $asks_by_name.
 finds_zones='' listed='' asks_by_name='' stopped='' no_zone="no zone was found"
 
 # --- settings --------------------------------------------------------------------------------------
 
-# Sets $names, and either $zone or $finds_zones.
+# Reads and checks the settings. Sets $names, in lower case and without duplicates, and either $zone or $finds_zones.
 read_names() {
     zone='' names=''
     case ${DNS_ZONE-unset} in *[!\ ,][\ ,]*[!\ ,]*)
@@ -58,6 +63,7 @@ read_names() {
     [ -n "$names" ] || die 78 "DNS_NAME must list one or more host names"
 }
 
+# Exits with 78 unless NAME is inside $zone. Without a zone, NAME must have at least two labels.
 check_name() { # NAME
     case $finds_zones:.$1 in
     1:.*.* | :*".$zone") ;;
@@ -70,10 +76,12 @@ Write full names. For names in several zones, leave DNS_ZONE out" ;;
 
 # --- all zones -------------------------------------------------------------------------------------
 
+# Updates all names. Without DNS_ZONE it finds their zones, runs a job for each zone, reports the results and exits.
 update_zones() {
     [ -n "$finds_zones" ] || { update_zone; return; }
     ! command -v list_zones >/dev/null || list_zones
-    # From here on the jobs answer a signal, because they know what they have changed.
+    
+    # From here on a signal is only noted. The jobs handle it, because they know what they have changed.
     trap 'stopped=1' HUP INT TERM
     place_names
     zones=$(printf '%s' "$placed" | awk '!seen[$2]++ { printf " %s", $2 }') || broken
@@ -82,7 +90,8 @@ update_zones() {
     report "$unplaced$results"
 }
 
-# Sets $placed to a line "NAME ZONE [ID]" for each name that has a zone, and $unplaced to the results of the others.
+# Finds each name's zone. Sets $placed to a line "NAME ZONE [ID]" for each name that has one, and $unplaced to a line
+# "EXIT NAME MESSAGE" for each of the others.
 place_names() {
     placed='' unplaced='' unlisted=''
     for name in $names; do
@@ -96,7 +105,8 @@ place_names() {
         esac
     done
     [ -n "$unlisted" ] || return 0
-    # A question that gets no answer must leave time for the other names' zones.
+
+    # Give the look-ups half of the remaining time, so that one that hangs leaves time to update the other zones.
     whole=${deadline-}
     [ -z "$whole" ] || deadline=$(((whole + $(now) + 1) / 2))
     # shellcheck disable=SC2086 # a list
@@ -115,12 +125,13 @@ find_listed() { # NAME
         END { print line }') || broken
 }
 
+# The job for one zone. Sets $zone, $zone_id, $names and $above from $placed, and calls the handler's update_zone.
 update_names_of() { # ZONE
     zone=$1
     names=$(printf '%s\n' "$placed" | awk -v zone="$1" '$2 == zone { printf " %s", $1 }') || broken
     # shellcheck disable=SC2034 # for the handler
     zone_id=$(printf '%s\n' "$placed" | awk -v zone="$1" '$2 == zone { print $3; exit }') || broken
-    # A separate zone may begin at any name between a name and its zone.
+    # The names that lie between these names and the zone. A separate zone may begin at any of them.
     above=
     for name in $names; do
         while [ "$name" != "$zone" ]; do
@@ -131,10 +142,11 @@ update_names_of() { # ZONE
     update_zone
 }
 
-# Joins the results in one line and exits. A failure's line begins with a cause, because alerts cut it, and ends with the
-# changes.
+# Prints RESULTS, which are lines as in_parallel makes them, as one line, and exits. After a failure, the line begins
+# with the cause, because alerts shorten it, and ends with the changes that were made.
 report() { # RESULTS
     joined=$(printf '%s\n' "$1" | awk -v names="$names" '
+        # Splits "NAME: CHANGE; NAME: CHANGE" into said[NAME].
         function note(changes,   part, n, i, name) {
             n = split(changes, part, "; ")
             for (i = 1; i <= n; i++) {
@@ -146,6 +158,7 @@ report() { # RESULTS
             if (!((list, text) in items)) texts[list, ++count[list]] = text
             items[list, text] = items[list, text] " " item
         }
+        # Returns the list "failed" or "done" as text.
         function show(list,   i, text, out) {
             for (i = 1; i <= count[list]; i++) {
                 text = texts[list, i]
@@ -217,6 +230,7 @@ in_parallel() { # FUNCTION ITEM...
         }') || broken
 }
 
+# Starts up to $jobs_max workers for the items, and waits for them.
 start_workers() { # ITEM...
     trap 'stopped=1' HUP INT TERM
     worker=0
@@ -227,6 +241,8 @@ start_workers() { # ITEM...
     wait
 }
 
+# The loop of one worker. Runs $job for each item that it can take, and prints "EXIT ITEM LAST-LINE" for it. The job's
+# other lines go to descriptor 6.
 work() { # ITEM...
     trap 'stopped=1' HUP INT TERM
     number=-1
@@ -247,8 +263,8 @@ work() { # ITEM...
     done
 }
 
-# The first free worker takes an item, so one that hangs holds up no other. That needs a scratch directory. Without one,
-# each worker has a fixed share.
+# Succeeds if this worker gets the item $number. The first free worker takes an item, so a job that hangs holds up no
+# other. That needs a scratch directory. Without one, each worker has a fixed share of the items.
 take_item() {
     [ -n "${scratch-}" ] || { [ $((number % jobs_max)) = "$worker" ]; return; }
     (set -C && : >"$scratch/$job.$number") 2>/dev/null
@@ -256,7 +272,8 @@ take_item() {
 
 # --- for the handlers of HTTP APIs -----------------------------------------------------------------
 
-# Like api_settings, but DNS_ZONE is optional.
+# Reads the settings as api_settings does, except that DNS_ZONE is optional. That function is in dns-api-2.sh, which
+# came with versions up to 0.4.
 zone_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
     read_names
     [ -n "$finds_zones" ] || { api_settings "$@"; return; }
@@ -266,7 +283,8 @@ zone_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
     zone='' names=$all_names
 }
 
-# Gives a job its own files for the responses. Another kind of handler redefines this.
+# Prepares a job's process: sets its traps, and gives it its own scratch directory for the responses. A handler that
+# uses no HTTP API redefines this.
 begin_job() {
     trap 'trap "" HUP INT TERM; die 75 "interrupted by a signal"' HUP INT TERM
     make_scratch
@@ -282,8 +300,8 @@ add_listed() { # LIST
     ' "$scratch/flat")$nl || broken
 }
 
-# Calls has_zone for NAME and each name above it, and prints the first that is a zone. has_zone may set $zone_id, and
-# $refusal if the API did not want to say.
+# Calls has_zone for NAME and each name above it, and prints "ZONE [ID]" for the first that is a zone. Exits with 1 if
+# none is. has_zone may set $zone_id, and $refusal if the API refused to answer.
 zone_of() { # NAME
     zone=$1 zone_id='' refusal=''
     while :; do
@@ -293,7 +311,8 @@ zone_of() { # NAME
     printf '%s %s\n' "$zone" "$zone_id"
 }
 
-# Call this if a question about a zone was refused. A token for some zones may get that answer for all other names.
+# Handles a refused look-up of a zone, for has_zone. It saves an error about the key in $refusal and goes on, because a
+# token for some zones may get that error for all other names. It exits unless the refusal's exit code is 1.
 # shellcheck disable=SC2154 # judge sets these
 note_refusal() {
     judge

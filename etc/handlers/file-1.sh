@@ -45,7 +45,7 @@ one_at_a_time() {
     set -f
 }
 
-# Exits if the target cannot be replaced, even in a dry run.
+# Exits with an error if $target cannot be replaced, even in a dry run.
 may_replace() {
     # A mount point, such as /etc/hosts in a container, cannot be replaced.
     if file=$target awk '$5 == ENVIRON["file"] { found = 1 } END { exit !found }' /proc/self/mountinfo 2>/dev/null; then
@@ -54,9 +54,13 @@ may_replace() {
     # Try to open the file: in some shells, `[ -w FILE ]` is true for root even if the file is immutable.
     [ ! -e "$target" ] || [ "$(id -u)" != 0 ] || said=$( (: <>"$target") 2>&1) || cannot_replace "$said"
 }
+
+# Renames $new to $target, or exits with an error. Does nothing in a dry run.
 replace() {
     [ "${PICORED_DRY_RUN-}" = 1 ] || said=$(mv -f "$new" "$target" 2>&1) || cannot_replace "$said"
 }
+
+# Exits with the code and the advice that fit WHY, which is the system's error message.
 cannot_replace() { # WHY
     case $1 in
     *busy*) die 77 "$target is a mount point, as in a container, and cannot be replaced; change $setting" ;;

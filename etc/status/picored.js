@@ -16,21 +16,23 @@ const TIME_FORMAT = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "s
 const DAY_FORMAT = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", timeZone: "UTC" });
 const LIST_FORMAT = new Intl.ListFormat("en-GB");
 
-// In the order of status.json. A cell of a bar is as long as the history's sums: an hour, or a day in UTC.
+// The periods that the page can show, in the order of status.json. A cell of a bar is as long as one of the history's
+// sums: an hour, or a day in UTC.
 const PERIODS = [
   { days: 1, label: "24 hours", cellSecs: HOUR },
   { days: 30, label: "30 days", cellSecs: DAY },
   { days: 90, label: "90 days", cellSecs: DAY },
 ];
-// A history of less than an hour would fill only one cell of a day.
+// The period that is drawn while the history is shorter than an hour. In the 24-hour bar, it would fill only one cell.
 const FIRST_HOUR = { days: 1 / 24, label: "1 hour", cellSecs: 60 };
 
-// A look is a CSS class. These are their names in the legend.
+// The looks, each with its name in the legend. A look is the CSS class that colours a cell, a state or the banner.
 const LOOKS = {
   up: "up", brief: "brief fault", partial: "partial outage", outage: "outage", planned: "maintenance", unknown: "not seen",
 };
 
-// The states of a site or a server: the look, the words for now unless they are its name, and those in the list of outages.
+// The states of a site or a server. `look` is the CSS class. `now` describes the state while it lasts, and defaults to
+// its name. `past` describes it in the list of outages.
 const STATES = {
   up: { look: "up" },
   "on its standby": { look: "partial", now: "served by a standby", past: "was served by a standby" },
@@ -49,6 +51,7 @@ const STATES = {
 // The states of a site that its visitors may notice, the worst first.
 const AFFECTED = ["down", "overloaded", "partly down", "read-only", "on its standby"];
 
+// The footer's explanation of how uptime is counted.
 const COUNTED = "A failure counts for its share of the visitors, until DNS has changed and the TTL has run out. " +
   "Faults of DNS or of your own network are not seen.";
 
@@ -69,7 +72,8 @@ function caption(text, control) {
   return element("div", { className: "caption" }, element("h2", {}, text), control);
 }
 
-// `id` lets it stay open when the page is drawn again. `content` is called only once it is.
+// Creates a <details> element. Its `id` lets it stay open when the page is drawn again. The function `content` is
+// called only when the element is first opened.
 function folded({ id, className = "", isOpen = false }, summary, content) {
   const open = document.getElementById(id)?.open ?? isOpen;
   const details = element("details", { id, className, open }, element("summary", { id: `${id}/summary` }, summary));
@@ -96,12 +100,13 @@ function duration(secs) {
   return `${Math.floor(minutes / 60)} h` + (minutes % 60 ? ` ${minutes % 60} min` : "");
 }
 
-// Rounds down, so that only a time without any loss has 100 %.
+// Formats an uptime from 0 to 1. It rounds down, so that only a period without any loss shows 100 %.
 function percent(uptime) {
   if (uptime === null) return "no data";
   return uptime === 1 ? "100 %" : `${(Math.floor(100_000 * uptime) / 1000).toFixed(3)} %`;
 }
 
+// Formats the percentage points by which the site's uptime exceeds that of its average server.
 function gain({ site, average_server }) {
   if (site === null || average_server === null) return "no data";
   const points = (100 * (site - average_server)).toFixed(3);
@@ -112,18 +117,20 @@ function byName(a, b) {
   return a.localeCompare(b, "en", { numeric: true });
 }
 
-// "shop", "blog and shop", or "12 sites".
+// Lists a few names, or counts many: "shop", "blog and shop", or "12 sites".
 function named(names, plural) {
   return names.length > FEW ? `${names.length} ${plural}` : LIST_FORMAT.format([...names].sort(byName));
 }
 
+// Returns a phrase such as "blog and shop are down".
 function sitesAre(sites, state) {
   return `${named(sites.map(site => site.app), "sites")} ${sites.length > 1 ? "are" : "is"} ${STATES[state]?.now ?? state}`;
 }
 
 // --- The present ---
 
-// The status.json of version 0.4 has no `condition`.
+// Returns the current state of a row, or "unknown" if the data is stale. The status.json of version 0.4 has no
+// `condition`.
 function stateOf({ isStale }, row) {
   return isStale ? "unknown" : row.condition ?? row.state;
 }
@@ -132,6 +139,7 @@ function lookOf(state) {
   return STATES[state]?.look ?? "unknown";
 }
 
+// Creates the banner at the top of the page, and puts its headline into the page's title.
 function banner(look, headline, lines = []) {
   document.title = `${headline} - ${TITLE}`;
   const items = lines.map(line => element("li", {}, line));
@@ -140,6 +148,7 @@ function banner(look, headline, lines = []) {
     element("div", {}, element("h2", {}, headline), element("ul", {}, items)));
 }
 
+// Creates the banner for the most serious thing that is wrong now.
 function verdict(view) {
   const { data, age } = view;
   if (view.isStale) {
@@ -162,6 +171,7 @@ function verdict(view) {
   return verdictWithoutOutage(view);
 }
 
+// Creates the banner for when no visitor is affected. A server may still have a fault, or a site be in maintenance.
 function verdictWithoutOutage(view) {
   const { rows } = view.data;
   const faulty = rows.filter(row => row.node && ["partial", "outage"].includes(lookOf(stateOf(view, row))));
@@ -178,18 +188,21 @@ function verdictWithoutOutage(view) {
   return isKnown ? banner("up", "All is well") : banner("unknown", "No current data");
 }
 
+// Returns the rows of the sites that are in this state. A site's row is one without a `node`.
 function sitesIn(view, state) {
   return view.data.rows.filter(row => !row.node && stateOf(view, row) === state);
 }
 
-// `publish` is what picored wants. `shown` is what the app's handlers have applied, or null if that is not known.
+// Says whether an address is published. `publish` is what picored wants. `shown` is what the app's handlers have
+// applied, or null if that is not known.
 function publication({ publish, shown }) {
   if (shown !== null) return shown ? "published" : "not published";
   if (publish !== null) return publish ? "should be published" : "should not be published";
   return "undecided";
 }
 
-// Only write-status supplies `present`. The addresses often share their reason, so each reason is given once.
+// Creates the list of a server's addresses, with whether each is published. `present` is the app's entry in `why`,
+// which only write-status supplies. The addresses often share their reason, so each reason is given once.
 function addressList(present, node) {
   const addresses = present.addresses.filter(entry => entry.node === node);
   const line = entry => element("p", {}, `${entry.address} `, element("b", {}, publication(entry)));
@@ -203,7 +216,8 @@ function addressList(present, node) {
 
 // --- Bars ---
 
-// The cells that all bars share. The first and the last lie only partly in the period.
+// Returns the start, the length and the dates of the cells that all bars share. The first and the last cell lie only
+// partly in the period.
 function timeline({ days, label, cellSecs }, end) {
   const count = Math.round(days * DAY / cellSecs) + 1;
   const start = (Math.ceil(end / cellSecs) - count) * cellSecs;
@@ -212,7 +226,7 @@ function timeline({ days, label, cellSecs }, end) {
   return { label, start, cellSecs, dates };
 }
 
-// For each cell, the seconds that each look has lasted.
+// Returns the cells of a row's bar, each with the seconds that each look has lasted in it.
 function cellsOf(row, { start, cellSecs, dates }) {
   const cells = dates.map(() => ({ up: 0, planned: 0, partial: 0, outage: 0 }));
   const indexAt = time => Math.floor((time - start) / cellSecs);
@@ -239,6 +253,7 @@ function cellsOf(row, { start, cellSecs, dates }) {
   return cells;
 }
 
+// Returns the worst look that occurs in a cell. A short partial outage counts as "brief".
 function lookOfCell({ up, planned, partial, outage }) {
   if (outage > 0) return "outage";
   if (partial > 0) return partial < Math.min(BRIEF_SECS, up) ? "brief" : "partial";
@@ -308,6 +323,7 @@ function appDetails(view, app) {
     app.site ? uptimeTable(app, view.data.report.now) : axis(view.timeline));
 }
 
+// Creates an app's part of the page: a summary that unfolds to show its servers.
 function appSection(view, app) {
   const figures = app.periods[view.chosen];
   const summary = app.site
@@ -319,7 +335,8 @@ function appSection(view, app) {
   return folded({ id: `app/${app.name}`, className: "app", isOpen }, summary, () => appDetails(view, app));
 }
 
-// Each app gets its rows. Sites whose visitors are affected come first, and apps that are no site last.
+// Returns the apps, each with the rows of its site and its servers. Sites whose visitors are affected come first, and
+// apps that are not sites come last.
 function sortedApps(view) {
   const apps = view.data.report.apps.map(app => {
     const rows = view.data.rows.filter(row => row.app === app.name).sort((a, b) => byName(a.node, b.node));
@@ -382,7 +399,7 @@ function outageSection(view) {
 
 // --- The page ---
 
-// The period that the address names, or else the shortest that has the whole history.
+// Returns the index in PERIODS of the period that the URL names, or else of the shortest that covers the whole history.
 function chosenPeriod({ apps, now }) {
   const asked = PERIODS.findIndex(({ days }) => location.hash === `#${days}`);
   if (asked >= 0) return asked;
@@ -391,7 +408,8 @@ function chosenPeriod({ apps, now }) {
   return shortest >= 0 ? shortest : PERIODS.length - 1;
 }
 
-// A sum cannot be split into minutes.
+// Whether the whole history can be drawn as FIRST_HOUR. It must have no hourly sums, which cannot be split into
+// minutes.
 function fitsFirstHour({ report, rows }, end) {
   return report.apps.every(app => end - app.since <= HOUR) && rows.every(row => row.hours.length === 0);
 }
@@ -405,6 +423,7 @@ function footer({ node, written, report, rows, why }) {
     element("p", { id: "counted" }, rows.some(row => !row.node) ? COUNTED : "No handler publishes a site yet."));
 }
 
+// Creates the <main> element from status.json. `age` is the number of seconds since that file was written.
 function page(data, age) {
   if (!data.report && data.history) {
     return failure("status.json is from an earlier version", "The next run of write-status converts it.");
@@ -413,6 +432,7 @@ function page(data, age) {
   const chosen = chosenPeriod(data.report);
   const end = data.report.now + (isStale ? Math.max(age, 0) : 0);
   const drawn = chosen === 0 && fitsFirstHour(data, end) ? FIRST_HOUR : PERIODS[chosen];
+  // The `view` that the functions above take. `chosen` is an index in PERIODS.
   const view = { data, age, isStale, chosen, timeline: timeline(drawn, end) };
 
   return element("main", {},
@@ -424,10 +444,12 @@ function page(data, age) {
 
 // --- Loading ---
 
+// Creates a <main> element that shows only an error.
 function failure(headline, detail) {
   return element("main", {}, banner("outage", headline, [detail]));
 }
 
+// Fetches status.json, and returns the <main> element for it or for the error.
 async function load() {
   let response, text;
   try {
@@ -450,7 +472,7 @@ async function load() {
   }
 }
 
-// A page that has not changed is left alone, and a new one keeps the keyboard's place.
+// Loads the page again, and replaces it if it has changed. The keyboard's focus stays where it was.
 async function refresh() {
   const loaded = await load();
   const [shown, focused] = [document.querySelector("main"), document.activeElement?.id];

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// An empty queue keeps room for this many.
+/// The largest capacity that an empty queue keeps, in elements.
 const KEPT: usize = 32;
 
 /// Pops the first element, and shrinks the queue once it is empty.

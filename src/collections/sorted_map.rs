@@ -9,6 +9,7 @@ use core::marker::PhantomData;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+/// A map whose entries are kept in a `Vec`, sorted by key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SortedMap<K, V>(Vec<(K, V)>);
 
@@ -28,7 +29,8 @@ impl<K: Ord, V> SortedMap<K, V> {
         Some(&mut self.0[at].1)
     }
 
-    /// Replaces an earlier value. It takes linear time, so `collect` input that has no limit.
+    /// Sets the value of `key`, replacing any earlier one. This takes linear time, so use `collect` for unbounded
+    /// input.
     pub fn insert(&mut self, key: K, value: V) {
         match self.find(&key) {
             Ok(at) => self.0[at].1 = value,
@@ -65,6 +67,7 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.0.iter().map(|(_, value)| value)
     }
 
+    /// Returns the index of `key`, or as the error the index at which it would be inserted.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
     where
         K: Borrow<Q>,
@@ -79,7 +82,7 @@ impl<K, V> Default for SortedMap<K, V> {
     }
 }
 
-/// The last value of a key wins.
+/// Sorts the entries into a map. If a key repeats, its last value wins.
 impl<K: Ord, V> From<Vec<(K, V)>> for SortedMap<K, V> {
     fn from(mut entries: Vec<(K, V)>) -> Self {
         entries.reverse();
@@ -107,6 +110,7 @@ impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for S
     }
 }
 
+/// The serde visitor that collects a map's entries in the order in which they are read.
 struct Entries<K, V>(PhantomData<(K, V)>);
 
 impl<'de, K: Deserialize<'de>, V: Deserialize<'de>> Visitor<'de> for Entries<K, V> {
