@@ -229,7 +229,7 @@ fn compared_by(function: &str) -> Vec<&'static str> {
 #[test]
 fn the_reloadable_keys_are_documented() {
     let at_restart =
-        [compared_by("differences"), compared_by("timing"), vec!["insecure", "$schema"]].concat();
+        [compared_by("changes_needing_restart"), compared_by("timing"), vec!["insecure", "$schema"]].concat();
     let keys = Top::KEYS.iter().map(|key| key.name()).filter(|name| !at_restart.contains(name));
     let text = part(PAGES[1], "RELOAD").text;
     let names =
@@ -316,7 +316,7 @@ fn every_signal_is_there_and_no_other() {
     let (_, handled) = code.split_once("fn handle_signals(&mut self, now").expect("the signals");
     let handled = handled.split("\n    }\n").next().unwrap_or("");
     let named: BTreeSet<String> = handled
-        .split("Unix::")
+        .split("UnixSignal::")
         .skip(1)
         .map(|rest| rest.chars().take_while(char::is_ascii_uppercase).collect::<String>())
         .filter(|name| !name.is_empty() && name != "CHILD")
