@@ -1,6 +1,9 @@
 //! The steps of a copy or a promotion, which `tools/standby/` sends to the daemon as [`Request::Copy`].
 //!
 //! In the JSON, all steps share the fields `text`, `term` and `number`. Only this file knows what they mean for each step.
+//!
+//! A *term* numbers the primaries, and rises with each promotion. A *serial* numbers the copies within a term. A *freeze* is
+//! the time during a promotion in which the primary refuses writes.
 
 use super::request::{CopyStepName, Request};
 use crate::text::shortened;

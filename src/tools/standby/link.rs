@@ -25,7 +25,7 @@ pub const ASK: &str = "ask";
 /// The first word of the remote command that starts rsync's sender.
 pub const SEND: &str = "send";
 const POLL: Duration = Duration::from_millis(20);
-/// How often to look whether the login has succeeded. ssh's own timeout does not cover a login that hangs.
+/// The most polls while waiting for the login, which make a minute. ssh's own timeout does not cover a login that hangs.
 const LOGIN_POLLS_MAX: u32 = 3_000;
 /// ssh's options for the master connection.
 ///

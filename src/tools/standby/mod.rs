@@ -1,4 +1,13 @@
 //! Copies a primary's data to its read-only standbys, and promotes one. `README.md` beside this file has the steps.
+//!
+//! | Word | Meaning |
+//! | --- | --- |
+//! | entry, part | One folder or database in the app's setting `copy`. |
+//! | source | The server that gives a copy. It is the primary, or another standby if the primary is dead. |
+//! | term, serial | The number of the primary, which rises with each promotion, and that of a copy within the term. |
+//! | freeze | The time during a promotion in which the primary refuses writes. |
+//! | save | A folder in the store with the data that one copy has replaced. |
+//! | lack | Something that a standby would miss as the primary, such as a user, worded with its remedy. |
 
 mod crypto;
 mod daemon;

@@ -48,7 +48,7 @@ pub(super) enum CopyCaller {
     ForcingOperator,
 }
 
-/// Lets the other servers copy from this one if an app needs that, and otherwise takes that right away. Standbys do so too,
+/// Lets the other servers copy from this one if an app needs that, and otherwise removes their access. Standbys do so too,
 /// because every server may become the primary. Returns a line for the operator if `authorized_keys` has changed.
 pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&'static str>, String> {
     let is_needed = StandbyApp::all(config, path).any(|site| site.copying() == Copying::Made);

@@ -38,6 +38,8 @@ impl<'a> StandbyApp<'a> {
         &self.config.agent.membership.node
     }
 
+    /// Who copies the data: picored (`Made`), or the operator, with a program that reports its age (`Watched`) or without
+    /// one (`Unknown`).
     pub fn copying(&self) -> Copying {
         self.policy.copying()
     }

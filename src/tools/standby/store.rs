@@ -153,7 +153,7 @@ impl SaveStore {
         }
         let mut total = usage(&self.folder);
         let mut saves = Vec::from_iter(self.dispensable().into_iter().map(|save| (usage(&save.path), save)));
-        // A save that would not fit even alone must not push the others out.
+        // A save that would not fit even alone must not push the others out, so it is sorted to the front.
         saves.sort_by_key(|(own, _)| 2 * own.bytes <= space.free_bytes + total.bytes);
         for (freed, save) in saves {
             if Space::at(&self.folder).is_ok_and(|space| fits(total, &space)) {
@@ -171,7 +171,7 @@ impl SaveStore {
     /// other saves out.
     pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
         let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
-        // On one disk, the files only move.
+        // The store may take as much as stays free. On one disk, the files only move. On another, they also use up free space.
         let needed = if source.device == space.device { bytes } else { 2 * bytes };
         let is_small = needed <= space.free_bytes / 10;
         is_small || !self.has_retention() || needed + usage(&self.folder).bytes <= space.free_bytes

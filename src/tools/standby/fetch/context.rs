@@ -19,6 +19,7 @@ pub enum CopyOccasion {
     FromStandby,
 }
 
+/// The state of one copy on the standby, from the source's manifest to the last entry.
 pub struct Context<'a> {
     pub link: &'a SshLink<'a>,
     pub site: &'a StandbyApp<'a>,
@@ -72,10 +73,12 @@ impl<'a> Context<'a> {
             .parts
             .get(entry)
             .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
+        // A source of version 0.9 cannot say what it had copied, and no primary has seen the data from before the first copy.
         if !self.manifest.has_pieces || (loaded.is_none() && !self.has_new_primary) {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }
 
+        // This server's data is the copy that it has loaded, unless it has been the primary itself since then.
         let own = loaded.filter(|loaded| loaded.term > self.served.term).unwrap_or(self.served);
         let inherited = self.link.ask::<Inheritance>(Step::Inheritance)?.remove(entry).unwrap_or_default();
         Ok(Turnover {
@@ -104,6 +107,7 @@ impl<'a> Context<'a> {
         self.manifest.serial.unwrap_or(before.serial)
     }
 
+    /// A function that makes room on the disk, by deleting saves if it must. It does not keep the context borrowed.
     pub fn make_room(&self) -> impl Fn(&Path, u64) -> Result<(), String> + use<'a> {
         let store = self.store;
         move |path, bytes| store.make_room(path, bytes)

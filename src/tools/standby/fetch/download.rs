@@ -18,6 +18,7 @@ pub fn run(
     basis: Option<&Dump>,
     folder: &Path,
 ) -> Result<Dump, String> {
+    // A source of version 0.9 sends one file, which is converted here.
     if !context.manifest.has_pieces {
         link(&context.site.dump_folder(part.entry).join(WHOLE), folder);
         context.store.make_room(folder, part.source.bytes)?;

@@ -26,9 +26,11 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
 
     // An interrupted copy may have left a renamed file here twice.
     let deleted_bytes = if loaded.digest.is_empty() { 0 } else { own.bytes.saturating_sub(source.bytes) };
+    // `hold` is the reason why this copy must delete nothing, if there is one.
     let hold = reason_to_hold(context, part, &loaded)
         .or_else(|| no_room_to_save(context, part, &folder.root, deleted_bytes));
     let lacks_volume = missing_volume(context, part, &loaded).is_some();
+    // Real files here stay if the source has replaced them with a link whose target is not copied.
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
     let is_partial = hold.is_some() || !untouched.is_empty() || !rights::has_owners(&source.rights);
@@ -46,8 +48,10 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
             loaded.saving = Some(PendingSave { name: context.store.name(kind), has_lost_writes });
         }
         loaded.has_numeric_owners |= source.rights.is_in_container;
+        // The empty digest marks the copy as under way, so the next one repeats it after an interruption.
         context.note(part.entry, Loaded { digest: String::new(), ..loaded.clone() })?;
 
+        // A source of version 0.9 accepts none of rsync's options for ACLs, attributes and numeric owners.
         let knows_options = context.manifest.has_pieces;
         let transfer = FolderTransfer {
             folder: &folder,
@@ -72,7 +76,8 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         };
     }
 
-    // A volume may have come or gone together with its files.
+    // The hold lapses if it has kept no file here, as when a volume has come or gone together with its files.
+    // While it lasts, the record keeps the source's earlier count and volumes, so the next copy holds back too.
     let has_kept_files = own.item_count > source.item_count || own.bytes > source.bytes;
     let hold = if has_kept_files { hold } else { None };
     loaded.lacks_volume = hold.is_some() && (lacks_volume || loaded.lacks_volume);

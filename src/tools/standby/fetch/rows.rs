@@ -29,6 +29,8 @@ struct DueSave {
 /// the database.
 pub fn fetch(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Database) -> Result<(), String> {
     let folder = context.site.dump_folder(part.entry);
+    // `earlier` is the record of the last copy in this term, and `last` is its dump. Neither counts if other data has
+    // taken the database's place here since then.
     let mut earlier = context.loaded(part.entry).cloned();
     let mut last = earlier.as_ref().and_then(|loaded| loaded.last_dump(&folder));
     if let Some(loaded) = &earlier {
@@ -52,6 +54,7 @@ pub fn fetch(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Data
         None => dump_own(context, database, &own_folder, &mut loaded.applied)
             .map_err(|why| format!("cannot save the data here: {why}"))?,
     };
+    // `old` is the data that the new dump replaces. It is `None` if there is no last dump, and the database here is empty.
     let old = last.as_ref().or(own.as_ref());
 
     let new_folder = Scratch::new(context.link.scratch().join("new"))?;
@@ -121,6 +124,7 @@ fn refuse_shrunk_data(
 ) -> Result<(), String> {
     let source = part.source;
     let is_recreated = last.is_some_and(|last| state::is_recreated(&last.index.births, &source.births));
+    // The wider margin applies only if the source has not rebooted, and its database is neither new nor empty.
     let is_routine = earlier.boot == context.manifest.boot && !is_recreated && source.item_count > 0;
     let margin = if is_routine { ROUTINE_ROWS } else { SHRINK_MARGIN };
 
@@ -177,6 +181,7 @@ fn save_in_term(
 
     let now = context.store.unix_secs();
     earlier.doubts.retain(|doubt| now.abs_diff(doubt.at) < DAY_SECS);
+    // A doubtful change gets a save of its own, up to a daily limit for each table. `WHOLE` stands for all tables.
     let mut doubted = match direction {
         Some(Direction::Forward) => Vec::new(),
         Some(Direction::Doubtful(tables)) => tables,

@@ -67,6 +67,8 @@ pub fn run(
     let errors = if changes_schema { client.run_all(&plan.switch())? } else { Vec::new() };
 
     let own = catalog::read(client)?;
+    // The load has failed if a lock has timed out, or if an error has left temporary tables or broken views behind. After
+    // any other error the rows are in place, and the error is reported as a lack.
     if let Some(error) =
         errors.iter().find(|error| error.starts_with(LOCK_TIMEOUT) || !own.cleanup.is_empty())
     {
@@ -144,6 +146,7 @@ impl<'a> LoadPlan<'a> {
     /// Writes the script that replaces the rows in place, or fills the new tables. Readers do not see the new tables yet.
     fn write_rows(&self, cleanup: &str, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{SHORT_WAIT}{cleanup}")?;
+        // The database's defaults and the sequences come first, because a new table may use them.
         for sequence in
             self.stale.iter().filter(|object| object.kind == Kind::Sequence && !self.is_replaced(object))
         {
@@ -178,6 +181,7 @@ impl<'a> LoadPlan<'a> {
 
     /// The statements that swap the new tables in, and bring the other objects up to date.
     fn switch(&self) -> String {
+        // `last` gets the removals that must wait until the new tables and views are in place.
         let (mut script, mut last) = (String::from(SHORT_WAIT), String::new());
         let mut moves = Vec::new();
 
@@ -213,6 +217,7 @@ impl<'a> LoadPlan<'a> {
             + &self.creations(&[Kind::Constraints, Kind::Triggers, Kind::Event])
     }
 
+    /// The statements that create the missing objects of these kinds.
     fn creations(&self, kinds: &[Kind]) -> String {
         self.missing.iter().filter(|object| kinds.contains(&object.kind)).map(|object| &*object.sql).collect()
     }
