@@ -1,6 +1,7 @@
 //! A standby's copy just before the command, which brings it the migrations that the primary has run.
 //!
-//! If the copy fails, the turn goes on without it. The command then migrates this server's own data, and the next copy replaces that.
+//! If the copy fails, the turn goes on without it. The command then migrates this server's own data, and the next copy
+//! replaces that.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;

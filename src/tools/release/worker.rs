@@ -24,6 +24,8 @@ use crate::tools::commands::client::Failure;
 use crate::tools::commands::withdraw;
 use crate::tools::lookup;
 
+/// Takes the turn from its start to its end, and returns the exit code. `file` is the configuration, and `request` asks the
+/// daemon for the turn.
 pub fn run(
     socket: &Path,
     file: &Path,
@@ -89,7 +91,9 @@ struct Worker<'a> {
     comparison: PageComparison<'a>,
     /// Whether an earlier turn has failed, and left this server out.
     has_failed_before: bool,
+    /// Whether the release has failed, so that `command` is now the one that undoes it.
     is_undoing: bool,
+    /// Whether the daemon has granted the turn. From then on, each round renews the lease.
     has_lease: bool,
     /// The reason for waiting that was last printed in this state. It is empty if none was.
     last_obstacle: String,
@@ -133,6 +137,7 @@ impl Worker<'_> {
         TurnObservation { progress, hold, caller: self.caller.look(clock::now()) }
     }
 
+    /// Renews the lease, and tries the current state's work once.
     fn work(&mut self) -> Result<(Progress, Hold), Failure> {
         let mut hold = self.renew_lease();
         let spent = self.machine.time_in_state(clock::now());
@@ -175,6 +180,7 @@ impl Worker<'_> {
         })
     }
 
+    /// Asks the daemon for the turn. Once that is granted, it notes what the later states need.
     fn ask_for_turn(&mut self) -> Obstacle {
         // The beginning of the turn starts a new test of the hand-over. If that fails, the turn is cancelled.
         if self.options.is_quick {
@@ -208,6 +214,7 @@ impl Worker<'_> {
         Ok(ttl.unwrap_or_default().saturating_sub(age))
     }
 
+    /// Updates `apps`, and the `zones` that belong to them.
     fn choose_apps(&mut self) -> Result<(), Failure> {
         let apps = self.daemon.working_apps()?;
         if self.options.drain.is_none() && apps != self.apps {
@@ -239,6 +246,7 @@ impl Worker<'_> {
         Ok(Some(text))
     }
 
+    /// The wait of `--quick`: says why the web server does not hand the visitors over yet.
     fn not_handed_over(&mut self, spent: Duration) -> Obstacle {
         let obstacle = self.quick.obstacle(self.file, spent);
         if spent < self.quick.delay {
@@ -253,6 +261,7 @@ impl Worker<'_> {
         }
     }
 
+    /// Says which name server still answers with this server's address.
     fn still_answered(&mut self, spent: Duration) -> Obstacle {
         let Some(zones) = &mut self.zones else { return Ok(None) };
         let obstacle = zones.still_answered(&self.daemon.why(&self.apps)?);
@@ -275,6 +284,7 @@ impl Worker<'_> {
         self.is_undoing = true;
     }
 
+    /// Starts the command at the first call, and says how far it has come.
     fn run_command(&mut self) -> Progress {
         let start = || {
             let log = std::env::var(LOG_PATH).unwrap_or_default();
@@ -296,6 +306,7 @@ impl Worker<'_> {
         progress
     }
 
+    /// Tests the checks, the home pages and the private files. If all pass, it tells the daemon that the turn has succeeded.
     fn check(&mut self, spent: Duration) -> Result<Progress, Failure> {
         if self.is_undoing && self.has_failed_before {
             return Ok(Progress::Failed("the release has failed, and so had the turn before it".into()));
@@ -376,6 +387,7 @@ impl Worker<'_> {
         }
     }
 
+    /// Prints the reason for waiting, unless it was the last one printed.
     fn show(&mut self, obstacle: &Option<String>) {
         if let Some(text) = obstacle.as_ref().filter(|text| **text != self.last_obstacle) {
             say(&format!("waiting: {text}"));
@@ -383,6 +395,7 @@ impl Worker<'_> {
         }
     }
 
+    /// Tells the daemon and the operator how the turn has ended, and returns the exit code.
     fn finish(&self, outcome: TurnOutcome) -> Result<u8, Failure> {
         let is_held = self.renew_lease().is_ok_and(|hold| hold != Hold::NotHeld);
         let result = match outcome {
@@ -491,7 +504,10 @@ const MARGIN: Duration = Duration::from_secs(5);
 const REBOOT_WAIT: Duration = Duration::from_secs(120);
 /// The longest rest of the daemon between two passes.
 const DECISION_TIME: Duration = Duration::from_secs(2);
+/// The longest wait of `--quick` for the hand-over, after the web server's own delay.
 const HAND_OVER_MAX: Duration = Duration::from_secs(15);
+/// The time after which a wait prints its reason.
 const SILENCE_MAX: Duration = Duration::from_secs(7);
+/// The time after which the operator is told how to stop the command.
 const SLOW_COMMAND: Duration = Duration::from_secs(30);
 const REPAIR: &str = "Repeat or correct the command, or run `picored maint off` on this server";

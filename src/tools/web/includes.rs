@@ -1,4 +1,4 @@
-//! Makes the files that web servers include from the servers' surveys. `scripts/lib/relay-here` puts them into effect.
+//! Makes the files that web servers include from the servers' surveys. `update.rs` puts them into effect.
 
 use std::io;
 
@@ -33,6 +33,7 @@ struct Request {
     folder: Option<String>,
 }
 
+/// Runs [`WEB_FILES`].
 pub fn serve() -> Result<String, String> {
     let request = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
     let request = json::read(&request).map_err(|error| format!("a server's survey is damaged: {error}"))?;
@@ -75,6 +76,7 @@ fn with_learned(renewals: &Renewals, sites: Option<&WebSurvey>, stored: Option<L
     render(renewals, sites, &learned, FOLDER)
 }
 
+/// Renders the relay's files if any server needs them, and the hand-over's in `folder` if this server has a survey.
 fn render(renewals: &Renewals, sites: Option<&WebSurvey>, learned: &Learned, folder: &str) -> Files {
     let relay = &RelayInput::new(renewals, sites, learned);
     let mut files = Files::new();

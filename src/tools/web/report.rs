@@ -23,8 +23,8 @@ pub struct HandOverReport {
     pub advice: LineAdvice,
 }
 
-/// What the operator may have to change in a web server. [`Survey`](super::facts::survey::Survey) explains the fields,
-/// and its JSON can be read as this type.
+/// The advice from one server's survey. [`WebSurvey`](super::facts::survey::WebSurvey) explains the fields, and its JSON
+/// can be read as this type. The type of the same name in `servers/adapter.rs` is one web server's fixed text.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LineAdvice {
@@ -157,7 +157,8 @@ pub fn warning(heading: &str, faults: &[String]) -> Option<String> {
     Some(format!("\nWARNING: {heading}\n  {}", shown.join("\n  ")))
 }
 
-/// A site's faults count only if some server has the line for it. `word` gets a server's name and one of its faults.
+/// Sums up the reports. A site's faults count only if some server has the line for it. `word` makes the text for the operator
+/// from a server's name and one of its faults.
 fn conclude(reports: &[HandOverReport], word: fn(&str, &str) -> String) -> Conclusion {
     let sites = || reports.iter().flat_map(|report| &report.sites);
     let in_use =

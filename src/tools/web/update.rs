@@ -33,9 +33,9 @@ objects! {
         pools_file: Option<PathBuf>,
         /// This server's token for the test of the relay.
         token: String,
-        /// No set-up has written the files here yet. Docker makes the folder for a mount, so only a file shows that.
+        /// Set if no set-up has written the files here yet. Docker makes the folder for a mount, so only a file shows that.
         pub is_first: bool,
-        /// A web server is known to need the files before it can serve the site.
+        /// Set if a web server is known to need the files before it can serve the site.
         pub is_awaited: bool,
     }
 
@@ -152,7 +152,7 @@ impl WebUpdate {
         [FOLDER, relay::FOLDER].into_iter().filter(|folder| self.changes(folder)).collect()
     }
 
-    /// A web server is reloaded if it includes a file from one of these folders.
+    /// The folders whose changes need a reload. A web server is reloaded if it includes a file from one of them.
     fn folders_to_reload(&self) -> Vec<&'static str> {
         let mut folders = Vec::new();
         if !self.paths.iter().all(|path| is_only_for_picored(path)) {
@@ -175,6 +175,7 @@ fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServ
     folders.iter().any(|folder| !Path::new(folder).exists() && web_servers.includes(folder))
 }
 
+/// Whether only picored reads this file, so that its change needs no reload.
 fn is_only_for_picored(path: &str) -> bool {
     [PLAN_FILE, learned::FILE].iter().any(|name| Path::new(path) == Path::new(FOLDER).join(name))
 }
@@ -183,6 +184,7 @@ fn old_copy(path: &str) -> String {
     format!("{path}.old")
 }
 
+/// Replaces all files, and then reloads the web servers. It stops at the first failure, and takes nothing back.
 fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(), String> {
     // An interrupted run may have left copies, which must not come back after a failure.
     for path in &update.paths {
@@ -208,7 +210,7 @@ fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(),
     Ok(())
 }
 
-/// Puts the staged file in place, and keeps the old one. A link needs no room on the disk.
+/// Puts the staged file in place, and keeps the old one as [`old_copy`]. A hard link is preferred, because it needs no room.
 fn replace(path: &str) -> io::Result<()> {
     if Path::new(path).exists() && fs::hard_link(path, old_copy(path)).is_err() {
         let copied = fs::copy(path, old_copy(path));
@@ -218,7 +220,8 @@ fn replace(path: &str) -> io::Result<()> {
     fs::rename(format!("{path}.new"), path)
 }
 
-/// A copy of another server's folder has that server's token, which would make its test pass here.
+/// Deletes the test tokens of other servers. A folder that was copied from one has its token, which would make its test
+/// pass here.
 fn remove_other_tokens(folder: &Path, own_token: &str) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let (name, Ok(kind)) = (entry.file_name(), entry.file_type()) else { continue };

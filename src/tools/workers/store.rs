@@ -73,6 +73,7 @@ fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
     if is_same_build { print_bytes(&packed::write(&loaded)) } else { print_notes(disk) }
 }
 
+/// Prints the recording of the files that were read, which the daemon replays instead of reading them itself.
 fn print_notes(disk: Disk) -> u8 {
     match disk {
         Disk::Noted(notes) => print_bytes(&notes),
@@ -107,7 +108,8 @@ fn report_write(written: Result<Option<String>, String>) -> u8 {
     code
 }
 
-/// Writes the state file: `DAEMON LENGTH UNREAD PATH`, and the state on standard input.
+/// Writes the state on standard input to its file. The arguments are `DAEMON LENGTH UNREAD PATH`: the daemon's process ID,
+/// the state's length in bytes, and `true` if the daemon could not read the old file, which must then not be overwritten.
 fn store_state(mut args: impl Iterator<Item = OsString>) -> u8 {
     // Die with the daemon, so that this process cannot overwrite its successor's state.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));

@@ -65,7 +65,8 @@ fn certificates(path: &Path) -> Vec<String> {
     bodies.map(|(body, _)| format!("{PEM_BEGIN}{body}{PEM_END}\n")).collect()
 }
 
-/// Joins the `wanted` certificates that `hashed` lacks. The first is always included, because a web server refuses an empty file.
+/// Joins the `wanted` certificates that `hashed` lacks. The first is always included, because a web server refuses an
+/// empty file.
 fn first_and_missing(wanted: &[String], hashed: &[String]) -> String {
     let missing = wanted.iter().skip(1).filter(|certificate| !hashed.contains(certificate));
     wanted.iter().take(1).chain(missing).cloned().collect()

@@ -27,6 +27,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     print_or_fail(perform(&step.to_string_lossy(), &config), exit::SYSTEM)
 }
 
+/// Runs the step `survey`, `prove` or `mark`, and returns its output. Any other word runs the step `test`.
 fn perform(step: &str, config: &Path) -> Result<String, String> {
     if step == "survey" {
         return survey::text(config);
@@ -48,11 +49,13 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
     }
 }
 
+/// Tests each site, and returns a line of JSON for each. It changes nothing.
 fn test(plan: &HandOverPlan) -> String {
     let mut tester = Tester::new(plan);
     plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
 }
 
+/// Tests each site and the relay, updates the names' links, and returns the message for the daemon.
 fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
     let mut tester = Tester::new(plan);
     let mut output = String::new();

@@ -1,6 +1,7 @@
 //! `picored __web-server STEP [ARGUMENT...]`: what install and deploy ask of a web server.
 //!
-//! Only a released deploy uses the steps `users` and `add-pools`.
+//! Only a released deploy uses the step `add-pools` and the output of `users`. The current scripts run `users` just to find out
+//! whether the program has this command.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -37,12 +38,12 @@ pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
     Ok(String::new())
 }
 
-/// `folder` has the `plan`.
+/// Applies the marks to the web servers that cannot look at them. `folder` is the one that has `plan.json`.
 pub fn follow_marks(plan: &HandOverPlan, folder: &str) -> Result<(), String> {
     ADAPTERS.iter().try_for_each(|adapter| adapter.follow_marks(plan, folder))
 }
 
-/// Writes the [`pools_file`](crate::tools::web::facts::survey::Survey::pools_file).
+/// Writes the [`pools_file`](crate::tools::web::facts::survey::WebSurvey::pools_file).
 pub fn add_pools(file: &Path) -> Result<(), String> {
     find().each().try_for_each(|server| server.add_pools(file))
 }

@@ -119,6 +119,7 @@ impl Directive {
 }
 
 impl DirectiveReader<'_> {
+    /// The directives of all files that match the pattern.
     fn files(&mut self, pattern: &Path, depth: usize) -> Vec<Directive> {
         let mut directives = Vec::new();
         for (path, text) in self.reading.files(pattern) {
@@ -131,6 +132,7 @@ impl DirectiveReader<'_> {
         directives
     }
 
+    /// Reads directives up to the closing brace or the end of the file. `open` collects the words of the current one.
     fn block(&mut self, path: &Path, text: &mut Peekable<Chars<'_>>, depth: usize) -> Vec<Directive> {
         let (mut block, mut open) = (Vec::new(), Directive::default());
 
@@ -212,6 +214,7 @@ impl DirectiveReader<'_> {
         [directive].into_iter().chain(included).collect()
     }
 
+    /// Takes the next word or mark, and skips comments. A quoted word keeps its quotes.
     fn token(&self, text: &mut Peekable<Chars<'_>>) -> Option<String> {
         let (marks, quotes) = match self.syntax {
             Syntax::Nginx => (";{}", "\"'"),

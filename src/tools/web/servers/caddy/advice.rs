@@ -27,6 +27,7 @@ const HAS_TRUSTED_PROXIES: &str = "{picored_visitor} ignores a proxy's own trust
 #[derive(Default)]
 struct Diff(BTreeMap<FileLine, Vec<String>>);
 
+/// The changes that the Caddyfile `tree` needs. `own` are the blocks that serve the plan's sites.
 pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
     let blocks = site_blocks(tree);
     let mut own = Vec::from_iter(plan.sites.iter().flat_map(|site| serving(site, &blocks)));
@@ -184,6 +185,7 @@ impl Diff {
         self.add_inside(proxy, &missing);
     }
 
+    /// Makes sure that the transport has `keepalive off`.
     fn end_keepalive(&mut self, transport: &Directive) {
         match transport.children("keepalive").pop() {
             Some(own) if own.word(1) == "off" => {}
@@ -214,6 +216,7 @@ impl Diff {
         self.replace(directive, &in_braces(&directive.words.join(" "), lines).join("\n"));
     }
 
+    /// Adds lines right after the directive's own line.
     fn add_below(&mut self, directive: &Directive, lines: &[String]) {
         let brace = if directive.last_line.is_some() { " {" } else { "" };
         let head = format!("  {}{brace}", directive.words.join(" "));
@@ -233,6 +236,7 @@ impl Diff {
         }
     }
 
+    /// Whether the diff changes a line of this block, or of a snippet that it imports.
     fn touches(&self, block: &Directive) -> bool {
         block.all().iter().filter_map(|one| one.line.as_ref()).any(|line| self.0.contains_key(line))
     }

@@ -56,6 +56,7 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     files
 }
 
+/// The values for nginx's templates. The files in `templates/` show what each is for.
 fn values(input: &HandOverInput<'_>) -> Value {
     let own = input.own;
     let copied =
@@ -114,6 +115,7 @@ fn pools(input: &HandOverInput<'_>, is_chosen: &dyn Fn(&SharedSite) -> bool) -> 
     pools
 }
 
+/// The template's rows for the operator's error pages, each with a pattern for the names that use it.
 fn page_rows(pages: &ErrorPages) -> Value {
     pages.iter().map(|(page, names)| json!({ "page": page, "names_pattern": one_of(names) })).collect()
 }

@@ -31,6 +31,7 @@ pub struct TraefikSettings {
     pub challenges: Vec<String>,
 }
 
+/// The first step: renders [`VALUES_FILE`]. A server without Traefik gets no file.
 pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let plan = &input.own.plan;
     let Some(settings) = plan.copied.get::<TraefikSettings>(KEY) else { return Rendered::new() };
@@ -57,6 +58,7 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
     let own = input.own.plan.addr();
     let mut ring: Vec<IpAddr> =
         if settings.challenges.is_empty() { Vec::new() } else { input.relay.peers.clone() };
+    // The ring begins after this server's own address.
     ring.sort_by_key(|addr| (Some(*addr) < own, *addr));
 
     let count = ring.len();
@@ -92,6 +94,7 @@ pub fn with_marks(
     marks_of: &dyn Fn(&SharedSite, &str) -> NameMarks,
 ) -> String {
     let hands_over = values["hands_over"] == only_if(true);
+    // The template's rows: each name with each peer, and the names that pass requests on, are out, or refuse writes.
     let [mut ways, mut passing, mut out, mut read_only] = [const { Vec::new() }; 4];
 
     for site in &plan.sites {
