@@ -22,7 +22,7 @@ objects! {
     /// One server before the set-up. `install` knows only its own.
     pub struct ServerBefore {
         pub name: String,
-        /// This set-up retires it.
+        /// Whether this set-up retires the server.
         pub is_leaving: bool,
         pub checks: CheckResults,
         /// What `doctor` has found with the new file, if it has run.
@@ -33,14 +33,14 @@ objects! {
 /// The broken apps of one server.
 #[derive(Serialize)]
 pub struct BrokenApps {
-    /// Their checks may fail with the new file.
+    /// The apps whose checks may fail with the new file.
     excused: BTreeSet<String>,
-    /// They fail with the new file, and have passed with the old one. The daemon's next check may still fail too.
+    /// The apps that fail with the new file, and have passed with the old one. The daemon's next check may still fail too.
     unnoticed: BTreeSet<String>,
 }
 
 impl CheckResults {
-    /// `status` is verbose. It is `None` if no daemon answers.
+    /// Sorts the apps by their last results. `status` must be the verbose one, and is `None` if no daemon answers.
     pub fn of(status: Option<&Status>) -> Self {
         let mut results = Self { has_daemon: status.is_some(), ..Self::default() };
         for app in status.iter().flat_map(|status| &status.apps) {

@@ -27,9 +27,9 @@ objects! {
     pub struct HandOverTest {
         pub node: String,
         pub advice: LineAdvice,
-        /// The daemon is reloaded even if no site has picored's line, so that it tests the relay again.
+        /// Whether to reload the daemon even if no site has picored's line, so that it tests the relay again.
         pub must_reload: bool,
-        /// Another server has yet to be set up, so the daemon's test is not waited for.
+        /// Whether another server has yet to be set up. The daemon's test is then not waited for.
         pub awaits_peer: bool,
     }
 }
@@ -69,8 +69,9 @@ fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
         || is_primary(plan, site)
 }
 
-/// The operator is told about these sites now, so a line that he has removed is no alarm. Returns whether the hand-over
-/// of one had worked. See `has_ever_worked` in `web/marks.rs`.
+/// Deletes the record that the hand-over has worked for each site that lacks picored's line. The operator is told about these
+/// sites now, so a removed line needs no alarm. Returns whether there was such a record. See `has_ever_worked` in
+/// `web/marks.rs`.
 fn forget_sites_without_line(plan: &HandOverPlan, sites: &[SiteResult]) -> bool {
     let folder = plan.marks.join("worked");
     // The daemon's user owns the marks, and must not lead root to another folder.

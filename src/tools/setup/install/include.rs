@@ -1,4 +1,5 @@
-//! Adds picored's line to the web server's own files, or takes it out. It undoes either if the site answers differently.
+//! Adds the line that includes picored's files to the web server's own configuration, or takes it out. Either change is undone
+//! if the site answers differently afterwards.
 
 use std::fs;
 
@@ -14,12 +15,13 @@ use crate::tools::web::{HandOverPlan, LineRemoval, SiteEdit, WebServers};
 
 /// What visitors get from this server.
 struct Answers<'a> {
+    /// Each site with its home page.
     pages: Vec<(Website<'a>, HomePage)>,
     /// Each name's status at port 80, which usually redirects.
     plain: Vec<(HttpTarget, Option<u16>)>,
 }
 
-/// Returns the edits that the operator has agreed to.
+/// Shows the edits that would add the line, and returns them if the operator agrees.
 pub fn offer(plan: &HandOverPlan) -> Vec<SiteEdit> {
     let edits = WebServers::find(plan.addr()).edits(plan);
     let Some(SiteEdit { web_server, obstacle, .. }) = edits.first() else { return Vec::new() };
@@ -35,7 +37,8 @@ pub fn offer(plan: &HandOverPlan) -> Vec<SiteEdit> {
     if terminal::confirm("Add it?").is_ok() { edits } else { Vec::new() }
 }
 
-/// Returns the web server's files as they are with the line. There is at least one edit. After an error, the operator's files are as before.
+/// Makes the `edits`, of which there must be at least one, and reloads the web server. Returns picored's files, which are
+/// made again for the edited configuration. After an error, the operator's files are as before.
 pub fn add(
     shell: &mut Shell,
     config: &Config,
@@ -55,7 +58,8 @@ pub fn add(
     }
 }
 
-/// After an error, the operator's files are as before. An earlier uninstall may have deleted the `config` and the `plan`.
+/// Removes the line, and reloads the web server. After an error, the operator's files are as before. An earlier uninstall may
+/// have deleted the `config` and the `plan`.
 pub fn take_out(
     shell: &mut Shell,
     config: Option<&Config>,
@@ -125,7 +129,7 @@ impl<'a> Answers<'a> {
         Self { pages, plain }
     }
 
-    /// Asks again, once the reload has taken effect.
+    /// Fetches the pages again once the reload has taken effect. Fails if one now answers differently.
     fn compare(&self) -> Result<(), String> {
         std::thread::sleep(RELOAD_TIME);
         for (site, before) in self.pages.iter().filter(|(_, page)| page.grade != Grade::Error) {

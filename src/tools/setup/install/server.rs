@@ -18,6 +18,7 @@ pub const INSTALLED: &str = "/etc/picored/";
 const SOURCES: &str = "/etc/picored/.deploy/sources";
 const LOCK: &str = "/run/picored-install.lock";
 
+/// The server on which `install` runs, with the shell that changes it.
 pub struct LocalServer {
     pub shell: Shell,
     pub facts: Facts,
@@ -31,6 +32,7 @@ impl LocalServer {
         Shell::start(&functions).map_err(|error| format!("/bin/sh: {}", files::reason(&error)))
     }
 
+    /// Starts the shell, begins a run, and collects the facts. Fails if another install or deploy is running.
     pub fn survey(sources: Sources) -> Result<Self, String> {
         let mut shell = Self::start_shell(sources)?;
         begin(&mut shell)?;
@@ -39,17 +41,19 @@ impl LocalServer {
         Ok(Self { shell, facts, replaced: Vec::new() })
     }
 
-    /// Begins a run after the installed program was removed. The shell then calls this one.
+    /// Begins a run after the installed program was removed. The shell's functions then call the running program.
     pub fn begin_without_program(shell: &mut Shell) -> Result<(), String> {
         begin(shell)?;
         shell.call(&["borrow_program", &own_program()]).map(drop)
     }
 
-    /// Also finds what depends on the new files.
+    /// Collects the facts again, including those that depend on the `wanted` files.
     pub fn survey_for(&mut self, wanted: &Files) -> Result<Facts, String> {
         Ok(survey::take(&self.shell.call(&["facts"])?, wanted))
     }
 
+    /// Lays out the running program and its handlers in [`UNPACKED`], for the tests and the installer. A package needs no
+    /// unpacking.
     pub fn unpack(&mut self, sources: Sources) -> Result<(), String> {
         if self.facts.is_package {
             return Ok(());
@@ -72,6 +76,7 @@ impl LocalServer {
         Vec::from_iter(broken::excused(&own, core::slice::from_ref(&own)))
     }
 
+    /// Writes each file as `PATH.new`.
     pub fn stage(&mut self, files: &Files) -> Result<(), String> {
         files.iter().try_for_each(|(path, text)| self.shell.stage("stage", path, text))
     }
@@ -90,7 +95,8 @@ impl LocalServer {
     }
 }
 
-/// The lock makes sure that of two runs that begin together, the second sees the first.
+/// Begins a run, unless another one is under way. The lock makes sure that of two runs that begin together, the second sees
+/// the first.
 fn begin(shell: &mut Shell) -> Result<String, String> {
     let lock = OpenOptions::new().append(true).create(true).mode(0o600).open(LOCK);
     if let Ok(file) = &lock {

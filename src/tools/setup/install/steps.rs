@@ -51,6 +51,7 @@ impl From<String> for Stop {
     }
 }
 
+/// One run of `install`, once its plan is made.
 struct Install<'a> {
     options: &'a InstallOptions,
     server: LocalServer,
@@ -58,9 +59,10 @@ struct Install<'a> {
     web: WebFiles,
     plan: Plan,
     work: Work,
-    /// It changes a setting or a secret of a running server. The others' tags do not show whether they have each of those.
+    /// Whether this install changes a setting or a secret of a running server. The other servers may then need the change
+    /// too, even if their tags show no difference.
     is_change: bool,
-    /// The running servers whose file has differed from this server's old one.
+    /// The running servers whose file differed from this server's before this install.
     differed: Vec<String>,
 }
 
@@ -81,6 +83,7 @@ pub fn run(options: &InstallOptions, sources: Sources) -> Result<(), Stop> {
 }
 
 impl<'a> Install<'a> {
+    /// Reads the file or asks for its content, makes the plan, and stages the files for the tests.
     fn prepare(options: &'a InstallOptions, sources: Sources) -> Result<Self, String> {
         let mut server = LocalServer::survey(sources)?;
         let mut for_plan = plan::PlanOptions { no_cron: options.no_cron, ..plan::PlanOptions::default() };
@@ -115,6 +118,7 @@ impl<'a> Install<'a> {
         Ok(Self { options, server, wanted, web, plan, work, is_change, differed })
     }
 
+    /// Runs the tests, and shows their results. Stops the install if one has failed.
     fn test(&mut self) -> Result<Findings, Stop> {
         if !self.work.page_folder.is_empty() {
             self.server.shell.call(&["test_page_folder", &self.work.page_folder])?;
@@ -145,6 +149,7 @@ impl<'a> Install<'a> {
         )))
     }
 
+    /// Names the likely reason why the site fails on a server that has no configuration yet.
     fn advise_new_server(&self) {
         let agent = &self.wanted.config.agent;
         let mut copied = agent.apps.iter().filter(|app| !app.policy.copied().is_empty());
@@ -155,6 +160,7 @@ impl<'a> Install<'a> {
         }
     }
 
+    /// Adds the findings about whether this server may be published for the first time.
     fn judge_admission(&mut self, findings: Findings) -> Result<Findings, String> {
         let Work { name, must_answer, new_apps, .. } = &self.work;
         let mut own = Tested {
@@ -175,6 +181,7 @@ impl<'a> Install<'a> {
         Ok(Findings(own.findings))
     }
 
+    /// Whether the file's gossip address is not yet in use by a daemon on this server.
     fn has_new_address(&self) -> bool {
         let Some(status) = &self.server.facts.status else { return true };
         self.wanted.config.advertise.is_some_and(|addr| addr.to_string() != status.address)
@@ -244,7 +251,7 @@ impl<'a> Install<'a> {
         if self.options.is_confirmed { Ok(()) } else { terminal::confirm(question) }
     }
 
-    /// After an error before `go_live` has ended, the shell takes everything back.
+    /// Installs the program and the files. After an error before `go_live` has ended, the shell takes everything back.
     fn change(&mut self) -> Result<(), Stop> {
         if survey::read_text(CONFIG.as_ref()).ok().as_ref() != self.server.facts.files.get(CONFIG) {
             return Err(Stop::Unchanged(format!("{CONFIG} was edited during the tests; install again")));
@@ -278,7 +285,8 @@ impl<'a> Install<'a> {
         shell.call(&["widen_sandbox"]).map(drop).map_err(Stop::Unfinished)
     }
 
-    /// `--yes` agrees to no edit of the operator's own files.
+    /// Offers to add picored's include line to the web server, and returns the agreed edits. `--yes` agrees to no edit of
+    /// the operator's own files.
     fn offer_line(&mut self) -> Vec<SiteEdit> {
         match self.web.sites() {
             Some(plan) if !self.options.is_confirmed && terminal::exists() => include::offer(plan),
@@ -295,6 +303,7 @@ impl<'a> Install<'a> {
         Ok(())
     }
 
+    /// Records the installed files in the history, and the operator's copies of them for `uninstall --purge`.
     fn remember(&mut self) {
         let replaced = self.server.facts.settings();
         History::read().record(&mut self.server.shell, &replaced, &self.wanted);
@@ -303,6 +312,8 @@ impl<'a> Install<'a> {
         }
     }
 
+    /// Does what needs the running daemon, waits for the cluster and for DNS, and says which servers still need the file.
+    /// Most steps run even after a failure, and the first failure is returned.
     fn check_result(&mut self, findings: &Findings) -> Result<(), String> {
         outcome::forget(&mut self.server, &self.plan.former);
         let authorized = report(apply::authorize_copy(&self.work));
@@ -398,6 +409,7 @@ impl<'a> Install<'a> {
     }
 }
 
+/// Surveys this server again, and returns the input for a plan.
 fn request(
     server: &mut LocalServer,
     wanted: &Wanted,
@@ -409,6 +421,7 @@ fn request(
     Ok(PlanRequest { servers: vec![own], options, ..PlanRequest::default() })
 }
 
+/// Returns the plan and this server's part of it. It also renews `server.facts`.
 fn make_plan(
     server: &mut LocalServer,
     wanted: &Wanted,
@@ -422,6 +435,7 @@ fn make_plan(
     work.obstacle.take().map_or(Ok((plan, work)), Err)
 }
 
+/// Prints what a step has done, and returns its faults as the error.
 fn report(done: Result<apply::StepReport, String>) -> Result<(), String> {
     let apply::StepReport { lines, faults } = done?;
     lines.iter().for_each(|line| say(&format!("  {line}")));
@@ -437,7 +451,8 @@ fn refuse_old_file(wanted: &Wanted, server: &LocalServer) -> Result<(), String> 
     ))
 }
 
-/// An edit to the installed files is the operator's, so `install` cannot take it back.
+/// The message for a `fault` of the file at `path`. For the installed file it adds a warning, because `install` cannot take
+/// the operator's edit back.
 fn about(path: &Path, fault: &str) -> String {
     if path != Path::new(CONFIG) {
         return fault.into();
@@ -447,7 +462,7 @@ fn about(path: &Path, fault: &str) -> String {
     )
 }
 
-/// `None` if there is no file, and the operator can be asked.
+/// The path of the file to install. `None` if there is no file, and the operator can be asked.
 fn find_file(options: &InstallOptions) -> Result<Option<PathBuf>, String> {
     if let Some(named) = &options.file {
         let path = if named.is_dir() { named.join("picored.json") } else { named.clone() };
@@ -476,7 +491,8 @@ fn find_file(options: &InstallOptions) -> Result<Option<PathBuf>, String> {
     Ok(None)
 }
 
-/// The operator may have corrected his answers there, or copied the folder from another server.
+/// Whether the operator wants a setup folder that is newer than the installed file. It may have corrected answers, or have
+/// come from another server.
 fn prefers_setup_folder(options: &InstallOptions) -> bool {
     if !setup_folder::is_newer_than(CONFIG) {
         return false;

@@ -21,8 +21,10 @@ pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 
 /// The web server's files as `install` wants them.
 pub struct WebFiles {
+    /// The survey for the hand-over, or `None` if this server shares no site and has no files from earlier.
     sites: Option<WebSurvey>,
     renewals: Renewals,
+    /// All files as they should be, including those that do not change.
     wanted: Files,
     pub update: WebUpdate,
 }
@@ -34,7 +36,8 @@ struct RelayTest {
 }
 
 impl WebFiles {
-    /// `file` has the `config`. It changes nothing.
+    /// Finds out which files must change, and changes nothing. `file` is the path from which `config` was read. With
+    /// `may_ask`, the operator can be asked whether to use the hand-over.
     pub fn plan(config: &Config, file: &str, may_ask: bool) -> Result<Self, String> {
         let sites = survey_sites(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
         let renewals: Renewals = json::read(&list_renewals(file.as_ref())?).unwrap_or_default();
@@ -56,6 +59,7 @@ impl WebFiles {
         self.show_preparations();
     }
 
+    /// Prints what the operator must still change in the web server's set-up.
     pub fn show_preparations(&self) {
         for line in self.sites.iter().flat_map(|survey| &survey.preparations) {
             say(line);
@@ -86,8 +90,8 @@ impl WebFiles {
         self.renewals.is_needed && !self.renewals.renewals.is_empty()
     }
 
-    /// Tests the hand-over and the relay with real requests, and says what is left to do. Both tests fail while this
-    /// server `awaits_peer`, so they are not reported then.
+    /// Tests the hand-over and the relay with real requests, and says what is left to do. `awaits_peer` is set while
+    /// another server has yet to be set up. Both tests must fail then, so their faults are not reported.
     pub fn report(&self, awaits_peer: bool) {
         let Some(WebSurvey { plan, lines, preparations, .. }) = &self.sites else { return };
         if !self.update.reloads.is_empty() {
@@ -122,6 +126,7 @@ fn choose_hand_over(caveat: &str) -> bool {
     terminal::confirm("Hand visitors over?").is_ok()
 }
 
+/// Tests the relay for certificates, and prints the result.
 fn report_relay() {
     let Ok(Ok(RelayTest { faults })) = list_renewals(CONFIG.as_ref()).map(|text| json::read(&text)) else {
         return;

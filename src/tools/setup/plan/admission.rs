@@ -32,15 +32,16 @@ objects! {
     pub struct Examined {
         pub name: String,
         pub findings: Vec<DoctorFinding>,
-        /// The apps that were broken there before.
+        /// The apps that were broken on this server before the set-up.
         pub broken_apps: Vec<String>,
-        /// Why it could not open its gossip port for the others' tests.
+        /// The reason why this server could not open its gossip port for the others' tests.
         pub listen_error: Option<String>,
     }
 
+    /// The input of [`judge`]: the test results of all servers. `install` has only its own server.
     pub struct Trial {
         pub servers: Vec<Tested>,
-        /// `--any-page`
+        /// Set by `--any-page`: a new server may show a different home page than the live servers.
         pub admits_any_page: bool,
     }
 
@@ -48,9 +49,11 @@ objects! {
     #[derive(Serialize)]
     pub struct Tested {
         pub name: String,
-        /// As in its [`Work`](super::work::Work).
+        /// Whether another server must reach this server's web port before it may be published.
         pub must_answer: bool,
+        /// The apps that this server would serve for the first time.
         pub new_apps: Vec<String>,
+        /// Set by [`judge`] if no other server has tested the web port, so that the daemon must wait for that test.
         pub awaits_admission: bool,
         pub findings: Vec<DoctorFinding>,
         pub visits: Vec<Visit>,
@@ -60,10 +63,11 @@ objects! {
     #[derive(Serialize)]
     pub struct Visit {
         pub app: String,
+        /// The page that this server shows itself.
         pub own: HomePage,
-        /// DNS has this server already.
+        /// Whether DNS has this server already.
         pub is_published: bool,
-        /// It is a standby that has yet to get its data.
+        /// Whether this server is a standby that has yet to get its data.
         pub awaits_copy: bool,
         /// The other servers that visitors get now, with their pages.
         pub live: Vec<(String, HomePage)>,
@@ -93,7 +97,7 @@ fn has_failing_site(server: &Examined) -> bool {
         || server.findings.iter().any(|one| one.test == Test::Check && one.verdict == DoctorVerdict::Fail)
 }
 
-/// `absent` and `failing` are names of servers.
+/// Whether the finding is left out. `absent` has the servers that need not answer, and `failing` those whose own site fails.
 fn is_excused(finding: &DoctorFinding, absent: &[String], failing: &[String]) -> bool {
     match finding.test.known() {
         Some(Test::Port) => absent.contains(&finding.name),
@@ -105,7 +109,8 @@ fn is_excused(finding: &DoctorFinding, absent: &[String], failing: &[String]) ->
     }
 }
 
-/// Returns the servers with their findings changed, and without their visits.
+/// Judges whether each new server may be published. Returns the servers with the results among their findings, with
+/// `awaits_admission` set, and without their visits.
 pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     let unproven = Vec::from_iter(servers.iter().map(|server| lacks_probe(server, &servers)));
     let pages = Vec::from_iter(servers.iter().map(|server| of_pages(server, &servers)));
@@ -123,11 +128,13 @@ pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     servers
 }
 
+/// The results of this server's attempts to reach the other servers' web ports. Each has the other server's name.
 fn probes(server: &Tested) -> impl Iterator<Item = &DoctorFinding> {
     server.findings.iter().filter(|finding| finding.test == Test::Verify)
 }
 
-/// A server that reaches no other one may be behind a firewall that admits only a CDN, like all of them.
+/// Whether this is a new server of a live site whose web port no other server has tested. It is false if the server reaches
+/// no other one itself, because all firewalls may then admit only a CDN.
 fn lacks_probe(server: &Tested, all: &[Tested]) -> bool {
     server.must_answer
         && server.visits.iter().any(|visit| !visit.live.is_empty())
@@ -135,7 +142,8 @@ fn lacks_probe(server: &Tested, all: &[Tested]) -> bool {
         && all.iter().flat_map(probes).all(|probe| probe.name != server.name)
 }
 
-/// Gives each server that nobody reaches one finding, in place of each observer's.
+/// Finds the servers whose web port no other server reaches. Each gets one finding, which replaces those of the servers that
+/// have tried. It is a failure only for a new server, and only if the port of some other server is reached.
 fn judge_ports(servers: &mut [Tested]) {
     let attempts = Vec::from_iter(servers.iter().flat_map(probes).cloned());
     let reached = BTreeSet::from_iter(
@@ -164,14 +172,15 @@ fn judge_ports(servers: &mut [Tested]) {
     }
 }
 
+/// The findings about the home pages of the server's new apps.
 fn of_pages(server: &Tested, all: &[Tested]) -> Vec<DoctorFinding> {
     let visits =
         server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app) && !visit.awaits_copy);
     visits.filter_map(|visit| of_page(visit, all.iter().filter(|other| other.name != server.name))).collect()
 }
 
-/// A page must be like that of a live server, and no worse than that of any other. A server's own visit also counts
-/// where a firewall admits only a CDN.
+/// The finding about one home page, or `None` if it is fine. The page must be like that of a live server, and no worse than
+/// that of any other. The `others`' visits to their own pages count too, because a firewall may admit only a CDN.
 fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Option<DoctorFinding> {
     let mut live = Vec::from_iter(visit.live.iter().map(|(server, page)| (&**server, page)));
     let mut all = live.clone();
@@ -211,7 +220,7 @@ fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Op
     ))
 }
 
-/// `None` if the page matches one of the best live ones.
+/// A live server with one of the best pages, and how the visit's page differs from that. `None` if it matches any of those.
 fn unlike_all<'a>(visit: &Visit, live: &[(&'a str, &HomePage)]) -> Option<(&'a str, Loss)> {
     let best = live.iter().map(|(_, page)| page.grade).max()?;
 
