@@ -30,7 +30,7 @@ const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
 ];
 
 /// The states that are all written as `Up`, because versions up to 0.7 drop a row with an unknown state. The position
-/// in this list is written in place of the TTL, which a row that is up and unpublished never has.
+/// in this list is written in place of the TTL, which a span that is up and unpublished never has.
 const KINDS_OF_UP: [State; 3] = [State::Up, State::OnStandby, State::ReadOnly];
 
 /// The seventh number of a server that is down and hands over. Version 0.5 keeps and merges it, but counts a loss.

@@ -61,13 +61,17 @@ impl Row {
         self.spans.last().map_or(0, |span| span.to).max(self.summed)
     }
 
+    /// Adds `new`. Where it overlaps an old span, `choose` gets the old and the new observation and returns the one to keep.
     fn insert(&mut self, new: Span, choose: fn(Observation, Observation) -> Observation) {
+        // These bounds include the spans that only touch `new`, so that equal neighbours are joined.
         let first = self.spans.partition_point(|old| old.to < new.from);
         let end = self.spans.partition_point(|old| old.from <= new.to).max(first);
 
         let mut replacement = Vec::new();
         let mut done_until = 0;
         for old in &self.spans[first..end] {
+            // In order: the old span before `new`, `new` in the gap before the old span, their overlap, and the old span
+            // after `new`. Empty parts are skipped.
             let overlap = Span { observation: choose(old.observation, new.observation), ..*old };
             append(&mut replacement, old.within(0, new.from));
             append(&mut replacement, new.within(done_until, old.from));

@@ -83,6 +83,7 @@ impl Agent {
         }
     }
 
+    /// Updates `alone_since`, to which a change of authority is dated back.
     fn note_majority(&mut self, now: Instant) {
         let has_majority = self.authority(false) == Authority::Majority;
         let has_probed_witnesses = self.rules.quorum.lost_since().is_some_and(|at| at + WITNESS_EVERY <= now);
@@ -109,11 +110,14 @@ impl Agent {
         }
     }
 
+    /// Compares what this pass has observed of the app at `index` with its open spans. The spans that have ended go to the
+    /// journal, followed by the backdated starts of those that replace them.
     fn record_app(&mut self, now: Instant, index: usize) {
         let time = self.history.process_time(now);
         let mut new_spans = self.observe_app(now, &self.apps[index], &self.decisions[index]);
 
         let OwnApp { app, history, .. } = &mut self.apps[index];
+        // A sample lies within one span of this node's own row, so it ends when that span does.
         let ends_sample =
             find(&history.spans, &self.identity.node).is_none_or(|old| !is_continued(old, &new_spans));
         if ends_sample {

@@ -8,7 +8,7 @@ use crate::safety::verify::ProbeId;
 pub enum Owner {
     /// Check number `check` of app number `app`.
     Check { app: usize, check: usize },
-    /// A probe of a witness, or of a failed node's public endpoint.
+    /// A probe of a witness, or of a server's public endpoint.
     Probe(ProbeId),
 }
 

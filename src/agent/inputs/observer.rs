@@ -66,6 +66,7 @@ impl Agent {
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
+            // Take the old observations out. Only those of the servers that are still assigned to this node are put back.
             let mut before = Vec::new();
             if let Some(known) = &mut own.observer.0 {
                 before = known.servers.take().unwrap_or_default();
@@ -86,6 +87,7 @@ impl Agent {
                 let observation = observation_of(instance.node.clone());
                 wanted.extend(probes(builder, &reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
+                // A server with several addresses also gets an observation and a probe for each of them.
                 for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
                     let observation = observation_of(outside::subject(addr));
                     wanted.extend(address_probe(builder, &reports, addr, &observation));
@@ -111,6 +113,7 @@ impl Agent {
             let observer = self.apps[index].observer.0.get_or_insert_default();
             let is_new = observer.warning != warning;
             observer.warning.clone_from(&warning);
+            // The event handlers are told the current state in every pass.
             match (verdict, &warning) {
                 (Verdict::Reachable, _) => {
                     self.delivery.handle_own_state(EventKind::AppReachable, Some(&name), "")
@@ -121,6 +124,7 @@ impl Agent {
                 }
                 (Verdict::Undecided, _) => {}
             }
+            // The log gets only changes: the start or the end of the alarm, or a new warning while there is no alarm.
             let kind = match (verdict, observer.is_unreachable) {
                 (Verdict::Warn | Verdict::Remove, false) => EventKind::AppUnreachable,
                 (Verdict::Reachable, true) => EventKind::AppReachable,

@@ -27,14 +27,18 @@ use core::net::IpAddr;
 
 /// One app of this node's configuration, with everything that the agent remembers about it.
 pub struct OwnApp {
+    /// The app's checks and their results.
     pub app: App,
     /// Identifies the app in attempts. It is never reused, even after a reload.
     pub number: usize,
     pub policy: safety::AppPolicy,
+    /// The addresses to publish for this app. If empty, those of the node are used.
     pub publish: Vec<IpAddr>,
     /// The previous state, to detect changes.
     announced: Announced,
+    /// The ranking's memory of the app's other servers.
     pub memory: Memory,
+    /// The state that decides whether this server announces the app as `up`.
     pub standing: Standing,
     /// Why the instance is out although its checks pass, or what is wrong with it although it stays in.
     standing_cause: Option<Box<str>>,
@@ -53,6 +57,7 @@ pub struct OwnApp {
     logged_names: names::Verdict,
     pub observer: Observer,
     pub last_failure: LastFailure,
+    /// The state of the copy rule, which compares this server's release and content with those of the others.
     pub copy: OwnCopy,
     /// What the operator should do about this server's copy. `None` unless the copy rule is in use.
     pub copy_advice: Option<&'static str>,
@@ -60,7 +65,9 @@ pub struct OwnApp {
     pub history: AppHistory,
     pub hand_over: OwnHandOver,
     pub standby: OwnStandby,
+    /// This server's role, if the app has a primary and read-only standbys.
     pub role: Role,
+    /// The state of the data that this server copies from the primary while it is a standby.
     pub data_copy: OwnDataCopy,
     pub vacancy: VacancyAlarm,
 }

@@ -38,7 +38,9 @@ pub struct OwnDataCopy {
 }
 
 impl OwnDataCopy {
+    /// Notes whether the primary takes writes now, and raises the alarm after [`SILENCE_MAX`] without a complete copy.
     pub fn update(&mut self, now: Instant, unix_secs: u64, has_writes: bool) {
+        // The second condition covers writes that have ended since the last update, and the third the first update.
         if has_writes || self.awaited_since.is_some() || self.writes_until == 0 {
             self.writes_until = unix_secs;
         }
@@ -93,6 +95,7 @@ impl OwnDataCopy {
         self.writes_until.saturating_sub(copied_at)
     }
 
+    /// Whether the copy that was made at `copied_at` may lack too much, because copying keeps failing or it is old.
     pub fn is_stale(&self, copied_at: u64) -> bool {
         self.failures >= FAILURES_MAX || self.missing_secs(copied_at) > LOSS_MAX_SECS
     }

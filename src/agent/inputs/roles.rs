@@ -1,4 +1,6 @@
 //! Applies `safety/role/` to this server's apps, raises its alarms, and starts the children of `tools/standby/`.
+//!
+//! A server has a *term* (`Role::term`) only while it considers itself the primary. Without one, it is a standby.
 
 use core::time::Duration;
 
@@ -134,6 +136,7 @@ impl Agent {
     pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
         let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
         let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
+        // The sources are the apps whose primary this server is, and whose data picored copies itself.
         let mut sources =
             self.apps.iter().filter(|own| own.role.term.is_some() && own.policy.copying() == Copying::Made);
         let inspects = sources.clone().next().is_some();

@@ -44,6 +44,7 @@ impl Agent {
                 let serves = endpoint.answered_at.is_some() && !endpoint.has_failed;
                 let pause = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
                 let every = Duration::from_secs(PROBES.into()) * pause;
+                // The probes of one endpoint overlap. They begin one second apart, and only those that have begun are listed.
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 let Some(probe) = builder.endpoint(instance, Purpose::Suspect(0)) else { continue };
                 wanted.extend(begun.map(|nth| {

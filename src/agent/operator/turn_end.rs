@@ -18,7 +18,8 @@ const CHECK_AFTER: Duration = Duration::from_secs(2);
 const CHECK_SPACING: Duration = Duration::from_millis(150);
 
 impl Agent {
-    /// Renews the lease of `maint run`. `serves` is false once the server may no longer take the standby's visitors.
+    /// Renews the lease of `maint run`. `serves` is false once the command is about to begin, so that a primary must stop
+    /// serving.
     pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease, serves: bool) -> TurnKept {
         let overrides = &mut self.operator.overrides;
         if overrides.lease.as_ref().is_some_and(|current| current.run != lease.run) {

@@ -44,7 +44,7 @@ pub enum StateBefore {
     Strained,
     /// The app was down, so the turn can end without it coming up.
     Down,
-    /// `--force` has taken the turn although no other server has the app. The app goes on following its checks.
+    /// `--force` has taken the turn although too few other servers have the app. The app goes on following its checks.
     Needed,
 }
 

@@ -43,7 +43,7 @@ pub struct HandOver {
     /// The next pause, if the next test finds that a site needs watching.
     pause: Duration,
     running: Vec<HandOverJob>,
-    /// The hash of the marks that a child was last given. `None` has them written again.
+    /// The hash of the marks that a child was last given. It is reset to `None` so that they are written again.
     marks_hash: Option<u32>,
     /// Set once this daemon has started to write marks, which replace those of the previous daemon.
     has_written: bool,
@@ -184,6 +184,7 @@ impl HandOver {
                 self.test_soon(now);
             }
 
+            // Once all servers are up again, a faulty hand-over may work, so it is tested at once.
             let has_down_server = app.instances.iter().any(|server| !server.is_up());
             if own.hand_over.has_down_server && !has_down_server && own.hand_over.has_fault() {
                 self.test_soon(now);
@@ -191,6 +192,7 @@ impl HandOver {
             own.hand_over.has_down_server = has_down_server;
 
             let takers = takers(local, &app.instances, &own.policy, &app.overall);
+            // A failed test is no alarm while no server could take the visitors, or while this one is failing.
             if takers.is_empty() || own.app.has_just_failed() || local.fault.is_some() {
                 own.hand_over.excuse();
             }
@@ -244,8 +246,8 @@ impl HandOver {
     }
 }
 
-/// Whether the app needs a test that shows that its web server refuses writes: the last one has failed, or the app has a
-/// role, but no term and no saved proof.
+/// Whether the app needs a test that shows that its web server refuses writes: the last one has failed, or this server
+/// is a standby of the app and has no saved proof.
 fn lacks_proof(own: &OwnApp) -> bool {
     own.standby.lacks_proof() || (own.has_role() && own.role.term.is_none() && !own.role.saved.is_proven)
 }

@@ -1,4 +1,4 @@
-//! What the agent tells others: its tags, the events for handlers, and the state file.
+//! What the agent tells others: its tags, the marks for the hand-over, and the state file.
 
 pub mod fingerprint;
 pub mod hand_over;

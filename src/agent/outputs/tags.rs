@@ -1,4 +1,7 @@
 //! Builds the tags that this node announces.
+//!
+//! Gossip carries at most [`META_MAX`] bytes of tags, as *metadata*. A node that has more also offers *long tags*, which hold
+//! all of them and travel by push/pull (`wire/README.md`). Its metadata then announces those, and has as much as fits.
 
 use core::net::IpAddr;
 
@@ -280,6 +283,7 @@ impl OwnTags {
         let is_large = peers.len() >= LONG_TAGS_NODES_MAX;
         let announcing = || [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
         let fits = size(&self.needed) <= META_MAX;
+        // The metadata has room for the needed tags and the announcement, so only the rest depends on long tags.
         if fits && !is_large && size(&announcing()) <= META_MAX {
             return Encoded { meta: self.fit(announcing(), META_MAX), long, problem: None };
         }
@@ -289,6 +293,7 @@ impl OwnTags {
         if fits && (is_large || present.is_some()) {
             return Encoded::without_long_tags(self.fit(self.needed.clone(), META_MAX));
         }
+        // From here on the needed tags travel as long tags, and the metadata is only an excerpt.
         let problem = match present {
             _ if size(&self.needed) > LONG_TAGS_MAX => Some(format!(
                 "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \

@@ -47,7 +47,7 @@ pub enum Problem<'a> {
     OtherPrimary { app: &'a str, named: &'a str, primary: &'a str },
     /// A new server waits for its admission, because no other server has reached its web port yet.
     Newcomer { node: &'a str },
-    /// Certificates would fail to renew on `node`, because another web server would not pass the CA's request on to it.
+    /// Certificates would fail to renew on `node`, because the web server on `cause` does not relay the CA's requests.
     Renewal { node: &'a str, cause: String },
     /// This node has never met another.
     Alone { electorate: usize, awaited: Box<str>, port: u16 },

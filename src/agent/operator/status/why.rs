@@ -160,7 +160,8 @@ impl View<'_> {
         }
     }
 
-    /// What the app's fence does at an address of this node, while the app is down.
+    /// The remark on whether this node refuses visitors at one of its addresses while the app is down. A `fence` handler
+    /// does that by closing the server's *door* (`delivery/fence.rs`).
     fn door_text(&self, own: &OwnApp, app: &AppDecision, entry: &Address) -> &'static str {
         let fences = || self.handlers.iter().filter(|it| it.door.is_some() && it.config.has_app(&app.name));
         let has_substitute = app.substitutes.iter().any(|it| it.addr.is_ipv4() == entry.addr.is_ipv4());
