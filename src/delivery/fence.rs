@@ -35,6 +35,7 @@ names! {
     }
 }
 
+/// The state of one `fence` handler.
 pub struct Fence {
     pub state: RunState,
     /// The step of the current or last run. Even a run that failed may have closed something.
@@ -97,6 +98,7 @@ impl Fence {
             return None;
         }
         let confirmed = self.confirm(pass, config, substitutes);
+        // Only a substitute's answer closes the door or keeps it closed. Without one, the rule is left to lapse.
         self.step = match (confirmed, self.closed_until) {
             (Some(_), Some(_)) if self.step != FenceStep::Open => FenceStep::Renew,
             (Some(_), _) => FenceStep::Close,
@@ -139,6 +141,7 @@ impl Fence {
         if let Some(round) = &mut self.round
             && !pass.has_reached(round.began + ROUND)
         {
+            // The round is still open. A substitute that has answered is asked again in the next one.
             let answer = round.answer.take()?;
             self.next_substitute = peers.iter().position(|peer| *peer == answer)?;
             return Some(round.began);

@@ -174,7 +174,7 @@ impl Handler {
         }
     }
 
-    /// Starts a run if one is ready. Only `event` handlers get a `findings`.
+    /// Starts a run if one is ready. Only `event` handlers get `findings`.
     pub fn update(
         &mut self,
         pass: &mut Pass<'_>,

@@ -92,6 +92,7 @@ impl Delivery {
                 config,
                 last_change,
             );
+            // `due` is the position of the app to test. A dry run that cannot start now stays due.
             let Some(app) = due else { continue };
             if child.is_some() || !world.is_past_settle {
                 continue;
@@ -164,6 +165,7 @@ impl Delivery {
         Ok(run)
     }
 
+    /// The test run of a `sync`, `picored1` or `event` handler. Without a desired set, it gets the healthy servers.
     fn app_run(
         &self,
         now: Instant,
@@ -179,6 +181,7 @@ impl Delivery {
         let job = app.and_then(|app| self.jobs_of(&app.name).find(|(it, _)| it.name == config.name));
         let record = job.map(|(_, job)| job.record());
         let change = record.map(|record| record.change_to(&desired));
+        // An event about a node has no app.
         let app = about.app.as_ref().and(app);
         let input = RunInput {
             generation: record.map_or(0, |record| record.greatest_number()) + 1,

@@ -48,6 +48,7 @@ impl NameServerSurvey {
         survey
     }
 
+    /// Notes whether `name` is right. `owner` has the `records`: it is `name`, or the target of its CNAME.
     fn compare(&mut self, name: &str, owner: String, records: Vec<Record>, wanted: &WantedRecords) {
         match plan(&owner, core::slice::from_ref(&owner), &records, wanted) {
             Ok(plan) if plan.changes.is_empty() => {}
@@ -78,6 +79,7 @@ impl NameServerSurvey {
     }
 }
 
+/// Asks the name servers for the addresses of `name`. A CNAME is only followed with `DNS_FOLLOW_WWW`.
 fn ask(
     client: &mut DnsClient,
     profile: &Profile,
@@ -102,6 +104,7 @@ fn ask(
     let mut addresses: Vec<IpAddr> = answer.addresses.iter().filter_map(|text| text.parse().ok()).collect();
     addresses.sort();
     let has_ours = addresses.iter().any(|address| wanted.addresses.contains(address));
+    // These look like the proxy's addresses, which say nothing about the records behind it.
     if profile.has_proxy && answer.ttl == PROXY_TTL && !has_ours {
         return NameAnswer::Unknown;
     }

@@ -49,6 +49,7 @@ pub fn run(
     let excess = provider.cut_to_fit(&mut wanted);
 
     let may_have_rival = may_have_rival(environment);
+    // While requests are scarce, a run of the daemon uses remembered zones, and may skip reading after a write.
     let saves_requests = environment.get("PICORED_REASON").is_some() && account.is_tight();
     let task =
         Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
@@ -120,6 +121,7 @@ impl HandlerRun<'_> {
         }
 
         let admit = |priority| self.account.admit(priority, cost_of_reading(&survey.open));
+        // A new difference needs the API. If the answer is unknown or a known false alarm, only a repair uses it.
         if survey.difference().is_some_and(|answer| !self.account.is_false_alarm(answer)) {
             // While a server is out, the difference is probably its address.
             admit(if occasion == Occasion::Repair { Priority::Failover } else { Priority::Setup })?;
@@ -229,6 +231,7 @@ fn cost_of_reading(names: &[String]) -> Cost {
     Cost { reads: domains(names), writes: 0 }
 }
 
+/// A guess at the number of zones that `names` are in.
 fn domains(names: &[String]) -> u32 {
     count_domains(names.iter().map(String::as_str))
 }

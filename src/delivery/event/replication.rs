@@ -35,6 +35,7 @@ pub(super) struct IdleRunner {
 }
 
 impl EventQueue {
+    /// Notes the runs that the peers' tags announce, so that their logs are fetched.
     pub fn read_tags(&mut self, pass: &mut Pass<'_>) {
         self.replica.missing.retain(|_, missing| !pass.has_reached(missing.lost_at + FETCH_AGAIN_AFTER));
 
@@ -70,12 +71,14 @@ impl EventQueue {
     pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
         let me = self.replica.me.clone();
         let peer = AlertLog::restore(alerts, runs);
+        // This node's last run, as the peer knows it and as this node does.
         let (known, own) = (runs.run_of(&me), self.replica.own_run());
         let has_reused_number = own.hash.is_some() && known > own;
         let has_gone_back = known.number > own.number
             || has_reused_number
             || peer.iter().any(|alert| alert.sender == me && self.log.has_forgotten(alert));
 
+        // The alerts of this node that the peer lacks, and whose run numbers may have been used before.
         let mut misnumbered = Vec::new();
         if has_gone_back {
             let own = self.log.iter().filter(|alert| alert.sender == me && !alert.event.kind.is_local());

@@ -85,6 +85,7 @@ impl Config {
     pub fn set_secrets(&mut self, variables: &Variables) {
         let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
         let before = env_file::set(&mut self.secrets.iter().map(|name| &**name));
+        // Recover the setting `env`: take out the old file's variables, and put back those that it had overridden.
         let mut own = self.variables();
         own.retain(|(name, _)| !before.contains(&**name));
         own.append(&mut self.own_env);

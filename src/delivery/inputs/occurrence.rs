@@ -31,7 +31,7 @@ pub struct Occurrence {
     /// The node that the event is about. It is empty for site events.
     pub node: Rc<str>,
     pub addrs: Vec<IpAddr>,
-    /// The state that handlers see. Node events have `up` for a join and `down` otherwise.
+    /// The state that handlers see. It follows from the kind of event: see [`EventKind::state`].
     pub state: AppState,
     /// The incarnation of `node`. It shows which of two nodes has the newer information.
     pub incarnation: u32,

@@ -128,6 +128,7 @@ impl AppDecision {
         if is_in_doubt { None } else { self.primary.as_deref() }
     }
 
+    /// The site's vacancy, if it has a read-only standby and no primary with usable data.
     pub fn vacancy(&self) -> Option<Vacancy<'_>> {
         let primary = self.instances.iter().find(|server| server.is_only_writer);
         let is_vacant = primary.map_or(self.primary.is_none(), |primary| primary.stage.lacks_data());
@@ -166,6 +167,7 @@ impl AppDecision {
         Some(StandIn { node: &standby.node, primary, is_read_only, instance: standby })
     }
 
+    /// The status of one of the app's servers.
     pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
         let hold = self.holds.iter().find(|(node, _)| *node == instance.node).map(|(_, hold)| *hold);
         let placement = if hold.is_some() {
@@ -215,10 +217,12 @@ impl AppDecision {
         self.instances.iter().map(|instance| self.status(instance))
     }
 
+    /// Whether the server's public endpoint has answered its last probe. `None` if there is no result.
     fn has_answered(&self, instance: &Instance) -> Option<bool> {
         self.sites.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered)
     }
 
+    /// The verdict to report. If the server's own node cannot check it, the probe of its public endpoint decides.
     fn verdict_of(&self, instance: &Instance) -> Verdict {
         let verdict = instance.reported_verdict();
         if !instance.may_still_serve() || instance.is_silent() {

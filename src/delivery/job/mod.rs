@@ -178,6 +178,7 @@ impl Job {
         self.expire_manual_sync(pass);
         let first_run = self.update_availability(pass, handler, app);
         let overdue = self.overdue.take();
+        // A runner that the deadtime rule has found silent is replaced without waiting for it to be declared failed.
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
         let runner = self.state.runner_without(config, pass.world, self.tag(), &is_silent);
         self.is_runner = runner == Some(pass.world.node);
@@ -185,6 +186,7 @@ impl Job {
         let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
         self.mismatch.update(pass, config, &self.app, if differs { runner } else { None });
 
+        // If the desired set changes during a run, the debounce of the next run begins at once.
         if let Some(current) = &self.current {
             if plan.is_some_and(|plan| plan.desired != current.desired) {
                 self.due_since.get_or_insert(pass.now);
@@ -203,6 +205,7 @@ impl Job {
             return self.stand_by(pass, config, None);
         };
         if let Some(waiting) = self.blocked(pass, config, app, &plan, first_run, runner) {
+            // The Overdue rule: the node that is next in line watches that the runner starts this run.
             if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
                 && self.is_next(config, pass.world, runner)
             {
@@ -465,6 +468,7 @@ impl Job {
         self.verify.wait(pass, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
     }
 
+    /// Starts the run: enters it into the record, reports it, and builds its input.
     fn start(
         &mut self,
         pass: &mut Pass<'_>,

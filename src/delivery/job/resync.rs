@@ -79,6 +79,7 @@ impl Resync {
         self.dns_watch = DnsWatch::Watching { next_check: now + pause };
     }
 
+    /// Takes an answer of the name servers. `is_displaced` means that they have none of the published addresses.
     pub fn handle_answer(&mut self, is_displaced: bool) {
         if is_displaced && !self.was_displaced && self.next_dns_check().is_some() {
             self.dns_watch = DnsWatch::Displaced;
@@ -86,6 +87,7 @@ impl Resync {
         self.was_displaced = is_displaced;
     }
 
+    /// Notes that a run begins. If it restores the primary's address, the watch rests afterwards.
     pub fn handle_run(&mut self, now: Instant) {
         let resting = DnsWatch::Resting { until: now + WATCH_REST };
         self.dns_watch = if self.dns_watch == DnsWatch::Displaced { resting } else { DnsWatch::Off };
@@ -125,6 +127,7 @@ impl Resync {
         desired: &[&Instance],
         primary: Option<&str>,
     ) -> Option<Instant> {
+        // An earlier plan only holds while the record has not changed.
         let planned = self.planned.take().filter(|planned| planned.after == last).map(|planned| planned.at);
         // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
         let may_undo_withdrawal =
@@ -137,6 +140,7 @@ impl Resync {
         };
         let is_later_half = is_later_half(world, primary);
         let longest = if is_later_half { config.later_half_resync } else { config.resync };
+        // A node that has just got the right to act runs at once, if another node may have written before that.
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // A further loss restarts the schedule, but must not postpone its next run.
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;

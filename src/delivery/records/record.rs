@@ -35,7 +35,7 @@ objects! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
     pub struct RunEntry requires number {
         pub number: u32,
-        /// The hash of the set that the run published. `None` if the run has not ended, or has failed.
+        /// The hash of the set that the run published, or of its last event. `None` if the run has not ended, or has failed.
         pub hash: Option<u32>,
     }
 

@@ -29,6 +29,7 @@ const WHILE_FAILING: Duration = Duration::from_secs(600);
 /// A dry run that has been postponed for this long counts as failed. Many sites at deSEC need days for one round.
 const POSTPONED_MAX: Duration = Duration::from_secs(7 * 86_400);
 
+/// The state of one handler's dry runs on this node.
 #[derive(Default)]
 pub struct Retest {
     pub child: Option<Box<HandlerProcess>>,
@@ -77,6 +78,7 @@ impl Retest {
     pub fn poll(&mut self, pass: &mut Pass<'_>, config: &Config, peers_changed_unix: u64) -> Option<usize> {
         let every = config.retest?;
         let settings = settings_hash(config);
+        // New settings start the tests afresh, but a reported failure stays until they pass. The hash is 0 at first.
         if settings != self.last.settings {
             self.cancel(pass.out);
             let failure = self.last.failure.take();
@@ -89,6 +91,7 @@ impl Retest {
         }
         self.follow_change(peers_changed_unix);
 
+        // The next round is due `retest` after the last one that passed, which may have been before a restart.
         let age =
             self.last.passed.and_then(|at| pass.world.unix_now.checked_sub(at)).map(Duration::from_secs);
         let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
@@ -173,6 +176,7 @@ impl Retest {
             self.handle_success(now, config, out);
             return;
         }
+        // A failure only counts once its pauses are used up. Exit code 75 means a temporary problem.
         let pauses: &[Duration] = match (result, exit) {
             (RunResult::Fatal, _) => &[],
             (_, Exit::Code(code)) if *code != 75 && !child.has_timed_out() => &PAUSES_REFUSED,

@@ -53,10 +53,12 @@ impl Run {
 
     /// Takes the changes of `env_file` from `config`. `before` are the names that the file had when the run was built.
     pub fn update_secrets(&mut self, before: &[Rc<str>], config: &Config) {
+        // Drop the variables of the old file, and those of `env` that the new file overrides.
         let secrets = env_file::set(&mut config.secrets.iter().map(|name| &**name));
         let overridden = config.own_env.iter().map(|(name, _)| &**name).filter(|name| secrets.contains(name));
         let outdated = env_file::set(&mut before.iter().map(|name| &**name).chain(overridden));
         self.env.retain(|(name, _)| !outdated.contains(&**name));
+        // Add what is missing now. The run's other variables keep their values.
         let kept = env_file::set(&mut self.env.iter().map(|(name, _)| &**name));
         let mut new = config.variables();
         new.retain(|(name, _)| !kept.contains(&**name));

@@ -25,7 +25,9 @@ objects! {
         /// The published set, and the number of the run that published it.
         outside: Option<Vec<Address>>,
         outside_lc: u32,
+        /// The hash of the handler's settings.
         told_with: Option<u32>,
+        /// The `picored1` calls that are still to be repeated.
         round: Vec<Address>,
     }
 
@@ -76,7 +78,9 @@ impl OldJob {
         if let Some((number, node, text)) = &self.record.greatest {
             let run = RunEntry { number: *number, hash: Hash::parse(text).and_then(Hash::value) };
             record.add_run(node, run);
+            // The format has only the newest run, so all earlier ones count as known.
             record.known_below = run.number;
+            // The set is only certain if the newest run has published it, and no other run overlapped that one.
             let matches = record.published.as_deref().is_some_and(|set| run.hash == Some(hash(set)));
             record.certain = matches && !self.record.repeat;
             if !record.certain {

@@ -26,6 +26,7 @@ impl Occasion {
             _ if environment.is_on("PICORED_DRY_RUN") => Priority::Setup,
             _ if count("PICORED_REMOVE") > 0 => Priority::Failover,
             _ if environment.get("PICORED_REASON") == Some("manual") => Priority::Setup,
+            // Some addresses are added to others. If all are new, this is a first run.
             _ if (1..count("PICORED_UP_ADDRS")).contains(&count("PICORED_ADD")) => Priority::Addition,
             _ => Priority::Setup,
         };
@@ -33,6 +34,7 @@ impl Occasion {
     }
 }
 
+/// This server's share of the work at the provider. Without `PICORED_SHARE`, it has all jobs.
 pub fn share(environment: &Environment) -> Share {
     Share {
         servers: environment.list("PICORED_ALL_NODES").len().max(1) as u32,

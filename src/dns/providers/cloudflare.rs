@@ -344,7 +344,7 @@ impl Cloudflare<'_> {
         self.accepted(self.api.ask(Method::Get, path)?)?.parse()
     }
 
-    /// Turns an answer without success into an error, because a refusal may come with HTTP 200.
+    /// Turns an answer with `success: false` into an error, because a refusal may come with HTTP 200.
     fn accepted(&self, answer: ApiAnswer) -> Result<ApiAnswer> {
         match answer.parse() {
             Ok(SuccessFlag { success: Some(false) }) => Err(self.api.refusal(&answer)),

@@ -13,7 +13,7 @@ use crate::safety::ranking::Verdict;
 use crate::text::{alike, shortened, visible};
 use crate::view;
 
-/// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them in full.
+/// Causes in a sentence are cut to this many bytes, so that a phone shows the whole sentence. The details have them in full.
 const CAUSE_MAX: usize = 90;
 /// Every subject line has this much room for the names of its sites.
 const NAMES_WIDTH: usize = 16;
@@ -173,7 +173,7 @@ impl AlertMessage<'_> {
     }
 
     /// The server's current verdict, if that explains an alarm about the app. The server may have recovered by now, or
-    /// in a turn.
+    /// be in a turn.
     fn verdict(&self, event: &Occurrence) -> Option<Verdict> {
         let app = self.world.app(event.app_name())?;
         let verdict = app.status(app.instance(&event.node)?).verdict;

@@ -37,6 +37,7 @@ impl Outages {
         Some(Occurrence::new(kind, member, app))
     }
 
+    /// The state of one subject of `member`. `topic` is the subject's usual alarm: see [`EventKind::topic`].
     pub(super) fn state_of(
         &self,
         world: &World<'_>,
@@ -53,6 +54,7 @@ impl Outages {
         if topic == EventKind::NodeFailed || node_state == EventKind::NodeLeft {
             return Some(node_state);
         }
+        // The other subjects are read from tags, which only count while they are current.
         if node_state == EventKind::NodeFailed || member.knowledge() != Knowledge::Current {
             return None;
         }
@@ -62,6 +64,7 @@ impl Outages {
 
         match topic {
             EventKind::NoQuorum if self.quorum_due.is_some() => None,
+            // The turn has failed or is overdue.
             EventKind::AppDown if progress.is_some() => Some(EventKind::AppDown),
             EventKind::AppDown => state_of_app(member, app?),
             EventKind::CertificateExpiring => self.state_of_certificate(world, member, app?),
@@ -70,6 +73,7 @@ impl Outages {
             EventKind::PacketLoss => Some(EventKind::PacketLossOver),
             EventKind::DiskFailing if member.tags().has(Name::Disk) => Some(EventKind::DiskFailing),
             EventKind::DiskFailing => Some(EventKind::DiskRecovered),
+            // The remaining subjects are local: only the node itself knows their state.
             _ if *member.name == *world.node => Some(self.local_state(topic, app)?.kind),
             _ => None,
         }
