@@ -82,7 +82,7 @@ pub const PING_TIME_MAX: Duration = Duration::from_secs(3);
 pub const JOIN_TIME_MAX: Duration = Duration::from_secs(20);
 /// The timeout of a whole `ping` or `join` command. Remaining targets are skipped.
 pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
-/// Names removed by `picored forget`. The oldest is dropped first.
+/// Names of forgotten members, removed by `picored forget` or by `forget_after`. The oldest is dropped first.
 pub const TOMBSTONES_MAX: usize = 256;
 
 /// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, the checks of all apps hang too.

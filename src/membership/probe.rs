@@ -21,7 +21,7 @@ const TCP_PING_FROM: u8 = 3;
 pub(super) const NACK_FROM: u8 = 4;
 /// The cluster size from which every second probe goes to the next member by name.
 const SUCCESSOR_FROM: usize = 48;
-/// The divisor of the probe interval that gives how early a round may start.
+/// How early a round may start, as a divisor of the probe interval: 10 means a tenth of it.
 pub(super) const EARLY: u32 = 10;
 
 /// The state of the failure detector.

@@ -33,6 +33,9 @@ pub enum NotForgotten {
 impl Membership {
     /// Handles an alive message (memberlist's aliveNode). `from` is the peer whose push/pull reply contained it. If the
     /// reply came from the member's known address and lists a different one, the member has moved.
+    ///
+    /// A known name at another address is a *takeover*. If [`Membership::may_take_over`] forbids it, it is a move or a
+    /// conflict. At the same address, the higher incarnation wins.
     pub(super) fn handle_alive(&mut self, now: Instant, alive: &Alive<'_>, from: Option<SocketAddr>) {
         let Some(addr) = self.check_alive(now, alive, from) else { return };
         let to = addr.socket();
@@ -129,6 +132,7 @@ impl Membership {
         }
     }
 
+    /// Adds an unknown member, unless the table is full and no member can be forgotten.
     fn add(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
         // memberlist would keep a useless dead entry for incarnation 0.
         if alive.incarnation == 0 {

@@ -48,10 +48,12 @@ impl Version {
         Self { release: release_of(member), content }
     }
 
+    /// The later release and the later content of the two. They may come from different servers.
     pub fn newest(self, other: Self) -> Self {
         Self { release: self.release.max(other.release), content: self.content.max(other.content) }
     }
 
+    /// Whether `other` has a later release, or a different content with a higher number.
     pub fn is_behind(self, other: Self) -> bool {
         let contents = self.content.zip(other.content);
         self.release < other.release
@@ -185,6 +187,7 @@ pub struct OwnCopy {
     /// The lead before `known_lead`. It is kept because a server may hear of a release before it hears that it was away.
     earlier_lead: Option<EarlierLead>,
     absence: Option<Absence>,
+    /// When a copy that differs becomes overdue. See [`DIFFERENCE_MAX`].
     alarm_at: Option<Instant>,
 }
 
@@ -331,6 +334,7 @@ impl OwnCopy {
         let content = if facts.is_unreadable { None } else { self.content };
         let own = Version { release: facts.release, content };
         let is_behind = own.is_behind(newest(facts.peers));
+        // A server stays kept out until it has certainly caught up. Unreadable content or missing tags prove nothing.
         let last_known = Version { content: self.content, ..own };
         let may_be_behind = last_known.is_behind(newest(facts.peers)) || !facts.has_all_tags;
         let has_conflict = facts.peers.iter().any(|peer| own.conflicts_with(peer.version));
@@ -401,6 +405,7 @@ impl OwnCopy {
         was_away && (was_current || known.is_some()) && lead(own, facts.peers) > known
     }
 
+    /// The absence that still counts at `now`.
     fn absence(&self, now: Instant) -> Option<Absence> {
         self.absence.filter(|absence| !absence.is_informed || now < absence.until)
     }

@@ -2,6 +2,8 @@
 //!
 //! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then
 //! serves the visitor itself.
+//!
+//! `ranking/instance.rs` defines the words *good*, *sound* and *strain*.
 
 use core::time::Duration;
 

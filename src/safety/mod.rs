@@ -3,7 +3,8 @@
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
 //! - Which addresses are desired: [`ranking`], which also calls [`stranger`] and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
-//! - Whether this server refuses its visitors: [`fence`].
+//! - Whether this server has missed a release: [`copies`].
+//! - Whether this server refuses its visitors, or passes them on: [`fence`] and [`hand_over`].
 //! - Whether it is the primary of read-only standbys: [`role`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 

@@ -82,7 +82,7 @@ pub enum Reason {
     OthersWaver { node: Rc<str> },
     /// The server counts as down, but its checks passed again before it was removed.
     PassesAgain { node: Rc<str> },
-    /// min_up: the good servers have only IPv6, so this node's IPv4 address stays.
+    /// min_up: the good servers have only IPv6, so the IPv4 address of `node` stays.
     LastIpv4 { node: Rc<str> },
     /// min_up with `keep`: no published addresses are known, so nothing runs.
     NothingToKeep { good: usize, needed: usize },

@@ -21,7 +21,7 @@ pub struct SelfCheck {
 #[derive(Debug)]
 struct FailedSelfCheck {
     reason: Reason,
-    /// The failure is over when this many probe rounds have ended.
+    /// The value of [`Evidence::rounds`] at which the failure is over.
     clean_round: u64,
     /// When the failure expires at the latest, because there may be no member to probe.
     until: Instant,

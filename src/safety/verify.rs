@@ -1,6 +1,9 @@
 //! Schedules the probes that the safety rules need: of witnesses, and of other nodes' public endpoints. Each endpoint is
 //! probed at once and then at its interval.
 //!
+//! A probe connects to all targets of its endpoint together, and ends at the first right answer. If it gets only wrong
+//! answers, it asks healthy servers one by one, and a `Comparison` decides whether the probed node serves.
+//!
 //! An HTTPS request needs a child process, so it is made only after a plain connection has succeeded. That connection
 //! decides if the request cannot be started, or gets no answer from healthy servers either.
 //!
@@ -110,6 +113,7 @@ impl WantedProbe {
             && self.targets == new.targets
     }
 
+    /// Whether both probe the same node at the same addresses and ports, for the same purpose.
     fn has_port_of(&self, other: &Self) -> bool {
         let (
             ProbeKey::Node { node, purpose, .. },
@@ -130,6 +134,7 @@ pub enum ProbeStep {
     Abort { id: ProbeId },
 }
 
+/// The result of a finished probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastProbe {
     pub began: Instant,
@@ -137,6 +142,7 @@ pub struct LastProbe {
     pub answered: bool,
 }
 
+/// One endpoint, with its results so far and its next or running probe.
 struct ProbeEntry {
     wanted: WantedProbe,
     last: Option<LastProbe>,
@@ -595,6 +601,7 @@ impl ProbeEntry {
         }
     }
 
+    /// Ends the running probe and schedules the next. Returns the steps that abort its open connections.
     fn end(&mut self, now: Instant, answered: bool) -> Vec<ProbeStep> {
         let phase = core::mem::replace(&mut self.phase, ProbePhase::Waiting { at: now });
         let ProbePhase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };

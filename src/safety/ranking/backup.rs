@@ -51,13 +51,17 @@ struct Precedence {
     is_broken: bool,
     /// Case `backup-broken`: among the broken servers that the choice has left, a published one keeps its place.
     is_useless_switch: bool,
+    /// The server serves, but has the rank [`Rank::Impaired`].
     is_impaired: bool,
     /// Case `promoted`: a promoted server comes first, even if this node's file is from before that.
     is_read_only: bool,
+    /// The index in `prefer`. A server that is not listed comes last.
     place_in_prefer: usize,
     /// Case `turn-returns`: the only published server gets its place back after its turn.
     has_no_kept_place: bool,
+    /// The server is not published now.
     is_newcomer: bool,
+    /// The number of the server's last failure. See `steadiness.rs`.
     last_failure: u32,
     node: Rc<str>,
 }
@@ -121,6 +125,7 @@ impl Backup {
         // Fallback addresses belong to no server.
         let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(precedence).collect();
         ranked.sort_unstable();
+        // A server has one claim for each address, and its best one gives its place. `first` lists the servers in that order.
         let mut first: Vec<Rc<str>> = Vec::new();
         let mut places: SortedMap<Rc<str>, usize> = SortedMap::default();
         for Precedence { node, .. } in ranked {
@@ -137,12 +142,14 @@ impl Backup {
         decision.held.retain(|(held, _)| !contains(&backups, held.addr));
 
         let first: Rc<[Rc<str>]> = first.into();
+        // The reason says whether a backup has failed more recently than every chosen server that `prefer` does not name.
         let unlisted = first.iter().filter(|node| self.prefer.iter().all(|name| **name != ***node));
         let latest = unlisted.map(|node| last_failure(node)).max();
         let explained = |address: Address| {
             let is_less_steady = latest.is_some_and(|latest| last_failure(&address.node) > latest);
             (address, Reason::Backup { first: first.clone(), is_less_steady })
         };
+        // Only the usable addresses are listed as backups, in the order of their servers' places.
         let mut in_order: Vec<Vec<Address>> = vec![Vec::new(); places.len()];
         for address in backups.into_iter().filter(|it| contains(usable, it.addr)) {
             if let Some(&place) = places.get(&address.node) {

@@ -1,4 +1,11 @@
 //! One server of a site, and its two verdicts: one for DNS, and one for reports.
+//!
+//! The rules use these words for a server:
+//!
+//! - *up*: its node runs, it announces `up`, and it is not in maintenance.
+//! - *good*: it is up, and other nodes have found no [`Fault`]. It may still fail some requests.
+//! - *sound*: its verdict has the best rank, and its last check has neither failed nor been slow.
+//! - *under strain*: it announces that it fails repeatedly or answers late, but still passes some checks.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -29,6 +36,7 @@ pub struct Instance {
     pub withdrawn_by: Option<Box<str>>,
     /// The server has the turn for a release or a reboot.
     pub has_turn: bool,
+    /// How the server keeps its place in DNS during its turn, if it does.
     pub(in crate::safety) place: Option<KeptPlace>,
     /// When the member entered its state.
     pub since: Instant,
@@ -40,6 +48,7 @@ pub struct Instance {
     /// The address that a failed server with several addresses seems to have left; see [`view::new_address`]. It is rare,
     /// so it is boxed.
     pub old_address: Option<Box<IpAddr>>,
+    /// What the server says about the app beyond its state.
     pub(in crate::safety) report: SelfReport,
     /// The stage from the server's [`Position`].
     pub stage: Stage,
@@ -179,7 +188,7 @@ impl Instance {
             && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Failing | Latest::Busy))
     }
 
-    /// Whether it counts as up, but its last check has failed or its node is suspected.
+    /// Whether the server's node is suspected, or its last check has failed although it does not count as down yet.
     pub(in crate::safety) fn may_have_failed(&self) -> bool {
         self.member == State::Suspect || self.report.latest == Some(Latest::JustFailed)
     }

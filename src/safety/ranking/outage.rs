@@ -50,7 +50,9 @@ impl LastOutage {
 /// What the other servers' last checks say. Each field is set if it is true of any of them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OutageSigns {
+    /// Another server has just failed a check, or has just gone down with wrong answers.
     pub begins_to_fail: bool,
+    /// Another server counts as down, but its checks pass again.
     pub recovers: bool,
     /// Another server recovers, or fails at an open port.
     pub may_recover: bool,
@@ -78,6 +80,7 @@ fn fails_at_open_port(server: &Instance) -> bool {
     server.verdict().answers_wrongly() || server.may_only_hang()
 }
 
+/// Whether `server` gives wrong answers, and has had a success within the last 60 s.
 fn is_just_down(server: &Instance) -> bool {
     server.verdict().answers_wrongly() && server.report.latest == Some(Latest::JustDown)
 }
@@ -117,6 +120,7 @@ impl Chooser<'_> {
         // Case `hang-yields`: a server that hangs does not stay while a better one may be left out.
         let has_all_best = best.len() == candidates && self.policy.backup.is_none();
 
+        // A worse server is removed if it has no reason to stay, and the best ones are enough without it.
         let mut gone = Vec::new();
         for worse in self.instances.iter().filter(|server| server.verdict().rank() > verdict.rank()) {
             if !self.stays_beside_best(worse, has_all_best)

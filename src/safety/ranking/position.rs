@@ -1,4 +1,6 @@
 //! What a primary and its read-only standbys announce about their data. `safety/role/` decides that for this server.
+//!
+//! A *term* numbers one server's time as the primary. Each promotion begins a higher one.
 
 use crate::encoding::names::names;
 use crate::membership::{Member, Membership};

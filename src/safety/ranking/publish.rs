@@ -85,6 +85,7 @@ impl Ranking<'_> {
         combined.unwrap_or_else(|| self.choose(servers, memory, None))
     }
 
+    /// The decision for `job`, before the rules stranger and max_remove. Without a job, it is only for reports.
     fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(servers, self.assumed_published(servers, job));
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
@@ -163,6 +164,7 @@ impl Ranking<'_> {
         union(&published, &others).into()
     }
 
+    /// What this node knows about the server behind a published address, for the stranger rule.
     fn owner(&self, servers: &[Instance], address: &Address) -> AddressOwner {
         let is_taken_over =
             servers.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));

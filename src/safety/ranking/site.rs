@@ -1,4 +1,7 @@
 //! Step 3: judges an app on all its servers together: how the site is, and whether it can do without one of them.
+//!
+//! `instance.rs` defines the words *good* and *strain*. A *place* is one of the `publish_max` slots in DNS, and
+//! *the text* is what a check looks for in the page.
 
 use std::rc::Rc;
 
@@ -61,6 +64,7 @@ pub enum Strained {
 }
 
 impl Ranking<'_> {
+    /// The site, in which good servers that get no visitors do not count as serving.
     pub(super) fn site<'s>(&self, servers: &'s [Instance]) -> Site<'s> {
         let mut unvisited = self.private_servers(servers, self.published.as_deref().unwrap_or_default());
         unvisited.extend(servers.iter().filter(|server| server.is_barred()));
@@ -188,6 +192,7 @@ impl<'a> Site<'a> {
         self.state_by(&Instance::verdict)
     }
 
+    /// The site's state if each server has the given `verdict`.
     fn state_by(&self, verdict: &dyn Fn(&Instance) -> Verdict) -> SiteState {
         let any = |test: &dyn Fn(&Instance) -> bool| self.servers.iter().any(|server| test(server));
         let serves = |server: &Instance| serves(server) && verdict(server).rank() < Rank::Mismatch;
@@ -217,6 +222,7 @@ impl<'a> Site<'a> {
     /// Case `pending-neutral`: another server whose verdict is pending does not change whether `server` is needed. The
     /// cause is usually a restart of picored.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
+        // A pending server neither relieves an impaired one that is in, nor brings in one that is out.
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
         let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);
@@ -235,6 +241,7 @@ impl<'a> Site<'a> {
         }
     }
 
+    /// Whether `instance` is meant to serve visitors.
     fn has(&self, instance: &Instance) -> bool {
         self.servers.binary_search_by(|server| server.node.cmp(&instance.node)).is_ok()
     }

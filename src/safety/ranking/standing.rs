@@ -3,6 +3,10 @@
 //!
 //! The server announces the result as `up` or `down`. So the state of the damping is kept in one place, whichever node runs
 //! the handler, and older versions publish the same servers.
+//!
+//! Each update turns the site's [`Need`] into a `Demand`, once for failed checks and once for an old copy. A [`Damping`]
+//! follows each demand: the server enters at once, and leaves late. `calm_time` is how long the checks must pass until
+//! their failures are forgotten.
 
 use core::time::Duration;
 
@@ -50,7 +54,9 @@ pub struct Situation {
     pub outage: OutageSigns,
     /// The node rules let this node act. If they do not, it may be cut off while the other servers are well.
     pub may_act: bool,
+    /// The published set is known, and has no address of this server.
     pub is_unpublished: bool,
+    /// The desired set has an address of this server.
     pub is_desired: bool,
 }
 
@@ -76,6 +82,7 @@ pub struct Damping {
     is_in: bool,
     /// The server is needed now, and there are signs of load.
     carries_load: bool,
+    /// The end of the *stay*: the time for which the server remains in after load has last needed it.
     stays_until: Option<Instant>,
     /// The end of the time in which a new need shows that the server has left too early.
     on_trial_until: Option<Instant>,
@@ -135,6 +142,7 @@ impl Standing {
         self.despite_copy.update(now, self.demand_despite_copy(facts), is_load, calm_time);
     }
 
+    /// Whether the site wants this server although it fails checks. The first case that applies decides.
     fn demand_despite_failures(&self, now: Instant, facts: OwnFacts<'_>) -> Demand {
         let OwnFacts { config, checks, .. } = facts;
         let need = self.situation.need;
@@ -246,6 +254,7 @@ impl Standing {
         if has_recovered { None } else { report.strain }
     }
 
+    /// The value of `w.q.APP`: this server's verdict on itself, or `None` if `a.APP` says it all.
     fn finding(&self, facts: OwnFacts<'_>) -> Option<Verdict> {
         let OwnFacts { config, checks, has_old_copy, .. } = facts;
         let has_failed = checks.state == AppState::Down || self.despite_failures.is_in;
@@ -268,6 +277,7 @@ impl Standing {
         })
     }
 
+    /// The value of `w.s.APP`. See [`SelfReport::strain`].
     fn strain(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Strain> {
         match finding {
             _ if self.is_out_for_copy(facts) => None,
@@ -278,6 +288,7 @@ impl Standing {
         }
     }
 
+    /// The value of `w.l.APP`: what the latest checks say, where the verdict hides that.
     fn latest(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Latest> {
         let checks = facts.checks;
         let is_down = checks.state == AppState::Down;
@@ -357,6 +368,7 @@ impl Damping {
         }
     }
 
+    /// Extends `on_trial_until` unless it has passed, so that a later need still counts as a relapse.
     fn prolong_trial(&mut self, now: Instant, calm_time: Duration) {
         if self.on_trial_until >= Some(now) {
             self.on_trial_until = Some(now + calm_time);

@@ -1,4 +1,7 @@
 //! This server's role in an app with read-only standbys. `README.md` beside this file explains the rules.
+//!
+//! A *term* numbers one server's time as the primary, and the highest term wins. A *serial* says how far the data goes
+//! within a term.
 
 mod wait;
 
@@ -148,6 +151,7 @@ impl Role {
         self.wait.handle_look_up(now, result);
     }
 
+    /// Applies the configuration and the other servers' terms, and sets `stage`.
     pub fn update(&mut self, facts: &RoleFacts<'_>) {
         if self.promoting_until.is_some_and(|until| until <= facts.now) {
             self.promoting_until = None;
@@ -322,6 +326,7 @@ impl Role {
             return None;
         }
 
+        // `is_behind` lets a standby be ahead by one, so only a step of two shows a copy that the primary has forgotten.
         let serial = self.last_serial() + 2;
         self.saved.served.retain(|(node, _)| node != standby);
         self.saved.served.push((standby.clone(), serial));
@@ -338,6 +343,7 @@ impl Role {
         *self = Self { term: Some(term), saved, freezes: self.freezes, ..Self::default() };
     }
 
+    /// Makes this server a standby. If it was a working primary, its data counts as a copy from `unix_secs`.
     pub fn resign(&mut self, unix_secs: u64) {
         let former_term = self.term.take();
         if former_term >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
