@@ -69,6 +69,7 @@ fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<
     program::name_process(&program);
     children::reap_inherited();
     let config_file = ConfigFile { path: config_path, parsers };
+    // The start-up begins again if the configuration is reloaded, or the host name changes, while it waits for the network.
     let mut poller = None;
     let (ended, lock) = loop {
         let host_name = files::host_name();
@@ -215,6 +216,7 @@ fn new_agent(config: &mut Config, saved: Option<Saved>) -> Result<Agent, Failure
 fn reloader(mut running: Config) -> Reloader {
     Box::new(move |new, agent| {
         let log = (new.log != running.log).then(|| new.log.clone());
+        // Only the agent keeps the apps and handlers, so copy them back for the comparison, and drop them after it.
         running.agent.apps = agent.app_configs();
         running.agent.handlers = agent.delivery().configs().cloned().collect();
         let reload = running.reload(new);

@@ -22,7 +22,7 @@ impl Latency {
         self.usual = Some(usual + (took - usual) / RISE_DIVISOR);
     }
 
-    /// Whether the last success took a tenth of the timeout longer than usual.
+    /// Whether the last success took longer than usual, by more than a tenth of the timeout and more than [`MARGIN_MIN`].
     pub fn is_high(&self) -> bool {
         self.is_high
     }

@@ -355,6 +355,7 @@ impl App {
         self.update_state(now);
     }
 
+    /// Brings the next run of each check forward to `time`.
     pub fn run_checks_by(&mut self, time: Instant) {
         for check in &mut self.checks {
             check.schedule.run_by(time);
@@ -542,6 +543,7 @@ impl App {
         self.retired.drain(..excess);
     }
 
+    /// Whether `grace` is over, so that failures count.
     fn failures_count(&self, now: Instant) -> bool {
         now >= self.grace_until
     }
@@ -570,12 +572,14 @@ impl App {
 
         let is_down = self.hold.shown() == AppState::Down;
         let is_untried = !is_down && self.has_untried_check();
+        // While the app stays down, it keeps its first cause, unless it becomes flaky.
         if !is_down && !is_untried {
             self.failure = self.missing_text();
         } else if !was_down || (is_flaky && !was_flaky) {
             self.failure = Some(self.summary(now).into());
         }
 
+        // A healthy app is first reported as up once its version has been read.
         let awaits_version =
             self.version.last == Reading::Pending && self.is_healthy() && self.state != AppState::Up;
         let state = match self.forced {
@@ -655,6 +659,7 @@ impl App {
 }
 
 impl AppCheck {
+    /// Sends later runs to the name that a redirect has led to. A failure, or a redirect back, ends that.
     fn remember_redirect(&mut self, outcome: &Outcome) {
         if !outcome.passed() {
             self.redirected = None;

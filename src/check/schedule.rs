@@ -343,6 +343,7 @@ impl Schedule {
     pub(super) fn score(&self) -> &Score {
         &self.score
     }
+    /// Counts the time since the last run as failed, if the last `fall` runs have failed.
     pub(super) fn count_outage_until(&mut self, now: Instant) {
         if self.fails >= self.config.fall {
             self.loss.extend_failure(now, silence_max(&self.config));
@@ -474,10 +475,12 @@ impl Schedule {
         self.lacks_text |= self.state == AppState::Down && matches!(outcome, Outcome::Mismatch(..));
 
         self.score.handle_run_end();
+        // Update the score, and judge what a visitor would have got in place of this run.
         let mut visit = Visit::Served;
         if outcome.passed() {
             self.score.handle_pass(now, &self.config);
         } else if matches!(outcome, Outcome::Closed(_)) || (!outcome.was_tried() && !self.is_untried()) {
+            // A run that could not be made counts like a closed port, unless it is still excused by `UNTRIED_MAX`.
             self.score.handle_closed_port();
         } else if outcome.was_tried() && failures_count {
             let is_down = self.state == AppState::Down;

@@ -29,7 +29,9 @@ pub struct Trouble {
     level: TroubleLevel,
     /// How many times the check has failed right after a pass.
     bursts: u8,
+    /// Whether one of these failures has reached `fall`.
     has_been_down: bool,
+    /// Whether one of these failures was a timeout.
     has_timed_out: bool,
     /// How long the last late answer took.
     delay: Option<Duration>,
@@ -37,6 +39,7 @@ pub struct Trouble {
     /// The time of the last failure that closely followed another. A single failure does not count, because any server
     /// has one now and then.
     relapsed_at: Option<Instant>,
+    /// The text of the last failure. It is empty in a score from [`Score::resumed`].
     cause: Box<str>,
     /// The number of runs. It is halved together with `failures` at [`CHECKS_COUNTED_MAX`], so that old results fade.
     checks: u16,
@@ -136,6 +139,7 @@ impl Score {
         self.trouble.as_deref()
     }
 
+    /// Whether the recent failures include a correct answer that came after the timeout.
     pub fn is_slow(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.delay.is_some())
     }
@@ -172,6 +176,7 @@ impl Score {
 }
 
 impl Trouble {
+    /// Records a failed run, and raises the level if the failures now suggest strain or flakiness.
     fn add(&mut self, now: Instant, failure: &FailedRun<'_>) {
         // A late answer says nothing about a fault that begins after a quiet time.
         if failure.follows_pass && now.since(self.failed_at) >= QUIET_TIME {

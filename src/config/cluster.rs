@@ -80,6 +80,7 @@ pub fn read(report: &mut Report, root: &Section<'_, Top>, context: &mut NodeCont
         advertise: (Ipv6Addr::UNSPECIFIED, 0).into(),
         label: label(report, root),
         keys,
+        // The lowest, highest and current version of the protocol on top of memberlist. Plain memberlist has none.
         delegate_versions: match root.get(&top::PEERS, report) {
             Peers::Serf => [2, 5, 5],
             Peers::Memberlist => [0, 0, 0],
@@ -104,6 +105,7 @@ pub fn own(
     let keys_given = root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE);
     let insecure = root.get(&top::INSECURE, &mut Report::default());
     // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
+    // A valid `bind` gives one address, and an invalid one leaves the two defaults.
     let readable = (!root.is_set(&top::BIND) || bind.len() == 1)
         && root.spot(&top::INSECURE).is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
     if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
@@ -113,6 +115,7 @@ pub fn own(
         }
     }
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
+    // This placeholder stands in for the advertised address until the driver has detected one.
     let unspecified: IpAddr = match bind[..] {
         [one] if one.is_ipv4() => Ipv4Addr::UNSPECIFIED.into(),
         _ => Ipv6Addr::UNSPECIFIED.into(),
@@ -208,6 +211,7 @@ fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &
     }
 }
 
+/// Reads `members`, adds the entries of `nodes`, and warns if this node is not among them.
 fn members(report: &mut Report, root: &Section<'_, Top>, context: &NodeContext<'_>) -> Vec<Box<str>> {
     let mut names = node_names(report, root.field(&top::MEMBERS));
     names.retain(|name| context.nodes.find(name).is_none());

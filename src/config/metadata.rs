@@ -39,6 +39,7 @@ pub fn problem(config: &agent::Config) -> Option<TagsProblem> {
     // Serf agents cannot read long tags, so the operator's tags must fit into the metadata itself.
     let mut in_meta = longest(&node, &[], &[]);
     if size(&in_meta) <= META_MAX {
+        // The entry that announces the long tags needs room there too.
         in_meta.push(Announcement::entry(&[], true));
     }
     if let Some(text) = too_long(&in_meta) {
@@ -53,6 +54,7 @@ pub fn problem(config: &agent::Config) -> Option<TagsProblem> {
         );
         return Some(TagsProblem { text, blame: TagsBlame::AppsAndHandlers });
     }
+    // The other half is kept for the tags that come and go, such as the causes of failures.
     let (bytes_max, count_max) = (LONG_TAGS_MAX / 2, LONG_TAGS_COUNT_MAX / 2);
     if total <= bytes_max && all.len() <= count_max {
         return None;

@@ -47,6 +47,7 @@ fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[Che
     port.map(|port| as_checked(Verify::Tcp { port }, checks))
 }
 
+/// The port at which other servers would reach what the check tests. `None` for a program or a Unix socket.
 fn public_port(target: &Target) -> Option<u16> {
     match target {
         Target::Http(http) if http.tls.is_some() => Some(url::public_port(http)),
@@ -71,6 +72,7 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
         Verify::Http { port, path, status, body, tls, .. } => {
             let same_scheme = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
             let same_path = same_scheme.clone().filter(|(_, http)| http.path == path);
+            // Among the checks of this path, one with the same port is preferred.
             if let Some((_, http)) = same_path.min_by_key(|(check_port, _)| *check_port != port) {
                 return of_check(port, http);
             }
@@ -79,6 +81,7 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
                 .clone()
                 .find(|(check_port, _)| *check_port == port)
                 .map(|(_, http)| extras_at(port, http));
+            // The site's name comes from the first check that has one, preferably of the same scheme.
             let named =
                 same_scheme.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
             let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
@@ -108,7 +111,7 @@ fn extras_at(port: u16, http: &HttpTarget) -> Extras {
 }
 
 /// Returns a check's TLS settings for probing another server. The password is only sent to a server whose certificate
-/// is verified. Without the password, healthy servers answer 401 too.
+/// is verified. It is kept in that case, because even a healthy server would answer 401 without it.
 fn of_probe(tls: &Tls) -> Box<Tls> {
     let credentials = tls.credentials.clone().filter(|_| !tls.any_certificate);
     Box::new(Tls { credentials, is_probe: true, ..tls.clone() })

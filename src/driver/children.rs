@@ -135,7 +135,7 @@ impl<'a> ChildCommand<'a> {
         command
     }
 
-    /// Builds the job for one attempt of a check. Returns `None` for a target that needs no child.
+    /// Builds the command for one attempt of a check. Returns `None` for a target that needs no child.
     pub fn check(target: &'a Target, timeout: Duration, trusted: &https::Trusted) -> Option<Self> {
         let mut stdin = Vec::new();
         let mut args = match target {
@@ -153,7 +153,7 @@ impl<'a> ChildCommand<'a> {
         Some(Self { args, env: &[], stdin })
     }
 
-    /// Builds a job for one of picored's internal commands.
+    /// Builds one of picored's internal commands.
     fn internal(args: &[&dyn AsRef<OsStr>], stdin: String) -> Self {
         Self { args: args.iter().map(OsString::from).collect(), env: &[], stdin: stdin.into_bytes() }
     }
@@ -170,7 +170,7 @@ impl<'a> ChildCommand<'a> {
         Self::internal(&[&PARSE, &STATE, &text.len().to_string()], text.into())
     }
 
-    /// Builds the job that loads the configuration for a reload. See [`READ`].
+    /// Builds the command that loads the configuration for a reload. See [`READ`].
     pub fn read(config: &Path, open_log: &str, trampoline: &Path, build: &str) -> Self {
         Self::internal(&[&STORE, &READ, &config, &open_log, &trampoline, &build], String::new())
     }
@@ -179,7 +179,7 @@ impl<'a> ChildCommand<'a> {
         Self::internal(&[&STORE, &SECRETS, &path], String::new())
     }
 
-    /// Builds the job that writes `ring` to the key file. `known` is what the file should hold now.
+    /// Builds the command that writes `ring` to the key file. `known` is what the file should hold now.
     pub fn keys(path: &str, ring: &KeyRing, known: &KeyRing) -> Self {
         Self::internal(&[&STORE, &KEYS, &path], [keys::file_text(ring), keys::file_text(known)].join("\0"))
     }
@@ -201,7 +201,7 @@ impl<'a> ChildCommand<'a> {
         Self::internal(&[&COPY, &job.as_str(), &config], String::new())
     }
 
-    /// Builds the job that writes `text` to the state file.
+    /// Builds the command that writes `text` to the state file.
     pub fn store(state: &StateFile, text: String) -> Self {
         let daemon = std::process::id().to_string();
         let length = text.len().to_string();

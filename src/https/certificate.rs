@@ -2,6 +2,7 @@
 
 /// The DER tag of the optional version.
 const VERSION: u8 = 0xa0;
+/// The DER tag of a time whose year has two digits.
 const UTC_TIME: u8 = 0x17;
 /// The object identifiers of the attributes that name an issuer best: common name, unit and organisation.
 const NAME_PARTS: [&[u8]; 3] = [&[0x55, 4, 3], &[0x55, 4, 11], &[0x55, 4, 10]];
@@ -18,6 +19,7 @@ pub struct Certificate<'a> {
 
 impl<'a> Certificate<'a> {
     pub fn parse(der: &'a [u8]) -> Option<Self> {
+        // A certificate is a sequence whose first element is the signed part (tbsCertificate).
         let (_, signed) = elements(elements(der).next()?.1).next()?;
         // The serial number and the signature's algorithm come first.
         let mut fields =
@@ -63,6 +65,7 @@ fn elements(mut rest: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
 /// Returns the tag and the value of the first DER element, and the bytes after it.
 pub fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&[tag, first], after) = der.split_first_chunk()?;
+    // A length below 128 is one byte. Otherwise the first byte says how many bytes of length follow.
     let (length, after) = match first {
         ..=0x7f => (usize::from(first), after),
         0x81..=0x83 => {
@@ -89,6 +92,7 @@ fn time((tag, text): (u8, &[u8])) -> Option<u64> {
     // Years begin in March here, so that the leap day comes last (H. Hinnant, `days_from_civil`).
     let (year, month) = if month < 3 { (year.checked_sub(1)?, month + 9) } else { (year, month - 3) };
     let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    // `days` is 719,469 on 1 January 1970.
     Some((((days * 24 + hour) * 60 + minute) * 60 + second).saturating_sub(719_469 * 86_400))
 }
 

@@ -99,6 +99,7 @@ impl CertificatesAndKeys {
 
     /// Adds the DER items at the start of the file, and returns the bytes after them.
     fn add_der<'a>(&mut self, mut rest: &'a [u8]) -> &'a [u8] {
+        // Each item is a DER sequence (tag 0x30). The first element in it tells what kind of item it is.
         while let [0x30, length, after @ ..] = rest {
             // PKCS#12 and PKCS#7 may leave their length open, which `element` refuses.
             let value = after.get(usize::from(length.saturating_sub(0x80))..).unwrap_or_default();
@@ -109,6 +110,7 @@ impl CertificatesAndKeys {
                 [6, 9, ..] => self.certificate_flaw = Some(PKCS7_DER),
                 [0x30, _, 6, ..] => self.key_flaw = Some(PASSPHRASE),
                 _ if Certificate::parse(der).is_some() => self.certificates.push(der.to_vec().into()),
+                // A private key begins with its version number.
                 [2, 1, ..] => self.keys.extend(PrivateKeyDer::try_from(der.to_vec())),
                 _ => break,
             }
@@ -134,6 +136,7 @@ impl CertificatesAndKeys {
         }
     }
 
+    /// Adds one PEM block. `label` is the text after BEGIN, and `body` is what follows up to the next dash.
     fn add_block(&mut self, label: &str, body: &str) {
         let block = ["-----BEGIN ", label, "-----\n", body, "\n-----END ", label, "-----"].concat();
         let decoded = <(SectionKind, Vec<u8>)>::from_pem_slice(block.as_bytes()).ok();

@@ -126,6 +126,7 @@ pub(crate) fn load_parts_from(
     read_secret: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<Parts, LoadError> {
     let failed = |kind| LoadError { path: path.into(), kind };
+    // One read gives both the text and whether the file is private enough for secrets. They are recorded as two answers.
     let mut secrets = Ok(());
     let text = disk.ask(|| {
         let (text, private) = read_config(path)?;
@@ -140,12 +141,14 @@ pub(crate) fn load_parts_from(
             .map_err(|problems| failed(LoadErrorKind::Problems(problems)))
     };
     let mut config = parse(&node, disk)?;
+    // If the host name is not in `nodes` but stands for one of its entries, parse the file again as that entry.
     if config.unlisted.is_some()
         && let Ok(entry) = disk.ask(|| confirmed_entry(&config, &node).ok_or_else(String::new))
     {
         config = parse(&entry, disk)?;
     }
     let root = rustix::process::geteuid().is_root();
+    // `Ok` holds the warning here, and `Err` means that there is none.
     let writable = disk.ask(|| writable_by_others(path).ok_or_else(String::new));
     if root && let Ok(text) = writable {
         config.notes.push(Problem::unplaced("", text));

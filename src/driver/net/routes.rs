@@ -42,6 +42,7 @@ pub fn addresses() -> Vec<OwnAddress> {
     const TRANSIENT: u8 = 0x01 | 0x08 | 0x20 | 0x40;
     let mut found = Vec::new();
     ask::<()>(RTM_GETADDR, DUMP, &[0; 8], &mut |body| {
+        // An ifaddrmsg has the family, prefix length, flags, scope and interface index. Attributes follow it.
         let (&[_, _, flags, _, interface @ ..], attributes) = body.split_first_chunk::<8>()?;
         let ip = ip(attribute(attributes, IFA_LOCAL).or_else(|| attribute(attributes, IFA_ADDRESS))?)?;
         let is_transient = ip.is_ipv6() && flags & TRANSIENT != 0;
@@ -54,6 +55,7 @@ pub fn addresses() -> Vec<OwnAddress> {
 /// Returns the index of the interface by which a packet from `from` to `to` leaves. Both must be of the same family.
 pub fn interface_to(to: IpAddr, from: IpAddr) -> Option<u32> {
     let (family, bytes) = if to.is_ipv6() { (AddressFamily::INET6, 16) } else { (AddressFamily::INET, 4) };
+    // An rtmsg of 12 bytes begins with the family and the prefix lengths of the destination and the source.
     let mut body = vec![u8::try_from(family.as_raw()).ok()?, 8 * bytes, 8 * bytes, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     for (kind, ip) in [(RTA_DST, to), (RTA_SRC, from)] {
         body.extend([u16::from(4 + bytes), kind].map(u16::to_ne_bytes).as_flattened());
@@ -67,6 +69,7 @@ pub fn interface_to(to: IpAddr, from: IpAddr) -> Option<u32> {
 
 /// Returns whether the interface leads to no other machine, like `lo` and dummy interfaces.
 pub fn is_local_only(interface: u32) -> bool {
+    // An ifinfomsg is four words: the family and type, the interface index, the flags, and a mask of changes.
     let body = [0, interface, 0, 0].map(u32::to_ne_bytes);
     let flags = ask(RTM_GETLINK, 0, body.as_flattened(), &mut |body| number(body.get(8..)?)).unwrap_or(0);
     flags & IFF_LOOPBACK != 0 || flags & (IFF_POINTOPOINT | IFF_NOARP) == IFF_NOARP
@@ -76,6 +79,7 @@ pub fn is_local_only(interface: u32) -> bool {
 fn ask<T>(kind: u16, flags: u16, body: &[u8], read: &mut dyn FnMut(&[u8]) -> Option<T>) -> Option<T> {
     let flag = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flag, None).ok()?;
+    // An nlmsghdr has the length, type, flags, sequence number and port id. The last two may be zero.
     let mut message = u32::try_from(HEADER + body.len()).ok()?.to_ne_bytes().to_vec();
     message.extend([kind, REQUEST | flags, 0, 0, 0, 0].map(u16::to_ne_bytes).as_flattened());
     message.extend(body);
@@ -101,6 +105,7 @@ fn ask<T>(kind: u16, flags: u16, body: &[u8], read: &mut dyn FnMut(&[u8]) -> Opt
 /// Returns the value of the first netlink attribute of the type `wanted`.
 fn attribute(mut rest: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
+        // Each attribute begins with its length and its type, and is padded to a multiple of four bytes.
         let (&[a, b, c, d], _) = rest.split_first_chunk::<4>()?;
         let length = usize::from(u16::from_ne_bytes([a, b]));
         if u16::from_ne_bytes([c, d]) == wanted {
