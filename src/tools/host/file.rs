@@ -79,7 +79,9 @@ impl<'a> Replacement<'a> {
         }
         out.get_ref().sync_all()?;
         fs::rename(&self.draft, self.path)?;
-        File::open(folder(self.path))?.sync_all()
+        // The file is replaced by now, so a folder that cannot be synced is no failure.
+        let _ = File::open(folder(self.path)).and_then(|folder| folder.sync_all());
+        Ok(())
     }
 
     fn create_draft(&self) -> io::Result<File> {

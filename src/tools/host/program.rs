@@ -31,10 +31,15 @@ pub fn run(command: &mut Command) -> Result<String, String> {
     result(command, &output)
 }
 
-/// Runs a program with this input, and returns its standard output followed by its standard error. After a failure, the
+/// Runs a program with a short input, and returns its standard output followed by its standard error. After a failure, the
 /// error is that same text.
 pub fn all_output(command: &mut Command, input: &str) -> Result<String, String> {
-    let output = feed(command, &|stdin| stdin.write_all(input.as_bytes()))?;
+    let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let mut child = child.map_err(|error| not_started(command, &error))?;
+    // A program need not read its input.
+    let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
+    let output = child.wait_with_output().map_err(|error| not_started(command, &error))?;
+
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
     if output.status.success() { Ok(said) } else { Err(said) }
 }

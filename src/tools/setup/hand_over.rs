@@ -14,7 +14,8 @@ use crate::control::{App, Request};
 use crate::encoding::json::objects;
 use crate::safety::hand_over::Protection;
 use crate::tools::web::{
-    HandOverPlan, HandOverReport, LineAdvice, SharedSite, SiteResult, is_primary, is_read_only, test_sites,
+    HandOverPlan, HandOverReport, OperatorAdvice, SharedSite, SiteResult, is_primary, is_read_only,
+    test_sites,
 };
 
 /// How long a daemon that has just started may take to set its marks.
@@ -26,7 +27,7 @@ objects! {
     /// What the caller of [`test`] knows.
     pub struct HandOverTest {
         pub node: String,
-        pub advice: LineAdvice,
+        pub advice: OperatorAdvice,
         /// Whether to reload the daemon even if no site has picored's line, so that it tests the relay again.
         pub must_reload: bool,
         /// Whether another server has yet to be set up. The daemon's test is then not waited for.

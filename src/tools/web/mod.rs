@@ -29,7 +29,7 @@ pub use renewals::{
     RENEWALS, RenewalFault, find as find_renewals, list as list_renewals, survey as survey_renewals,
 };
 pub use report::{
-    HandOverReport, LineAdvice, SiteResult, for_deploy as report_for_deploy, proofs, test as test_sites,
+    HandOverReport, OperatorAdvice, SiteResult, for_deploy as report_for_deploy, proofs, test as test_sites,
     warning,
 };
 pub use servers::command::{WEB_SERVER, run as run_web_server_step};

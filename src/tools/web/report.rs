@@ -20,14 +20,14 @@ const APACHE_CAVEAT: &str =
 pub struct HandOverReport {
     pub node: String,
     pub sites: Vec<SiteResult>,
-    pub advice: LineAdvice,
+    pub advice: OperatorAdvice,
 }
 
 /// The advice from one server's survey. [`WebSurvey`](super::facts::survey::WebSurvey) explains the fields, and its JSON
 /// can be read as this type. The type of the same name in `servers/adapter.rs` is one web server's fixed text.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct LineAdvice {
+pub struct OperatorAdvice {
     pub lines: Vec<String>,
     pub preparations: Vec<String>,
 }
@@ -214,7 +214,7 @@ mod tests {
     fn report(node: &str, protection: Protection, faults: &[&str]) -> HandOverReport {
         let faults = faults.iter().map(|&fault| fault.into()).collect();
         let site = SiteResult { app: "web".into(), protection, faults, ..SiteResult::default() };
-        HandOverReport { node: node.into(), sites: vec![site], advice: LineAdvice::default() }
+        HandOverReport { node: node.into(), sites: vec![site], advice: OperatorAdvice::default() }
     }
 
     #[test]

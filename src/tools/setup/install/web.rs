@@ -12,7 +12,7 @@ use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
 use crate::tools::web::{
-    AppliedUpdate, HandOverPlan, LineAdvice, RenewalFault, Renewals, WebSurvey, WebUpdate, list_renewals,
+    AppliedUpdate, HandOverPlan, OperatorAdvice, RenewalFault, Renewals, WebSurvey, WebUpdate, list_renewals,
     own_files, survey_sites, warning,
 };
 
@@ -98,7 +98,7 @@ impl WebFiles {
             std::thread::sleep(RELOAD_TIME);
         }
 
-        let advice = LineAdvice { lines: lines.clone(), preparations: preparations.clone() };
+        let advice = OperatorAdvice { lines: lines.clone(), preparations: preparations.clone() };
         let report =
             hand_over::test(HandOverTest { node: plan.node.clone(), advice, must_reload: true, awaits_peer });
         for line in report.for_install(plan, awaits_peer) {
