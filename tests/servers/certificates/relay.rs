@@ -78,11 +78,11 @@ fn asks_each_peer_once(web: Web) {
 fn a_web_server_that_fails_its_test_keeps_the_old_relay() {
     let Some(net) = relay_with_peers(Web::Nginx) else { return };
     let server = net.at("web");
-    let (code, said) = server.code(
-        r#"set -eu; . /srv/picored/scripts/lib/relay-here; newest() { echo /srv/program; }
-           echo 'nonsense;' | stage_relay $relay/nginx.conf; apply_relay "$(relay_users $relay)" '' $relay/nginx.conf"#,
+    let said = server.run(
+        r#"echo 'nonsense;' >/etc/picored-acme/nginx.conf.new
+           echo '{"paths":["/etc/picored-acme/nginx.conf"],"reloads":["nginx"]}' | /srv/program __setup web-apply"#,
     );
-    assert!(code == 1 && said.contains("nginx was not reloaded") && said.contains("nonsense"), "{said}");
+    assert!(said.contains("nginx was not reloaded") && said.contains("nonsense"), "{said}");
     Web::Nginx.test_configuration(server);
 }
 

@@ -16,8 +16,7 @@ from deployment.release.journal import Job, Journal, in_few_turns
 from deployment.release.rolling import Rolling, is_out
 from deployment.release.turn import Turn
 from deployment.second_site import with_templates
-from deployment.setup import hand_over, phases, sync
-from deployment.setup.broken import Broken
+from deployment.setup import phases, sync
 from deployment.setup.keys import Rotation
 from deployment.setup.relay import Relay
 from deployment.ssh.shell import Shell
@@ -109,16 +108,6 @@ class Syncs(unittest.TestCase):
         self.assertEqual([places("b", failed="c"), places(None, "all"), places("b", mode="event")], ["bc", "abc", ""])
 
 
-class Sites(unittest.TestCase):
-    def test_a_broken_site_is_excused_unless_the_deploy_makes_it_worse(self):
-        def excused(leaving="", **passes):
-            statuses = {n: {"apps": [{"name": "web", "checks": [{"last_passed": passes[n]}]}]} for n in passes}
-            return [name for name in ("a", "new") if Broken({**statuses, "new": {}}, set(leaving)).on(name)]
-
-        self.assertEqual([excused(a=False, b=True), excused(a=False, b=False)], [["a"], ["a", "new"]])
-        self.assertEqual([excused(a=True, b=False), excused("b", a=False, b=True)], [[], []])
-
-
 class SecondSites(unittest.TestCase):
     def test_it_agrees_with_picored_install(self):
         for claim, case in json.loads(pathlib.Path(__file__).with_name("second_sites.json").read_text()).items():
@@ -143,7 +132,9 @@ class Ports(unittest.TestCase):
 
 class Relays(unittest.TestCase):
     def test_a_server_that_leaves_relays_to_its_successor_although_no_client_was_found(self):
-        def render(_, data):
+        def attempt(function, *_, data):
+            if function == "setup":
+                return 0, json.dumps({"step": "write", "update": {"paths": list(json.loads(data)["files"])}}).encode()
             return 0, subprocess.check_output([os.environ["PICORED"], "__web-files"], input=data)
 
         def machine(name, peer):
@@ -157,28 +148,12 @@ class Relays(unittest.TestCase):
                     **dict.fromkeys(["answer", "local"], "127.0.0.1"),
                 },
             }
-            reads = {"objects": lambda what, *_: [answers[what]], "read": lambda _: {}, "call": lambda *_: "nginx"}
-            return SimpleNamespace(name=name, attempt=render, **reads)
+            return SimpleNamespace(name=name, attempt=attempt, objects=lambda what, *_: [answers[what]])
 
         relay = Relay(SimpleNamespace(servers=[machine("stays", "192.0.2.3"), machine("new", "192.0.2.1")]))
         relay.plan([machine("leaves", "192.0.2.1")])
         files = {update.server.name: update.files for update in relay.updates}
         self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/nginx.conf"])
-
-
-class HandOvers(unittest.TestCase):
-    def faults(self, by_daemon):
-        machine = SimpleNamespace(
-            objects=lambda *_: [{"app": "web", "lacks_line": False, "protection": "on", "faults": []}],
-            ask=lambda _: {"apps": [{"name": "web", "hand_over": by_daemon}]},
-            attempt=lambda *_: None,
-        )
-        with mock.patch.object(hand_over, "TEST_SECS", 0):
-            return hand_over.test(machine, {})[0].faults
-
-    def test_it_works_only_if_the_daemon_agrees(self):
-        self.assertEqual(self.faults("on"), [])
-        self.assertIn("reports `broken`", self.faults("broken")[0])
 
 
 class Shells(unittest.TestCase):

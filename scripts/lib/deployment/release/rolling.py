@@ -226,7 +226,7 @@ class Rolling:
     def failing_apps(self) -> list[str]:
         """The apps whose checks still fail. A turn succeeds despite an app that was down before it."""
         statuses = dict(at_once(lambda server: (server.name, server.ask("status", "-v")), self.servers))
-        failing = {name: broken.Broken(statuses, set()).apps(name, passed=False) for name in statuses}
+        failing = {name: broken.failing_apps(status) for name, status in statuses.items()}
         return [f"{', '.join(sorted(apps))} on {name}" for name, apps in failing.items() if apps]
 
     def check_quick(self, plan: list[tuple[Server, Job]]) -> None:

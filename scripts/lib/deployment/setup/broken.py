@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 
 from .preflight import Line
@@ -11,18 +10,10 @@ from .preflight import Line
 NEXT_CHECK_SECS = 15
 
 
-@dataclass
-class Broken:
-    """The results of the checks after a release."""
-
-    # `picored status -v`, by server. It is empty where no daemon answers.
-    statuses: dict[str, Any]
-    leaving: set[str]
-
-    def apps(self, server: str, passed: bool) -> set[str]:
-        """The apps that have a check with this last result."""
-        apps = self.statuses[server].get("apps", [])
-        return {app["name"] for app in apps if any(check["last_passed"] is passed for check in app["checks"])}
+def failing_apps(status: Any) -> set[str]:
+    """The apps with a check whose last result was a failure, by `picored status -v`."""
+    apps = status.get("apps", [])
+    return {app["name"] for app in apps if any(check["last_passed"] is False for check in app["checks"])}
 
 
 def checks_with(verdict: str, lines: list[Line]) -> set[str]:
