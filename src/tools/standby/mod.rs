@@ -4,8 +4,6 @@
 //! | --- | --- |
 //! | entry, part | One folder or database in the app's setting `copy`. |
 //! | source | The server that gives a copy. It is the primary, or another standby if the primary is dead. |
-//! | term, serial | The number of the primary, which rises with each promotion, and that of a copy within the term. |
-//! | freeze | The time during a promotion in which the primary refuses writes. |
 //! | save | A folder in the store with the data that one copy has replaced. |
 //! | lack | Something that a standby would miss as the primary, such as a user, worded with its remedy. |
 
