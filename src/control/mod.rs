@@ -95,7 +95,9 @@ replies! {
 
     /// This server's part in an app with read-only standbys.
     pub struct Role {
+        /// Set once the daemon has run long enough after its start to know the cluster.
         pub has_settled: bool,
+        /// What this server can do now as a primary or a standby, such as `ok`, `frozen` or `no-data`.
         pub stage: Word<Stage>,
         /// The server that `prefer` names first.
         pub named: String,
@@ -179,7 +181,7 @@ replies! {
     /// Why each address is published or not.
     pub struct Why {
         pub node: String,
-        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        /// Why this node may make no changes now, such as that it has just started, or lacks a quorum.
         pub waiting: Option<String>,
         /// The reason in `waiting`, as a fixed word for programs.
         pub blocked_by: Option<Word<Block>>,
@@ -339,7 +341,7 @@ replies! {
         pub release: u64,
         pub uptime_secs: u64,
         pub phase: Word<Lifecycle>,
-        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        /// Why this node may make no changes now, such as that it has just started, or lacks a quorum.
         pub waiting: Option<String>,
         /// `null` with `"quorum": "off"`.
         pub quorum: Option<Quorum>,
@@ -359,7 +361,7 @@ replies! {
         pub rss_kib: u64,
         pub descriptors: u32,
         pub loop_late: Late,
-        /// Lifeguard's local health, 0 (well) to 7.
+        /// How much this node doubts its own network (Lifeguard's local health), from 0 (well) to 7.
         pub health_score: u32,
         pub incarnation: u32,
         /// The network's counters. They are sent only with `verbose`.
@@ -375,7 +377,8 @@ replies! {
         pub published: Vec<String>,
         /// Whether the server could run the shared handlers that publish addresses. It is `null` if there are none.
         pub takes_over: Option<bool>,
-        /// Set if all shared handlers that publish addresses have `retest`, so that a wrong key would be noticed.
+        /// Set if all shared handlers that publish addresses have `retest`. They are then tested regularly, so that a wrong
+        /// key for the DNS provider would be noticed.
         pub is_retested as "retested": bool,
         /// Why the server could not run the shared handlers that publish addresses.
         pub obstacle: Option<String>,
@@ -387,6 +390,7 @@ replies! {
         pub has: bool,
         /// The number of voters that are alive.
         pub alive: usize,
+        /// The number of all voters.
         pub electorate: usize,
     }
 
@@ -447,7 +451,8 @@ replies! {
         pub guard: Option<String>,
         /// Whole days until the certificate that an `https` check sees here expires.
         pub certificate_days: Option<u64>,
-        /// How the copy here compares with the others, unless it is current.
+        /// How the site's release on this server compares with the others, unless it is current. It is not about a standby's
+        /// data.
         pub copy: Option<Word<CopyState>>,
         /// For how long at least this server has been unpublished.
         pub unpublished_secs: Option<u64>,
@@ -473,7 +478,7 @@ replies! {
         pub takes_over: bool,
         /// Set while it fails some of its checks.
         pub strain: Option<Word<Strain>>,
-        /// The node whose `m.NODE` tag withdraws it.
+        /// The other node on which an operator has put this instance into maintenance.
         pub withdrawn_by: Option<String>,
         pub addrs: Vec<String>,
         pub published: bool,
@@ -583,6 +588,7 @@ names! {
         NoQuorum = "no-quorum",
         /// A delay, a suspicion or a probe is not over yet.
         PendingQuorum = "pending-quorum",
+        /// This node's own event loop has just stalled, so its view of the others may be out of date.
         Stall = "stall",
         Other = "other",
     }
@@ -600,13 +606,19 @@ impl From<&Reason> for Block {
 }
 
 names! {
-    /// A fact about an address. picored(8) explains them under `why`, and the status page reads them.
+    /// A fact about an address, for programs such as the status page.
     pub enum Flag {
+        /// Its checks pass, and there is nothing else to remark.
         Well = "well",
+        /// Its server is silent, or the observers agree that they cannot reach it.
         Unreachable = "unreachable",
+        /// Gossip does not reach its server, but the app answers at the public address.
         Serves = "serves",
+        /// Its server does not run, and a running node has the address now.
         Reassigned = "reassigned",
+        /// Its server is kept in reserve, or its state as a primary or standby keeps it out of DNS.
         Backup = "backup",
+        /// A handler has yet to apply the decision about it.
         Pending = "pending",
     }
 }

@@ -1,4 +1,9 @@
-//! The requests of the control socket.
+//! The requests of the control socket. The command line sends one as a line of JSON, and the daemon parses it here.
+//!
+//! Four requests make up a turn. `maint run` repeats `take-turn` until the server may go out, and then runs the operator's
+//! *command*, such as a release. Meanwhile it sends `keep-turn` to renew the turn's *lease*: a deadline by which the daemon
+//! notices that `maint run` has died. If the lease runs out, the daemon does what the last `keep-turn` has named as its
+//! [`Lapse`]. Otherwise `end-turn` or `cancel-turn` ends the turn.
 
 use log::LevelFilter;
 use serde::Serialize;
@@ -77,14 +82,16 @@ requests! {
         /// Set if the turn's command changes the site.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         release: bool,
-        /// Set if the operator has given `--quick`.
+        /// Set by `--quick`: an app's only published server stays in DNS during the turn.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         quick: bool,
     },
     /// Renews the lease of `maint run`. The reply is [`super::TurnKept`].
     KeepTurn = "keep-turn" {
+        /// The number from `take-turn`.
         run: u64,
         app: Option<String>,
+        /// How long the lease lasts from now.
         secs: u64,
         lapse: Lapse,
         /// Set while the command is not about to begin, so that a primary may go on serving.
@@ -126,7 +133,7 @@ requests! {
     Forget = "forget" { node: String },
     /// Tells the daemon the number of the release that this server has. 0 means none.
     Release = "release" { number: u64 },
-    /// The operator has brought this server's copy up to date.
+    /// The operator has brought the site on this server up to date, so that it is no longer an old copy.
     CaughtUp = "caught-up",
     /// One step of a copy or a promotion. [`super::copy::CopyStep`] writes and reads the fields.
     Copy = "copy" { app: String, step: CopyStepName, text: Option<String>, term: Option<u64>, number: Option<u64> },

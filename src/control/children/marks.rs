@@ -20,8 +20,10 @@ const PRIMARY: &str = "\tprimary";
 #[derive(Debug, PartialEq)]
 pub struct SiteMarks<'a> {
     pub app: &'a str,
+    /// Whether the web server serves its visitors itself or hands them over, and whether it accepts those of other servers.
     pub mark: Mark,
-    /// The number of servers that may get the visitors. The child chooses the first `takers` that are in its plan.
+    /// The number of servers that may get the visitors. The child chooses that many of the first `takers` that the web server
+    /// is set up to reach.
     pub places: usize,
     /// The servers that could take the visitors, the best first. Their names are escaped when they are written.
     pub takers: Vec<&'a str>,

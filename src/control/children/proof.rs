@@ -19,6 +19,7 @@ const RENEWAL_FAULT: &str = "\trenewal\t";
 #[derive(Debug, PartialEq)]
 pub struct SiteProof<'a> {
     pub app: &'a str,
+    /// How well the hand-over works: `off`, `broken`, `partly` or `on`.
     pub protection: Protection,
     /// Set if this test or an earlier one has passed.
     pub has_ever_worked: bool,
@@ -41,7 +42,8 @@ impl SiteProof<'_> {
     }
 }
 
-/// A server that makes this server's certificate renewals fail, because it does not serve this server's token.
+/// A server that makes this server's certificate renewals fail. The CA may ask it for this server's challenge, and it does
+/// not relay that request.
 #[derive(Debug, PartialEq)]
 pub struct FailingServer<'a> {
     pub name: &'a str,

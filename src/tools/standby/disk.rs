@@ -50,9 +50,10 @@ impl Drop for Scratch {
     }
 }
 
-/// Resolves the links of a path, whose end need not exist.
+/// Resolves the links of a path, whose end need not exist. It fails if the path includes one of the system's own folders.
 ///
-/// The site's user may own a folder on the way. His link must not lead root to a file that is not his.
+/// The site's user may own a folder on the way, and could put a link there to make root copy any file. So a link is followed
+/// only if it belongs to root, or to the owner of its target.
 pub fn resolve(path: &str) -> Result<PathBuf, String> {
     let mut real = PathBuf::new();
     for component in Path::new(path).components() {

@@ -55,11 +55,14 @@ impl SshKey {
 
     /// The private key in the format of OpenSSH's PROTOCOL.key, without encryption.
     fn private_text(&self) -> String {
+        // The private part has two equal check numbers (0 here), the public key, the seed with the public key, and a comment.
+        // The bytes 1, 2, 3, … pad it to a multiple of 8.
         let pair = [&self.seed[..], &crypto::public_key(&self.seed)].concat();
         let mut private =
             [&[0; 8][..], &self.public_blob(), &ssh_strings(&[&pair, COMMENT.as_bytes()])].concat();
         private.extend((1..).take(private.len().next_multiple_of(8) - private.len()));
 
+        // The head has the magic, the cipher, the key derivation and its options, and the number of keys.
         let head =
             [&b"openssh-key-v1\0"[..], &ssh_strings(&[b"none", b"none", b""]), &1_u32.to_be_bytes()].concat();
         let text = base64::encode(&[head, ssh_strings(&[&self.public_blob(), &private])].concat());

@@ -1,4 +1,8 @@
 //! A standby's SSH connection to another server, and what the two say to each other. `serve.rs` is the other end.
+//!
+//! One ssh process, the *master*, logs in and holds the connection. Each question and each run of rsync is a session over it.
+//! The other server is the *source* of the copy. It is trusted once it has given its *proof*: it signs a random challenge
+//! with a key that is derived from the gossip key. An *entry* is a folder or database in the app's setting `copy`.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -59,7 +63,8 @@ pub enum Step {
         serial: u64,
         /// Set if the source is asked as a fellow standby, because the primary is dead.
         asks_standby: bool,
-        /// Set if the asking server can fetch a dump in pieces. Version 0.9 lacks the field, and gets each dump as one file.
+        /// Set if the asking server can fetch a dump in pieces, with a file for each table. Version 0.9 lacks the field, and
+        /// gets each dump as one file.
         #[serde(default)]
         takes_pieces: bool,
     },
@@ -187,6 +192,8 @@ impl<'a> SshLink<'a> {
         let mut rsync = self.command("rsync");
         let node = base64::encode(self.site.node().as_bytes());
         rsync.arg(format!("--rsh=ssh {SESSION} -S socket"));
+        // The far end gets `--rsync-path` as its command, so that carries our arguments. The host name `source` is a dummy,
+        // because ssh uses the master's socket.
         rsync.arg(format!("--rsync-path={SEND} {} {node} {position}", self.site.app)).arg("source:.");
         rsync
     }

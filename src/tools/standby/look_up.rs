@@ -1,4 +1,7 @@
 //! Finds which servers DNS has, for a primary that has booted and cannot hear its standbys.
+//!
+//! One of them may have been promoted while this server was down, and DNS would then point to it. The daemon runs this code
+//! in a child, and draws the conclusion itself.
 
 use core::time::Duration;
 use std::path::Path;

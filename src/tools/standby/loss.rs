@@ -1,6 +1,9 @@
 //! On the primary: whether it still has the data that it has given to its standbys.
 //!
-//! A primary that boots without its volume often creates an empty database, and passes its checks.
+//! A primary that boots without its volume often creates an empty database, and passes its checks. To notice that, it notes
+//! two facts about each *entry* (a folder or database in the app's setting `copy`) whenever it gives a copy: the number of
+//! files or rows, and the *births*. Those are marks, such as times of creation, of the oldest tables or files. If none of the
+//! noted marks is left, the entry was created anew. If over half of its rows or files are gone too, it is *lost*.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -97,11 +100,14 @@ pub fn inspect(site: &StandbyApp<'_>) -> Result<(), String> {
     site.daemon().report(step)
 }
 
-/// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged by its folders.
+/// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged by its
+/// folders.
 ///
-/// Data that merely shrinks is not lost, and neither is one entry of several. The standbys hold those back.
+/// Data that merely shrinks is not lost, and neither is one entry of several. In those cases the primary keeps its role, and
+/// each standby protects itself: it refuses to follow an entry that has shrunk by half.
 pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
     let served = Served::read(site);
+    // Notes from another term say nothing about the data of this one.
     if served.term != term {
         return Ok(false);
     }

@@ -1,4 +1,12 @@
 //! Makes this server the primary: stops the old one's writes, makes the last copy, and switches.
+//!
+//! If the old primary runs, the switch loses nothing. It refuses new writes, waits for the requests under way (the *drain*),
+//! gives a last copy, and *resigns* its role. If it is down, or that fails, this server goes on with the newest data that it
+//! can get, and the operator needs `--force` if `obstacle` finds a risk.
+//!
+//! `site.copying()` says who copies the data: picored (`Made`), or the operator, whose copy has a known age (`Watched`) or
+//! not (`Unknown`). In the daemon's `Role`, `has_writes` means that the primary takes writes. A *lack* is something that this
+//! server would miss as the primary, such as a user.
 
 use core::time::Duration;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -50,6 +58,7 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), S
     if !role.has_settled {
         return Err("picored has just started; try again in a minute".into());
     }
+    // There is nothing to do if this server is the primary and takes writes, or has only paused them for a freeze.
     if role.primary.as_deref() == Some(me) && (role.stage == Stage::Ready || role.stage == Stage::Frozen) {
         say(&format!("{me} is the primary"));
         return Ok(());
@@ -98,6 +107,8 @@ pub fn obstacle(site: &StandbyApp<'_>, role: &Role) -> Option<String> {
     let force_advice = how_to_force(site);
     let primary = role.primary.as_deref().unwrap_or_default();
 
+    // `Behind` is a primary that lacks data which a standby has. In the third case, this server is the primary, but takes no
+    // writes because it has yet to hear from a standby.
     if role.stage == Stage::Behind {
         Some(format!("{me} has older data than a standby. {force_advice}"))
     } else if role.stage == Stage::NoData {
@@ -214,7 +225,8 @@ fn go_on_without_primary(
         }
     }
 
-    // A promotion that has failed half way has made the primary refuse writes for a moment.
+    // An attempt that has just failed may have frozen the primary, so the daemon may say that it takes no writes. It will
+    // take them again in a moment, so the earlier answer counts too.
     let mut role = site.daemon().role()?;
     role.has_writes |= before.has_writes;
     match obstacle(site, &role) {
@@ -227,7 +239,8 @@ fn go_on_without_primary(
 
 /// Finds the running server with the newest copy, if that is newer than the one here.
 ///
-/// Both the serial and the date must be newer, because a serial is taken before its copy is complete.
+/// A standby announces a serial when its copy begins, and the date only when the copy is complete. A higher serial alone may
+/// thus belong to a copy that has broken off, so both must be newer.
 fn newer_standby<'a>(site: &StandbyApp<'_>, members: &'a [Member]) -> Option<&'a str> {
     let own = position(site, members.iter().find(|member| member.is_self)?);
     let is_newer = |other: Position<'_>| {
@@ -244,6 +257,7 @@ fn is_source(site: &StandbyApp<'_>, member: &Member) -> bool {
     is_running && !member.is_self && !position(site, member).stage.lacks_data()
 }
 
+/// Reads the tag in which a member announces its data: the term and serial, when it was copied, and its stage.
 fn position<'a>(site: &StandbyApp<'_>, member: &'a Member) -> Position<'a> {
     Position::parse(member.tags.get(&Name::Position(site.app).to_string()).map_or("", String::as_str))
 }

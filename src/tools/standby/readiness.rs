@@ -1,4 +1,9 @@
 //! What `doctor` finds about the copy, and about a promotion that a new file asks for. It changes nothing.
+//!
+//! `site.copying()` says who copies the data: picored (`Made`), or the operator, whose copy has a known age (`Watched`) or
+//! not (`Unknown`). An *entry* is a folder or database in the app's setting `copy`. A *save* is a folder in the *store* with
+//! data that a copy has replaced. `Role` is the running daemon's view, in which `has_writes` means that the primary takes
+//! writes.
 
 use std::path::Path;
 
@@ -141,6 +146,8 @@ fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
     if new == old {
         return None;
     }
+    // The running daemon's file names this server too, and no promotion is pending (`is_called`). Only a change of `prefer`
+    // starts one, so installing this file would not.
     if new == role.named && !role.is_called {
         return Some(CopyFinding::Note(format!(
             "the file names {new}, but {old} is the primary; to change that, run `picored promote {app}` on {new}"
@@ -148,6 +155,8 @@ fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
     }
 
     let change = format!("{new} becomes the primary, in place of {old}");
+    // While the old primary takes writes, the switch needs a last copy, which only picored can make. Otherwise it depends on
+    // the data that the new primary already has, and only that server can judge it.
     Some(match site.copying() {
         Copying::Made if new != site.node() => {
             CopyFinding::Note(format!("{change}, once {new} has this file"))

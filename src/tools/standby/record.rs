@@ -1,4 +1,9 @@
 //! What a standby has loaded. The record is in the app's folder, and version 0.9 can read it too.
+//!
+//! An *entry* is one folder or database in the app's setting `copy`, and the *source* is the server that gave the copy. A
+//! *save* is a folder in this server's *store*, with the data that a copy has replaced. *Birth marks*, such as times of
+//! creation, tell tables and files from later ones of the same name. A *volume* is a mounted file system that a folder is on,
+//! or has inside it. The fields named `own_…` describe the data on this server.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,7 +30,8 @@ pub struct CopyRecord {
     pub boot: String,
     /// What this server has of each entry of `copy`, by the entry's text.
     pub parts: BTreeMap<String, Loaded>,
-    /// Why the last promotion was refused. Each attempt stops the site's writes, so only the operator makes another.
+    /// Why the last promotion was refused. Each attempt stops the site's writes for a while. So while this is set and the
+    /// primary takes writes, the daemon does not try again, and only the operator can.
     pub refusal: Option<String>,
 }
 
@@ -58,7 +64,8 @@ pub struct Loaded {
     pub is_partial: bool,
     /// Set while a volume of a folder is missing on the source.
     pub lacks_volume: bool,
-    /// Set once a container has been seen to write to a folder. It may be down at the next copy.
+    /// Set if a folder's owners are copied as numbers instead of names, because a container writes to it. It stays set once
+    /// such a container has been seen, since the container may be down at the next copy.
     pub has_numeric_owners: bool,
     /// The save that gets what is replaced in a folder, until a copy is complete.
     pub saving: Option<PendingSave>,
@@ -109,6 +116,7 @@ pub struct Inherited {
 impl Loaded {
     /// The last dump in this folder. `None` if version 0.9 has made the last copy, because an index there is then out of date.
     pub fn last_dump(&self, folder: &Path) -> Option<Dump> {
+        // A finished load of some rows always leaves notes in `applied`, unless version 0.9 has made it.
         let is_from_0_9 =
             !self.digest.is_empty() && self.applied == Applied::default() && self.item_count > 0;
         Dump::open(folder).ok().filter(|_| !is_from_0_9)
@@ -129,6 +137,7 @@ impl CopyRecord {
 
     fn parse(text: &[u8]) -> Self {
         let mut record: Self = json::read(text).unwrap_or_default();
+        // An entry without a term was written by version 0.9.
         for loaded in record.parts.values_mut().filter(|loaded| loaded.term == 0) {
             loaded.term = record.term;
             loaded.boot.clone_from(&record.boot);

@@ -1,4 +1,7 @@
 //! Finds who uses a folder on the primary, and whether the same users could write there on a standby.
+//!
+//! The *source* is the server that gives the copy. If a container writes to the folder, its owners are only numbers, so no
+//! names are compared.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
@@ -17,6 +20,7 @@ pub fn describe(folder: &Path, uids: &BTreeSet<u32>, gids: &BTreeSet<u32>) -> Ri
     if docker::is_shared(folder) {
         return Rights { is_in_container: true, ..Rights::default() };
     }
+    // `range(1..)` leaves out root, which every server has.
     let users = Vec::from_iter(uids.range(1..).take(OWNERS_MAX).filter_map(|uid| users::user_name(*uid)));
     Rights {
         groups: gids.range(1..).take(OWNERS_MAX).filter_map(|gid| users::group_name(*gid)).collect(),

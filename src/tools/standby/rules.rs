@@ -1,4 +1,15 @@
 //! What a change of the data means: whether it has shrunk, gone back in time, or left writes behind. It does no I/O.
+//!
+//! A standby compares each new dump with the last one, to notice an accident on the primary before it overwrites good data. A
+//! dump's `Index` has three kinds of evidence:
+//!
+//! - *Pieces*: one for each table, with its digest and number of rows. `lasting_rows` are those with rows that survive a
+//!   restart.
+//! - *Counters*: sequences and the like, which only rise in normal use. Each has a digest of its table's first row.
+//! - *Births*: marks, such as times of creation, that change when the database or a table is created anew.
+//!
+//! For example, the counter of `posts` falls from 900 to 700. If the first row is the same, an old backup was restored, which
+//! is `Back`. If it differs, the table may just have been emptied and filled again, which is `Doubtful`.
 
 use super::database::dump::{Counter, Index, Piece};
 use super::record::Inherited;
@@ -41,7 +52,8 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
         if now.is_some_and(|now| !is_below(now, before)) {
             continue;
         }
-        // A table that was emptied counts from the start, and has another first row.
+        // This counter has fallen or is gone. That is harmless if its table was emptied, but the table then has another first
+        // row. If the first row is the same, or the whole database was created anew, an older state has come back.
         let has_same_start =
             now.is_some_and(|now| now.first_row.is_some() && now.first_row == before.first_row);
         if has_same_start || (is_recreated && now.is_some()) {
@@ -76,7 +88,7 @@ fn is_below(now: &Counter, before: &Counter) -> bool {
 }
 
 /// Whether the new primary has copied a later version than `own`, so that it lacks no write from here. That happens if this
-/// server was restored from a snapshot.
+/// server was restored from a snapshot. `inherited` describes the last copy that the new primary got before its promotion.
 pub fn is_superseded(own: DataVersion, inherited: &Inherited) -> bool {
     own.term == inherited.term && own.serial < inherited.serial
 }

@@ -1,4 +1,8 @@
-//! What sshd runs for the key of the copy. It lets a standby read the data that this server's own file lists.
+//! The far end of a standby's SSH connection. sshd runs this, and nothing else, for a login with the key of the copy.
+//!
+//! The standby sends one of two commands. `ask` passes a question as JSON, such as "dump your databases". `send` starts
+//! rsync's sender for one *entry*, which is a folder or database in the app's setting `copy`. The standby names the entry
+//! only by its position, so it can read nothing but the data that this server's own configuration file lists.
 
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -42,6 +46,7 @@ pub fn run(config: &Config, path: &Path) -> Result<String, String> {
             let question = json::read::<Question>(&text).map_err(|error| error.to_string());
             let result = question
                 .and_then(|question| answer(&find_app(config, path, &question.app)?, &keys, question));
+            // The answer gets a line of its own, because a login script may have printed something before it.
             Ok(format!("\n{}\n", json::text(&result)))
         }
         [SEND, app, node, position, "--server", "--sender", options, ref others @ ..] => {
@@ -70,6 +75,8 @@ fn answer(
             return Err("\"copy\" differs; install the same file on all servers".into());
         }
         Step::Export { term, serial, asks_standby, takes_pieces, .. } => {
+            // `asks_standby` means that the primary is dead, and this server is asked as a fellow standby. The lock keeps its
+            // own copy from changing the data during the dump.
             let _lock = if asks_standby { Some(record::lock(site)?) } else { None };
             let standby = if asks_standby { None } else { Some(DataVersion { term, serial }) };
             json!(export(site, &node, standby, takes_pieces)?)
@@ -114,7 +121,9 @@ fn export(
         }));
     }
 
-    // The serial comes last, so that no snapshot has it without all that is in the dumps.
+    // The copy is numbered only after the dumps are made. A snapshot of this server that has the serial then also has all
+    // that is in the dumps. Otherwise a server that is restored from it could seem as new as the standby, and yet lack
+    // writes.
     let (term, serial, age_secs) = match standby {
         Some(standby) => {
             let DataVersion { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
@@ -162,6 +171,8 @@ fn number_copy(
     parts: &[DataState],
 ) -> Result<DataVersion, String> {
     let daemon = site.daemon();
+    // `Emptied` tells the daemon that the data here was created anew and is mostly gone. If the daemon numbers the copy
+    // anyway, the present data is noted as the one to compare with from now on, and `Intact` takes the report back.
     let is_lost = loss::is_lost(site, own_term) == Ok(true);
     if is_lost {
         daemon.report(CopyStep::Emptied)?;
@@ -195,9 +206,11 @@ fn send(
         Data::Folder(path) => disk::resolve(path)?,
         _ => dumps_for(site, node).join(position.to_string()),
     };
+    // A dump without an index is the single file for a standby of version 0.9.
     let is_one_file = !matches!(data, Data::Folder(_)) && !folder.join(INDEX).exists();
     let source = if is_one_file { WHOLE } else { "." };
 
+    // rsync's options look like `-logtpre.iLsfxC`. What follows the `e` are the client's capabilities, and no options.
     let (letters, capabilities) = options.split_once('e').unwrap_or((options, ""));
     let mut options = String::from_iter(letters.chars().filter(|letter| HARMLESS_OPTIONS.contains(*letter)));
     options.push('e');

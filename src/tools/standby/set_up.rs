@@ -1,4 +1,11 @@
 //! What `install` and deploy do for the copy once picored runs with the new file, and what the daemon repeats.
+//!
+//! `authorize` lets the other servers log in here. `follow_primary` makes one copy, or promotes this server if it is *called*
+//! (`role.is_called`): the operator has changed `prefer` in the configuration file to name it first.
+//!
+//! `site.copying()` says who copies the data: picored (`Made`), or the operator, with a program that prints the data's age
+//! (`Watched`) or without one (`Unknown`). `role.has_writes` means that the primary takes writes. A *lack* is something that
+//! this server would miss as the primary, such as a user.
 
 use core::time::Duration;
 use std::path::Path;
@@ -134,6 +141,7 @@ pub(super) fn follow_primary(
     }
     let record = CopyRecord::read(site);
     let was_refused = record.refusal.is_some();
+    // The promotion is no longer asked for, so its refusal must not block a later one.
     if was_refused && !role.is_called {
         CopyRecord { refusal: None, ..record }.write(site)?;
     }
@@ -158,6 +166,8 @@ pub(super) fn follow_primary(
     if let Err(why) = &result {
         let _ = site.daemon().report(CopyStep::Fail { why });
         SaveStore::of(site).review(site);
+        // No new copy will come soon, and this server may be serving the readers. If a database here has lost half of its
+        // rows, load the last dump again.
         if !role.has_writes {
             let _ = repair::run(site, Threshold::HalfLost);
         }

@@ -55,6 +55,8 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
         }
     };
 
+    // Group the peers by the settings that refuse them, so that peers with the same trouble share one message. The empty key
+    // collects those that can log in.
     let mut refused: BTreeMap<Vec<RefusingSetting>, Vec<PeerServer>> = BTreeMap::new();
     for (name, address) in peers {
         let connection = RootLogin { remote: address, host: global.host_name(address), local, port };

@@ -1,4 +1,7 @@
 //! What a server tells a standby about one entry of `copy`. Version 0.9 has only the first five fields.
+//!
+//! An *entry* is one folder or database in the app's setting `copy`. The standby compares this description with that of the
+//! last copy, to see whether there is anything to fetch, and whether the data has shrunk or was created anew.
 
 use serde::{Deserialize, Serialize};
 

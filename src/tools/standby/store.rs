@@ -6,6 +6,10 @@
 //! | `DAYTTIME-replaced` | The last state before a change of primary, a step back in time, or `--force` | After `copy_retention` |
 //! | `DAYTTIME-replaced` with [`NOTICE`] | Writes that the primary lacks | Only when the disk is short, and never the newest three |
 //! | Any other name | The data from before the first copy, or a save of version 0.9 | Only when the disk is short, and never the newest three |
+//!
+//! A *save* is a folder with the data that one copy has overwritten or deleted on this standby, so that the operator can get
+//! it back. The first row is `SaveKind::Ordinary`, the second `LastState`, and the last two are `Lasting`. `DAYTTIME` stands
+//! for a stamp such as `2027-01-04T18-00-00`. The store may take at most as much of its disk as it leaves free.
 
 use core::time::Duration;
 use std::fs::{self, File};
@@ -74,6 +78,7 @@ impl SaveStore {
     fn new(folder: PathBuf, retention: Duration, now: Duration) -> Self {
         let mut store = Self { folder, retention, now, stamp: stamp(now) };
         let kinds = [SaveKind::Ordinary, SaveKind::LastState, SaveKind::Lasting];
+        // Two copies may begin within one second. The later one gets a longer stamp, which also sorts later.
         while kinds.iter().any(|kind| store.path(&store.name(*kind)).exists()) {
             store.stamp.push('+');
         }
@@ -107,6 +112,7 @@ impl SaveStore {
         let mut saves = Vec::new();
         for path in disk::children(&self.folder) {
             let name = last_name(&path);
+            // A folder that is named after a day has the ordinary saves of that day.
             if name.len() == DAY_LENGTH && name.starts_with(|c: char| c.is_ascii_digit()) {
                 let save = |path: PathBuf| Save {
                     stamp: format!("{name}T{}", last_name(&path)),
@@ -153,7 +159,8 @@ impl SaveStore {
         }
         let mut total = usage(&self.folder);
         let mut saves = Vec::from_iter(self.dispensable().into_iter().map(|save| (usage(&save.path), save)));
-        // A save that would not fit even alone must not push the others out, so it is sorted to the front.
+        // A save that would not fit even alone must not push the others out, so it is sorted to the front (`false` comes
+        // first). With an empty store, `free_bytes + total.bytes` would be free, and a save may take half of that.
         saves.sort_by_key(|(own, _)| 2 * own.bytes <= space.free_bytes + total.bytes);
         for (freed, save) in saves {
             if Space::at(&self.folder).is_ok_and(|space| fits(total, &space)) {
@@ -171,7 +178,8 @@ impl SaveStore {
     /// other saves out.
     pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
         let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
-        // The store may take as much as stays free. On one disk, the files only move. On another, they also use up free space.
+        // The store may take as much as stays free. If the folder is on the store's disk, the files only move, so the store
+        // grows and the free space stays. From another disk, they also shrink the free space by as much, and so count twice.
         let needed = if source.device == space.device { bytes } else { 2 * bytes };
         let is_small = needed <= space.free_bytes / 10;
         is_small || !self.has_retention() || needed + usage(&self.folder).bytes <= space.free_bytes
@@ -184,6 +192,7 @@ impl SaveStore {
 
         if shortfall > 0 && space.device == Space::at(&self.folder)?.device {
             let (mut chosen, mut freed) = (Vec::new(), 0);
+            // The saves of the copy that is running are spared.
             for save in self.dispensable().into_iter().filter(|save| !save.stamp.starts_with(&self.stamp)) {
                 freed += usage(&save.path).bytes;
                 chosen.push(save.path);

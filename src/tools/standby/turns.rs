@@ -2,6 +2,10 @@
 //!
 //! The primary has its turn first. Its standbys make no routine copy while it migrates, because they then serve the readers
 //! with the old code. Each standby copies in its own turn instead, just before the command (`release/`).
+//!
+//! The *command* is what `maint run` executes in a turn, such as a script that installs the code and migrates the database.
+//! `CopyState` is about the site's code, and not about the copy of its data. `role.has_writes` means that the primary takes
+//! writes, and `role.is_called` that this server is about to be promoted.
 
 use std::path::Path;
 

@@ -1,6 +1,11 @@
 //! What the loads so far have put into a standby's database. With it, the next load changes only what differs.
 //!
-//! These notes stay true when a load is killed, because each has a fingerprint of the standby's own database at that time.
+//! A *load* makes the database equal to a dump from the *source*, the server that gives the copy. The dump has a *piece* with
+//! the rows of each table. For each table we note two values: the digest of the piece that was loaded, and a *fingerprint* of
+//! the table here just after that. The first changes when the source writes, and the second when anything here does.
+//!
+//! So the notes cannot mislead after a load was killed. A table that it has changed no longer has the noted fingerprint, and
+//! is loaded again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +58,8 @@ impl Applied {
         outcome.source == piece.digest && own.get(&piece.name) == Some(&outcome.own)
     }
 
-    /// Notes that the tables with these fingerprints have the rows of the dump.
+    /// Notes that the tables with these fingerprints have the rows of the dump. The other tables of the dump keep their
+    /// notes, and those that it no longer has lose theirs.
     pub fn note_rows(&mut self, dump: &Dump, mut fingerprints: Fingerprints) {
         let mut earlier = core::mem::take(&mut self.pieces);
         for piece in dump.index.data() {

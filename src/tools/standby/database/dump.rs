@@ -35,7 +35,8 @@ pub struct Index {
     pub pieces: Vec<Piece>,
     /// The numbers that only grow while the database goes forward in time, such as its sequences, by name.
     pub counters: BTreeMap<String, Counter>,
-    /// The database's birth marks. See [`DataState::births`](crate::tools::standby::state::DataState::births).
+    /// The database's birth marks, such as the times of creation of its oldest tables. A database that was created anew has
+    /// none of its earlier marks.
     pub births: Vec<String>,
     /// A mark for each table that changes when the table is created anew, by the name of its piece.
     pub table_births: BTreeMap<String, String>,
@@ -69,6 +70,7 @@ pub struct PieceWriter<'a> {
     path: PathBuf,
     file: BufWriter<File>,
     digest: Digest,
+    /// The digest of the bytes up to the end of the first row.
     first_row: Digest,
     /// The size of the piece up to which the free space has been checked.
     checked_until: u64,

@@ -1,4 +1,7 @@
 //! What the copy needs from each kind of database.
+//!
+//! The *source*, which is the server that gives the copy, exports its database as a dump with one *piece* for each table. A
+//! standby loads that dump.
 
 use std::io::{self, Write};
 
@@ -15,8 +18,8 @@ pub trait Database: Sync {
     /// The fields of [`DataState`] that a dump does not tell: the version and the rights.
     fn describe(&self) -> Result<DataState, String>;
 
-    /// The database's birth marks; see [`DataState::births`]. A database that is missing or has no table has none. The query is
-    /// quick.
+    /// The database's birth marks, such as the times of creation of its oldest tables. They show whether it was created anew.
+    /// A database that is missing or has no table has none. The query is quick.
     fn births(&self) -> Result<Vec<String>, String>;
 
     /// Counts the rows that survive a restart. The database must exist.
@@ -34,7 +37,7 @@ pub trait Database: Sync {
     /// The shell commands that load a compressed file from [`Self::write_whole`] into a separate database, named [`RESCUE`].
     fn rescue_commands(&self, file: &str) -> String;
 
-    /// The fingerprints of all tables here.
+    /// For each table here, a short text that changes whenever its rows do.
     fn fingerprints(&self) -> Result<Fingerprints, String>;
 
     /// Makes the database equal to the dump. Visitors see either the old data or the new.

@@ -1,4 +1,8 @@
 //! A SQLite database. Its dump is one piece: a backup, which keeps each page at its place, so rsync finds few differences.
+//!
+//! The piece is named `WHOLE`. A standby restores it if the *source* (the server that gives the copy) has sent another, or if
+//! the file here has changed, which its *fingerprint* shows. The dump also has *counters*, the tables' highest IDs, by which
+//! a standby notices a database that has gone back in time. *Births* tell the file from a later one of the same name.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -133,6 +137,8 @@ impl Database for Sqlite {
 
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         self.test(true)?;
+        // The backup has the file's pages and the new ones in the WAL. The WAL repeats pages, so it counts for at most the
+        // file's size.
         (dump.make_room)(dump.folder, self.size("") + self.size("-wal").min(self.size("")))?;
         dump.index.births = self.births()?;
 
@@ -167,6 +173,7 @@ impl Database for Sqlite {
         let has_changed = !applied.has(piece, &self.fingerprints()?);
 
         if has_changed {
+            // The restore writes the whole database into the WAL, and then the main file grows to its new size.
             make_room(&self.path, piece.bytes + piece.bytes.saturating_sub(self.size("")))?;
             self.restore(dump)?;
             applied.note_rows(dump, self.fingerprints()?);
@@ -181,7 +188,7 @@ impl Database for Sqlite {
 /// Adds the backup file in the dump's folder to the index, with its counters.
 fn add_backup(dump: &mut DumpWriter<'_>) -> Result<(), String> {
     let path = dump.folder.join(WHOLE);
-    // SQLite then makes no files beside it.
+    // With `immutable`, SQLite makes no journal or WAL beside the backup.
     let uri = PathBuf::from(format!("file:{}?immutable=1", path.display()));
 
     dump.index.pieces.push(Piece {

@@ -1,4 +1,8 @@
 //! Finds the networks and ports at which a site's visitors arrive.
+//!
+//! A promotion must wait for the requests under way, so it has to see all connections. A *network* is a network namespace:
+//! the host's, or that of the web server's container. The *front* is the process that really takes the connections to a
+//! public port. It is `Hidden` if something takes them but that process cannot be found, and `Nobody` if nothing does.
 
 use core::net::{IpAddr, Ipv4Addr};
 use std::collections::BTreeSet;
@@ -38,6 +42,7 @@ pub struct Entrances {
 
 impl Ports {
     pub fn of(site: &StandbyApp<'_>, web_site: &SharedSite, container: Option<&Container>) -> Self {
+        // Besides the usual ports, take that of each HTTP check which goes to the site's public address.
         let mut public = BTreeSet::from([HTTPS, HTTP]);
         let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
         for check in apps.flat_map(|app| &app.check.checks) {

@@ -1,7 +1,9 @@
-//! On the primary: waits until no write can arrive any more, before the last copy of a promotion.
+//! On the primary: waits until no write can arrive any more, before the last copy of a promotion. This is the *drain*.
 //!
 //! The web server refuses new writes at once. But an upload that began earlier still reaches the application. So each
-//! connection from before the freeze must be closed, or silent for 30 s. `../README.md` has the rules.
+//! connection from before the freeze must be closed, or silent for 30 s. The drain waits up to two minutes for the requests
+//! under way, closes the TCP connections, and verifies that they are gone. HTTP/3 connections cannot be closed, so it waits
+//! for their silence. An *obstacle* is a reason why a write may still arrive.
 
 mod datagrams;
 mod entrances;
@@ -39,7 +41,7 @@ const LACKS_LINE: &str = "its web server does not refuse writes; add picored's l
 /// The result of a drain, which the primary sends to the standby.
 #[derive(Serialize, Deserialize)]
 pub struct Drained {
-    /// The number of the freeze.
+    /// The number of the freeze. The primary counts its freezes, so another number means that it has taken writes in between.
     pub freeze: u64,
     /// Why a write may still arrive. Only a forced drain ends with such a risk.
     pub risk: Option<String>,
@@ -54,14 +56,16 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
     let deadline = Instant::now() + REQUESTS_MAX;
     let ports = Ports::of(site, web_site, plan.container.as_ref());
 
-    // Waiting would not make the connections visible, and would only keep the site from taking writes.
+    // If some connections cannot be seen, give up after a short search. A longer wait would not make them visible, and would
+    // only keep the site from taking writes.
     let mut watch = match retry(SEARCH_MAX, || ConnectionWatch::begin(&ports).require_full_view()) {
         Ok(watch) => watch,
         Err(_) if is_forced => ConnectionWatch::begin(&ports),
         Err(obstacle) => return Err(obstacle.with_advice()),
     };
 
-    // Refuse before any connection is closed, so that a refused promotion cuts nobody off.
+    // A TCP request that outlasts the wait is cut off below. Closing does not help against any other obstacle, so that
+    // refuses the promotion here, before any visitor is cut off.
     let waited = wait(&mut watch, deadline);
     if let Err(obstacle) = waited
         && !obstacle.ends_by_closing()
@@ -73,7 +77,8 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
         return Err("it has taken writes again".into());
     }
 
-    // An idle connection may be a WebSocket, which would go on writing and get its acknowledgements.
+    // Idle connections are closed too. One may be a WebSocket, through which a client could still write and be told that it
+    // has worked.
     watch.close_connections();
     let risk = match wait(&mut watch, deadline) {
         Ok(()) => None,

@@ -25,6 +25,7 @@ pub enum DrainObstacle {
 }
 
 impl DrainObstacle {
+    /// Whether closing the TCP connections removes this obstacle.
     pub fn ends_by_closing(&self) -> bool {
         matches!(self, Self::Request(_))
     }

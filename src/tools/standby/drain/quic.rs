@@ -48,6 +48,8 @@ impl Flows {
 
     pub fn handle_datagram(&mut self, now: Instant, client: SocketAddr, payload: &[u8]) {
         let Some(first_byte) = payload.first() else { return };
+        // A flow is judged by the first datagram that we see of it. If that is a handshake, the connection is new, and the
+        // web server refuses its writes. Otherwise it was open before we began to watch.
         let apparent =
             if first_byte & LONG_HEADER == 0 { FlowOrigin::BeforeFreeze } else { FlowOrigin::AfterFreeze };
 

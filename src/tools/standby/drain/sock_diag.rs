@@ -69,6 +69,7 @@ impl SockDiag {
             self.send(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &any)?;
 
             self.receive(|message| {
+                // An `inet_diag_msg` begins with the family, and has the ID at offset 4. Its attributes follow it.
                 let id = SocketId { family: *message.first()?, sockid: field(message, 4)? };
                 if ports.contains(&id.local_port()) {
                     found.push((
@@ -90,11 +91,13 @@ impl SockDiag {
 
     /// Sends a `nlmsghdr` and an `inet_diag_req_v2`.
     fn send(&self, kind: u16, flags: u16, id: &SocketId) -> io::Result<()> {
+        // The header has the length, the type and the flags. Its sequence number and port stay 0.
         let mut request = Vec::from(((HEADER_SIZE + 8 + SOCKID_SIZE) as u32).to_ne_bytes());
         request.extend(kind.to_ne_bytes());
         request.extend((NLM_F_REQUEST | flags).to_ne_bytes());
         request.resize(HEADER_SIZE, 0);
 
+        // These 8 bytes are the family, the protocol, a bit that asks for `tcp_info`, padding, and the states to list.
         request.extend([id.family, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0]);
         request.extend(OPEN_STATES.to_ne_bytes());
         request.extend(id.sockid);
@@ -165,6 +168,8 @@ fn status(body: &[u8]) -> io::Result<()> {
     }
 }
 
+/// Finds the value of a netlink attribute. Each has a 16-bit length and a 16-bit type before its value, and is padded to 4
+/// bytes.
 fn attribute(mut rest: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let length = usize::from(u16::from_ne_bytes(field(rest, 0)?));

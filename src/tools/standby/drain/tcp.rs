@@ -53,7 +53,8 @@ enum RequestPhase {
 impl Connections {
     /// Lists the connections that are open at these ports now.
     pub fn note(kernel: SockDiag, ports: BTreeSet<u16>) -> io::Result<Self> {
-        // A busy server's table can change while it is read, and then lacks a connection.
+        // The connections are listed twice. A busy server's table can change while it is read, and one listing may then miss
+        // a connection.
         let listed = [kernel.list(&ports)?, kernel.list(&ports)?].concat();
         let now = Instant::now();
 
@@ -104,6 +105,7 @@ impl EarlierRequest {
             self.end_window(now, traffic);
         }
 
+        // The client has sent data more recently than the server, and has not been silent for long.
         let awaits_answer = traffic.since_received < traffic.since_sent && traffic.since_received < SILENCE;
         match self.phase {
             RequestPhase::Uploading { until } if now >= until => self.phase = RequestPhase::AwaitingAnswer,

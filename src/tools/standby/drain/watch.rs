@@ -1,4 +1,7 @@
 //! Watches TCP and HTTP/3 in all the networks of a site.
+//!
+//! During a promotion, the old primary must wait until no request from before the freeze can still write. An *entrance* is a
+//! network namespace with the ports at which visitors arrive in it. An *obstacle* is a reason why a write may still arrive.
 
 use std::io;
 use std::time::Instant;
@@ -40,6 +43,7 @@ impl ConnectionWatch {
     }
 
     fn add_http3(&mut self, Entrance { network, mut ports }: Entrance) -> io::Result<()> {
+        // HTTP/3 is possible only at the ports where a UDP socket is bound.
         let bound = network.sockets("udp")?;
         ports.retain(|port| bound.iter().any(|socket| socket.local.port() == *port));
 

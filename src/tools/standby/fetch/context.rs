@@ -1,4 +1,10 @@
 //! What the copies of all entries share during one copy.
+//!
+//! An *entry*, or *part*, is one folder or database in the app's setting `copy`. The *source* is the server that gives the
+//! copy, and its *manifest* describes its data. The *record* is this standby's file about what it has loaded.
+//!
+//! Data that a copy replaces goes into a *save*, a folder in the *store*. A save of the kind `LastState` expires after
+//! `copy_retention`, and a `Lasting` one does not.
 
 use std::path::Path;
 
@@ -37,6 +43,7 @@ pub struct Context<'a> {
 
 /// One entry of `copy`.
 pub struct CopyPart<'a> {
+    /// The entry's index in `copy`, by which the source is asked for it.
     pub position: usize,
     pub entry: &'a str,
     /// The source's description of the entry's data.
@@ -55,7 +62,8 @@ pub struct PartReport {
 pub struct Turnover {
     /// The kind of the save that gets the data.
     pub kind: SaveKind,
-    /// What the new primary had copied of this data. `None` if no write can be missing there, or if that cannot be told.
+    /// What the new primary had copied of this data before its promotion. The caller compares the data with it, to find
+    /// writes that the new primary lacks. `None` if no write can be missing there, or if that cannot be told.
     pub inherited: Option<Inherited>,
 }
 
@@ -73,7 +81,9 @@ impl<'a> Context<'a> {
             .parts
             .get(entry)
             .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
-        // A source of version 0.9 cannot say what it had copied, and no primary has seen the data from before the first copy.
+        // In two cases nobody can tell what the source lacks, so the save must not expire. A source of version 0.9 (without
+        // `has_pieces`) cannot say what it had copied. And no primary has ever seen the data that was here before the first
+        // copy.
         if !self.manifest.has_pieces || (loaded.is_none() && !self.has_new_primary) {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }

@@ -1,4 +1,7 @@
 //! Fetches a database's dump into a new folder. rsync sends only what differs from the dump that this server has.
+//!
+//! A dump has an index, and a file (*piece*) for each table and for the schema. The index lists each piece's digest. So the
+//! index is fetched first, and then only the pieces that have changed. The others are hard links to those of the old dump.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

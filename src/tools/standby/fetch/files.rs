@@ -1,5 +1,13 @@
-//! Copies one folder. If it has shrunk by half, or by more than the store can keep, or has lost a volume, new files
-//! still arrive, but nothing is deleted.
+//! On a standby: copies one folder from the *source*, the server that gives the copy.
+//!
+//! The files that rsync deletes or overwrites are moved into a *save*, a folder in this server's *store* of replaced data.
+//! `loaded` is this server's record of the folder's last copy, `own` describes the folder here, and `source` the one there. A
+//! *lack* is a sentence about something that this server would miss as the primary.
+//!
+//! A loss on the source must not spread. So a copy *holds* its deletions back if the folder there has shrunk by half, or by
+//! more than the store can keep, or if its *volumes* (mounted file systems) have changed. New files still arrive. For
+//! example, the primary boots without the volume of its uploads: the standby keeps all of them, and reports a lack. This hold
+//! has nothing to do with that of the safety rules.
 
 use std::path::Path;
 
@@ -24,7 +32,8 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         _ => start_over(context, part.entry, &own)?,
     };
 
-    // An interrupted copy may have left a renamed file here twice.
+    // Estimate how much this copy would delete. An empty digest means that the last copy was interrupted, or that there was
+    // none. The estimate is then skipped, because a renamed file may be here under both names and look like a deletion.
     let deleted_bytes = if loaded.digest.is_empty() { 0 } else { own.bytes.saturating_sub(source.bytes) };
     // `hold` is the reason why this copy must delete nothing, if there is one.
     let hold = reason_to_hold(context, part, &loaded)
@@ -34,11 +43,13 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
     let is_partial = hold.is_some() || !untouched.is_empty() || !rights::has_owners(&source.rights);
+    // Run rsync if the folder has changed there or here, or if a reason to leave something out has come or gone.
     let has_changed =
         loaded.digest != source.digest || loaded.own_digest != own.digest || loaded.is_partial != is_partial;
 
     if has_changed {
-        // A volume that is back hides what was uploaded while it was missing.
+        // While its volume was missing, the source wrote uploads into the bare mount point, and we copied them. Now the
+        // volume is back and hides them, so this copy deletes them here. They must be saved as writes that the primary lacks.
         let has_lost_writes =
             loaded.lacks_volume && hold.is_none() && context.occasion == CopyOccasion::Routine;
         let kind = if has_lost_writes { Some(SaveKind::LastState) } else { context.exceptional_save() };
@@ -76,8 +87,10 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         };
     }
 
-    // The hold lapses if it has kept no file here, as when a volume has come or gone together with its files.
-    // While it lasts, the record keeps the source's earlier count and volumes, so the next copy holds back too.
+    // A hold is needed only if it has kept files here that the source lacks. It keeps none if, for example, a volume was
+    // removed after its files had been moved off it.
+    // While a hold lasts, the record is not given the source's new count and volumes. The next copy then compares with the
+    // old ones again, and holds back too.
     let has_kept_files = own.item_count > source.item_count || own.bytes > source.bytes;
     let hold = if has_kept_files { hold } else { None };
     loaded.lacks_volume = hold.is_some() && (lacks_volume || loaded.lacks_volume);
@@ -93,6 +106,7 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
     let mut lacks =
         Vec::from_iter(source.outward_links.iter().filter_map(|link| links::lack(link, &folder.root)));
     lacks.extend(hold);
+    // Asking for no bytes only tests whether the disk is nearly full.
     lacks.extend(context.store.make_room(&folder.root, 0).err());
     if !has_numeric_owners {
         lacks.extend(rights::lacks(&folder.root, &source.rights));
@@ -109,6 +123,8 @@ fn is_in_place(loaded: &Loaded, folder: &Folder, own: &DataState) -> bool {
 /// Makes a new record for a folder whose files do not come from this source, and chooses the save for those files.
 fn start_over(context: &Context<'_>, entry: &str, own: &DataState) -> Result<Loaded, String> {
     let turnover = context.turnover(entry)?;
+    // `inherited` describes the last copy that the new primary got. If the folder here differs, it has writes that the
+    // primary lacks.
     let has_lost_writes = turnover.inherited.is_some_and(|inherited| inherited.digest != own.digest);
     let saving = Some(PendingSave { name: context.store.name(turnover.kind), has_lost_writes });
 
@@ -185,6 +201,7 @@ fn has_moved(context: &Context<'_>, missing: u64) -> bool {
     let parts = context.site.parts().into_iter().zip(&context.manifest.parts);
     let new_folders = parts
         .filter(|((entry, data), _)| matches!(data, Data::Folder(_)) && context.new_entries.contains(entry));
+    // The new folders have more than half as many files as are missing.
     2 * new_folders.map(|(_, state)| state.item_count).sum::<u64>() > missing
 }
 

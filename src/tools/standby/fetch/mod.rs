@@ -1,6 +1,12 @@
-//! One copy, on the standby. Trouble with one entry of `copy` holds back only that entry.
+//! One copy, on the standby.
 //!
-//! Whenever it is killed, each database has the data of this copy or of the last.
+//! The *source*, which is the server that gives the copy, first sends a *manifest* that describes each *entry* (or *part*): a
+//! folder or database in the app's setting `copy`. The entries are then copied one by one, and trouble with one holds back
+//! only that one. What they replace goes into *saves*, folders in this server's *store*. The *record* notes what was loaded.
+//!
+//! A *failure* means that an entry was not copied. A *lack* is something that this server would miss as the primary although
+//! the copy has worked, such as a user. Whenever the process is killed, each database has the data of this copy or of the
+//! last.
 
 mod context;
 mod download;
@@ -84,11 +90,14 @@ fn begin<'a>(
     let (mut record, served) = (CopyRecord::read(site), Served::read(site).version());
     record.parts.retain(|entry, _| parts.iter().any(|(listed, _)| listed == entry));
 
-    // The daemon has the new term from the first attempt on, and the files keep the old one until each entry is saved.
+    // Look for an older term in three places: the record, the daemon, and `served`, which is what this server last gave as
+    // the primary. The daemon alone would not do. It takes the new term at the first attempt to copy, even if that fails,
+    // while the files keep the old term until the entry's old data is saved.
     let mut terms = record.parts.values().map(|loaded| loaded.term).chain([own_term, served.term]);
     let has_new_primary = terms.any(|term| term > 0 && term != manifest.term);
 
-    // From here on, this server may have data that an older primary lacks.
+    // Before any new data arrives, the daemon must have stored its term and serial. Even a copy that breaks off may leave
+    // data here that an older primary lacks.
     let has_all_entries = parts.iter().zip(&manifest.parts).all(|((entry, _), state)| {
         record.parts.get(*entry).is_some_and(|loaded| loaded.digest == state.digest)
     });
@@ -124,6 +133,7 @@ fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
             }
         }
     }
+    // All dumps are here, so the source may delete its own.
     let _ = context.link.ask::<bool>(Step::End);
 
     for (part, database) in fetched {
@@ -142,6 +152,7 @@ fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(),
     }
 
     let mut terms = record.parts.values().map(|loaded| loaded.term);
+    // Once every entry is from the source's term, the notes from this server's own time as the primary are obsolete.
     if terms.len() == manifest.parts.len() && terms.all(|term| term == manifest.term) {
         Served::remove(site);
         // Version 0.9 takes these for the source of all entries.

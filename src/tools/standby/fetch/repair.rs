@@ -1,4 +1,9 @@
 //! Brings a standby's databases back to its last dumps while the primary cannot give a new copy.
+//!
+//! A standby's database can lose rows by itself, for example if its container restarts without its volume. The next copy
+//! would mend that, but none comes while the primary is down. The standby still has the last dump of each database, and a
+//! record (`Loaded`) of how many rows or files it had copied. It keeps no second copy of a folder, so a folder can only be
+//! checked.
 
 use crate::config::data::Data;
 use crate::tools::standby::database::dump::WHOLE;
@@ -27,7 +32,8 @@ pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
     let mut result = Ok(());
 
     for (entry, data) in site.parts() {
-        // A former primary has newer data than its record.
+        // Skip a record from another term. A former primary still has the record from its time as a standby, and the dump of
+        // that time would overwrite newer data.
         let Some(loaded) = record.parts.get_mut(entry).filter(|loaded| loaded.term == term) else { continue };
         result = result.and(match data {
             Data::Folder(_) if threshold == Threshold::HalfLost => Ok(()),
@@ -57,11 +63,13 @@ fn reload(
     loaded: &mut Loaded,
     threshold: Threshold,
 ) -> Result<(), String> {
+    // A database without birth marks is missing or has no table, so it cannot be asked for its rows.
     let rows = if database.births()?.is_empty() { 0 } else { database.count_rows()? };
     let has_lost_rows = match threshold {
         Threshold::HalfLost => rules::has_shrunk(loaded.item_count, rows, 0),
         Threshold::AnyLost => rows < loaded.item_count,
     };
+    // The record's digest is empty from the start of a load until its end, so an empty one means that the load was killed.
     if !has_lost_rows && !loaded.digest.is_empty() {
         return Ok(());
     }
@@ -70,6 +78,7 @@ fn reload(
     let make_room = |path: &_, bytes| store.make_room(path, bytes);
     let dump = match loaded.last_dump(&folder) {
         Some(dump) => dump,
+        // Version 0.9 has left the dump as one file.
         None if folder.join(WHOLE).exists() => database::convert(database, &folder, &make_room)?,
         None if has_lost_rows => {
             return Err(format!(
@@ -80,6 +89,7 @@ fn reload(
         None => return Ok(()),
     };
 
+    // The rows that are left may include new ones, so save them before they are replaced.
     if has_lost_rows && rows > 0 {
         let scratch = Scratch::new(site.folder().join("tmp"))?;
         let own = database::export(database, &scratch.0, &make_room)?;

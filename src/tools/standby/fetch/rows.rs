@@ -1,4 +1,14 @@
-//! Copies one database: fetches its dump, saves what that replaces, and loads it.
+//! On a standby: copies one database. It fetches the dump, saves the data that this replaces, and loads the dump.
+//!
+//! The *source* is the server that gives the copy. A *save* is a folder in this server's *store* of replaced data. `Loaded`
+//! is this server's record of the last copy. *Births* are marks, such as the tables' times of creation, that show whether a
+//! database was created anew.
+//!
+//! Saving each dump would fill the disk, so the old one is normally saved once a day. It is also saved:
+//!
+//! - after a *doubtful* change: a table was emptied, dropped or created anew, which may be an accident;
+//! - if the source has rebooted, or its database has gone back in time, or the copy is forced or comes from another standby;
+//! - at a *turnover*: the data here is no earlier copy from this primary, for example because this server was the primary.
 
 use std::fs;
 
@@ -62,6 +72,8 @@ pub fn fetch(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Data
 
     if let Some(old) = old.filter(|old| has_other_data(old, &new)) {
         let direction = last.as_ref().map(|last| rules::direction(&last.index, &new.index));
+        // With a record from this term, the old data is an earlier copy from the same primary. Without one, this is a
+        // turnover.
         let due = match earlier {
             Some(_) => save_in_term(context, &mut loaded, direction),
             None => Some(save_at_turnover(context, part.entry, old)?),
@@ -72,7 +84,9 @@ pub fn fetch(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Data
         }
     }
 
-    // In this order, an interruption cannot leave a dump of the old primary under a record of the new.
+    // Remove the old dump, then write the record, and only then put the new dump in place. In another order, an interruption
+    // could leave the old primary's dump beside a record with the new primary's term. The empty digest says that the load is
+    // still to come.
     let _ = fs::remove_dir_all(&folder);
     context.note(part.entry, Loaded { digest: String::new(), ..loaded })?;
     fs::create_dir_all(&folder)
@@ -124,7 +138,8 @@ fn refuse_shrunk_data(
 ) -> Result<(), String> {
     let source = part.source;
     let is_recreated = last.is_some_and(|last| state::is_recreated(&last.index.births, &source.births));
-    // The wider margin applies only if the source has not rebooted, and its database is neither new nor empty.
+    // `margin` is a number of rows that may always go, so that a small database can shrink by half in normal use. The wider
+    // margin applies only if the source has not rebooted, and its database is neither new nor empty.
     let is_routine = earlier.boot == context.manifest.boot && !is_recreated && source.item_count > 0;
     let margin = if is_routine { ROUTINE_ROWS } else { SHRINK_MARGIN };
 
@@ -213,6 +228,7 @@ fn save_at_turnover(context: &Context<'_>, entry: &str, own: &Dump) -> Result<Du
         .unwrap_or_default();
 
     let mut loss = format!("It has changed here after the last copy that {} got.", context.link.server);
+    // SQLite's dump is a single piece named `WHOLE`, so there are no tables to name.
     if tables != [WHOLE] {
         loss +=
             &format!(" Look at these tables:\n{}", tables[..tables.len().min(NAMED_TABLES_MAX)].join(", "));

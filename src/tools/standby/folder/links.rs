@@ -1,6 +1,10 @@
 //! Links that lead out of a folder. They are never followed, because the site's user could then choose what root reads.
 //!
 //! The operator must list the target in `copy`. Until then, a standby keeps what it has in the link's place.
+//!
+//! An *entry* is a folder or database in the app's setting `copy`. The *source* is the server that gives the copy. For
+//! example, its `uploads/video` becomes a link to `/mnt/video`. A standby that copied the link would lose its videos and get
+//! none in return. So it keeps its own `uploads/video`, and reports a *lack*: something that it would miss as the primary.
 
 use std::path::{Path, PathBuf};
 

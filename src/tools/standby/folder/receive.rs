@@ -1,4 +1,7 @@
-//! Runs rsync on a standby's folder. What that deletes or overwrites goes into a save.
+//! Runs rsync on a standby's folder, to make it equal to that of the *source*, the server that gives the copy.
+//!
+//! What rsync deletes or overwrites is moved into a *save*, a folder from which the operator can get it back. rsync is
+//! stopped before a disk is full. `make_room(path, 0)` tests for that, and may delete old saves first.
 
 use core::time::Duration;
 use std::fs::{self, File};
@@ -29,6 +32,7 @@ pub struct FolderTransfer<'a> {
     pub deletes: bool,
     pub copies_acls: bool,
     pub copies_attributes: bool,
+    /// Set if owners keep their numbers instead of their names, as a container's files need.
     pub has_numeric_owners: bool,
     /// The folder that gets what is replaced. `None` if nothing is saved.
     pub save: Option<&'a Path>,
@@ -66,7 +70,9 @@ impl FolderTransfer<'_> {
     }
 
     fn add_options(&self, rsync: &mut Command) {
-        // The primary must not bring devices or set-user-ID programs. Two writes within a second must not look like one.
+        // `-rlptgo` is `--archive` without devices, and `--chmod` clears the set-ID bits of files: the primary must bring
+        // neither. `--modify-window=-1` compares times to the nanosecond, so that two writes within a second do not look like
+        // one.
         rsync.args(["-rlptgo", "--chmod=Fug-s", "--modify-window=-1"]);
         if self.deletes {
             rsync.arg("--delete-delay");
@@ -82,6 +88,7 @@ impl FolderTransfer<'_> {
         }
         for path in self.folder.excluded.iter().chain(&self.untouched) {
             let name = path.strip_prefix(&self.folder.root).unwrap_or(path).to_string_lossy();
+            // rsync reads the name as a pattern. Each special character becomes `?`, which matches any one character.
             rsync.arg(format!("--exclude=/{}", name.replace(['*', '?', '[', '\\'], "?")));
         }
     }

@@ -1,4 +1,8 @@
 //! Describes a folder on this server, without changing it.
+//!
+//! One walk gives the folder's size, its number of files, and a digest of all names, sizes, times and rights. It reads no
+//! file's content. An *entry* is a folder or database in the app's setting `copy`. A *birth mark* is a file's time of
+//! creation with its inode, which tells it from a later file of the same name.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
@@ -51,7 +55,8 @@ impl Folder {
             let (Data::Folder(path) | Data::Sqlite(path)) = data else { continue };
             let real = disk::resolve(path).ok();
             if matches!(data, Data::Sqlite(_)) {
-                // A link that may not be followed must not turn the database into an ordinary file.
+                // `real` is `None` if the database's file is a link that is not safe to follow. Its name is excluded even
+                // then, so that rsync does not copy it as an ordinary file.
                 let (parent, name) = path.rsplit_once('/').unwrap_or_default();
                 folder
                     .exclude_database(real.clone().or_else(|| Some(disk::resolve(parent).ok()?.join(name))));
@@ -185,6 +190,7 @@ impl FolderTotals {
 fn volumes(root: &Path) -> Vec<Volume> {
     let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
     let table = String::from_utf8_lossy(&table);
+    // The fifth field of each line is the mount point, with `\040` for a space.
     let points = BTreeSet::from_iter(
         table.lines().filter_map(|line| Some(line.split(' ').nth(4)?.replace(r"\040", " "))),
     );

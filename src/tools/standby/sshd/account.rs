@@ -38,6 +38,8 @@ fn of_shell() -> Option<LoginObstacle> {
 /// (`platform_locked_account`). With PAM, the effect depends on the modules.
 fn of_password(has_pam: bool) -> Vec<LoginObstacle> {
     let entry = roots_entry("/etc/shadow");
+    // These fields are the day of the password's last change, its longest life in days, and the day on which the account
+    // expires. Days count from 1970. A last change on day 0 demands a new password.
     let [changed, age_max, expiry] = [2, 4, 7].map(|field| entry.get(field)?.parse::<u64>().ok());
     let today = unix_now().as_secs() / DAY_SECS;
     let mut found = Vec::new();
@@ -111,7 +113,8 @@ fn of_mode(path: &Path, keys: &Path) -> Option<LoginObstacle> {
         "other users than root can change {path}, so sshd's StrictModes can refuse the key of the copy. Remove any key \
          that you don't trust from {keys}, and then run `chown root {path}; chmod go-w {path}`"
     );
-    // Debian's sshd lets a group write if root is its only member. `install` replaces the file with one of its own.
+    // Two cases are not certain. A folder that only its group can write to may pass, because Debian's sshd allows that if
+    // root is the group's only member. And the file's own mode may not matter, because `install` replaces the file.
     Some(LoginObstacle {
         text,
         is_certain: found.is_dir() && (found.uid() != 0 || found.mode() & 0o002 != 0),

@@ -19,6 +19,7 @@ pub struct RefusingSetting {
     pub cause: String,
     /// The line for sshd_config that overrides the setting.
     pub remedy: String,
+    /// False if the login may work anyway, for example because NAT changes the address that sshd sees.
     pub is_certain: bool,
     /// Set for `DenyUsers` and `DenyGroups`. A `Match` block replaces the global list, but adds to those of other blocks.
     pub is_denial: bool,

@@ -1,6 +1,8 @@
 //! The accounts that a database needs. A standby creates those that it lacks, and gives them rights only in that database.
 //!
 //! An account that the standby has keeps its password, because the application there may depend on it.
+//!
+//! The *source* is the server that gives the copy. A *lack* is something that this server would miss as the primary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +85,9 @@ pub fn create_missing(client: &Client, source: &[Account]) -> Result<Vec<String>
     let is_from_source = |account: &Account| source.iter().any(|known| known.key() == account.key());
 
     for account in source.iter().filter(|account| !own.contains_key(&account.key())) {
-        // The application here logs in under that name from another host. A second account could shadow its own.
+        // A namesake is an account that only this server has, with the same user and another host. The application here
+        // probably logs in with it. The server might prefer a second account of that name, with another password, so none is
+        // created.
         let has_namesake =
             own.values().any(|other| other.user == account.user && !other.is_admin && !is_from_source(other));
         let result = match (has_namesake, account.is_definer) {
@@ -160,6 +164,7 @@ fn read_all(client: &Client) -> Result<Accounts, String> {
         }
     }
 
+    // An account that may insert into every database, and is no administrator, is probably that of the site.
     for row in global.iter().filter(|row| row[1] == "INSERT") {
         accounts.entry(key_of_grantee(&row[0])).and_modify(|writer| writer.has_own_grants = !writer.is_admin);
     }

@@ -1,4 +1,7 @@
 //! Reads what this server's database has now, without changing it.
+//!
+//! The result is a list of *objects* (tables, views, routines and so on), each with the SQL that creates it. The primary puts
+//! that list into its dump. A standby reads its own too, and changes only the objects that differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,6 +148,8 @@ impl Catalog {
                     client.server.version,
                 )
             };
+            // The patterns are the columns that `SHOW CREATE` prints for each kind. A sequence has a second row, with its
+            // next value and its number of cycles.
             match (kind, &Vec::from_iter(rows.iter().map(Vec::as_slice))[..]) {
                 (Kind::Table, [[_, creation]]) => self.add_table(client, name, creation),
                 (Kind::Sequence, [[_, creation], [next, round]]) => {
@@ -201,7 +206,8 @@ fn describe_table(name: &str, table_type: &str, engine: &str, columns: &[&Row], 
     let is_period = |column: &&&Row| matches!(&*column[4], "ROW START" | "ROW END");
     let period = Vec::from_iter(columns.iter().filter(is_period));
     let is_versioned = table_type == "SYSTEM VERSIONED";
-    // A history by transaction IDs cannot be inserted, and none can before 10.11.
+    // A system-versioned table keeps its old rows, and two *period* columns say when each was valid. That history is copied
+    // only if it can be inserted again. This needs MariaDB 10.11, and periods that are timestamps instead of transaction IDs.
     let has_history = is_versioned
         && version.is_mariadb_from(10, 11)
         && period.iter().all(|column| column[2] == "timestamp");
@@ -219,6 +225,7 @@ fn describe_table(name: &str, table_type: &str, engine: &str, columns: &[&Row], 
             stored.push(Column { name: column[1].clone(), kind });
         }
     }
+    // A table that declares no period columns has two hidden ones.
     if has_history && period.is_empty() {
         stored.extend(
             ["row_start", "row_end"].map(|name| Column { name: name.into(), kind: ColumnKind::Text }),
@@ -245,6 +252,7 @@ fn view_depths<'a>(database: &str, views: &'a [Row]) -> BTreeMap<&'a str, usize>
         uses.extend(users.map(|user| (&*user[0], &*used[0])));
     }
 
+    // Each round carries the depths at least one level up, and no chain is longer than the number of views.
     for _ in views {
         for (user, used) in &uses {
             depths.insert(user, depths[user].max(depths[used] + 1));
@@ -264,7 +272,8 @@ pub fn fingerprints<'a>(
     Ok(pieces.into_iter().zip(sums.into_iter().filter_map(|mut row| row.pop())).collect())
 }
 
-/// The birth marks of the oldest tables. It also works while the database is missing.
+/// The time of creation and the name of each of the oldest tables, which show whether the database was created anew. It also
+/// works while the database is missing.
 pub fn births(client: &Client) -> Result<Vec<String>, String> {
     let tables = format!(
         "information_schema.tables WHERE table_schema = {} AND table_type <> 'VIEW'",

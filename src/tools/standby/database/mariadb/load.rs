@@ -2,6 +2,11 @@
 //!
 //! Plain InnoDB tables get their new rows in one transaction, which blocks no reader. If a definition differs, or a table has
 //! triggers or another engine, the new tables are filled under other names, and one `RENAME` swaps them in.
+//!
+//! The dump is from the *source*, the server that gives the copy, and `own` is what this server has. An *object* is one thing
+//! in a schema, such as a table or a view, and a *piece* is the dump's file with one table's rows. `applied` has notes on
+//! earlier loads, and a *fingerprint* is a table's checksum here. Together they show which tables need no load. A *lack* is
+//! something that this server would miss as the primary.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -28,7 +33,8 @@ struct LoadPlan<'a> {
     dump: &'a Dump,
     /// The tables that get new rows.
     refilled: Vec<&'a Table>,
-    /// The tables that are built anew and swapped in. Unless it is empty, it has all of `refilled`.
+    /// The tables that are built anew and swapped in. If there is any, all of `refilled` are rebuilt too, so that the one
+    /// `RENAME` shows all new rows at once.
     rebuilt: Vec<&'a Object>,
     /// This server's objects that are removed or replaced.
     stale: Vec<&'a Object>,
@@ -121,6 +127,8 @@ impl<'a> LoadPlan<'a> {
         let can_refill_in_place = refilled
             .iter()
             .all(|table| own.tables.iter().any(|own| own.name == table.name && own.is_plain_innodb));
+        // A transaction and a `RENAME` cannot take effect at the same moment. So once any table needs the swap, all changed
+        // tables use it.
         if !swapped.is_empty() || !can_refill_in_place {
             swapped.extend(refilled.iter().map(|table| &*table.name));
         }
@@ -192,9 +200,11 @@ impl<'a> LoadPlan<'a> {
                     last += &format!("DROP TABLE `{OLD_PREFIX}{position}`;\n");
                 }
                 Kind::Constraints | Kind::Triggers => script += &object.removal,
+                // `write_rows` has dealt with these.
                 Kind::Defaults | Kind::Sequence => {}
+                // The statement that creates the new object also removes the old one.
                 _ if self.is_replaced(object) => {}
-                // A new table may have its name.
+                // A view that is gone is dropped before the `RENAME`, because a new table may take its name.
                 Kind::View => script += &object.removal,
                 _ => last += &object.removal,
             }
@@ -208,7 +218,8 @@ impl<'a> LoadPlan<'a> {
 
         script += &self.creations(&[Kind::Package, Kind::PackageBody, Kind::Function, Kind::Procedure]);
         if !moves.is_empty() {
-            // If the script breaks off here, the comment is not closed, so no part of the statement runs.
+            // The server executes what is in a `/*!50001 … */` comment. If the script breaks off in the middle, the comment
+            // is not closed and nothing runs. A bare statement that was cut short could rename only some of the tables.
             script += &format!("/*!50001 RENAME TABLE {} */;\n", moves.join(", "));
         }
         script

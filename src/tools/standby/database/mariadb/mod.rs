@@ -1,4 +1,8 @@
 //! A database of MariaDB or MySQL. It needs only the command-line client, and rights in that one database.
+//!
+//! A dump has the schema as a list of *objects*, such as tables and views, and a *piece* with the rows of each table. Its
+//! *counters* are the values of `AUTO_INCREMENT`, and its *births* the tables' times of creation. A *lack* is something that
+//! this server would miss as the primary. `DO 0` is a statement that does nothing.
 
 mod accounts;
 mod catalog;
@@ -101,7 +105,8 @@ impl Database for MariaDb {
         let schema = loaded.and_then(|()| export_tables(&scratch, dump));
         scratch.query_server(&format!("DROP DATABASE {name}"))?;
 
-        // The file does not have the database's character set.
+        // The first object is the database's character set. The file does not have that, so take the one that the database
+        // here has.
         self.create_if_missing()?;
         let mut schema = schema?;
         schema.objects[0] = catalog::read(&self.client)?.objects.swap_remove(0);
@@ -172,7 +177,9 @@ fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, S
     let before = catalog::read(client)?;
     rows::export(client, &before.tables, dump)?;
 
-    // No transaction covers the definitions. The counters and sequences must not be older than the rows.
+    // No transaction covers the definitions, so read them again, and fail if they have changed. Sequences are not compared,
+    // because their definitions include their next values. The dump gets the second reading, so that no counter or sequence
+    // is behind the IDs in the rows.
     let after = catalog::read(client)?;
     let is_steady = |object: &&schema::Object| object.kind != Kind::Sequence;
     if !before.objects.iter().filter(is_steady).eq(after.objects.iter().filter(is_steady)) {

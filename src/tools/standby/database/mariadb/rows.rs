@@ -51,6 +51,7 @@ fn select(table: &Table) -> String {
         let name = identifier(&column.name);
         nulls += &format!(", ISNULL({name})");
         values += &match column.kind {
+            // Adding `0e0` makes it a `DOUBLE`, which the server prints with all digits.
             ColumnKind::Float => format!(", {name} + 0e0"),
             ColumnKind::Text | ColumnKind::Bytes => format!(", {name}"),
         };
@@ -93,6 +94,7 @@ fn write_row(table: &Table, line: &[u8], row: &mut Vec<u8>) -> Option<()> {
         if position > 0 {
             row.push(b',');
         }
+        // `nulls` begins with a `0` that belongs to no column.
         if *nulls.get(position + 1)? == b'1' {
             row.extend(b"NULL");
             continue;

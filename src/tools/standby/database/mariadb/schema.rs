@@ -1,4 +1,5 @@
-//! The piece of a MariaDB dump that has all but the rows.
+//! The schema in a MariaDB dump. A dump has one file, or *piece*, for each table's rows, and one for all else, which is a
+//! [`Schema`].
 
 use serde::{Deserialize, Serialize};
 

@@ -55,17 +55,20 @@ pub fn defaults(character_set: &str, collation: &str) -> Object {
 pub fn table(database: &str, name: &str, creation: &str, version: Version) -> TableParts {
     let quoted = identifier(name);
     let body = creation.split_once(&quoted).map_or(creation, |(_, body)| body.trim_start());
-    // A default that names the database could not be loaded into another.
+    // A default such as ``nextval(`shop`.`ids`)`` names the database, and could not be loaded into another. Remove that name.
     let body = body.replace(&format!("val({}.", identifier(database)), "val(");
     let (items, options) = body.trim_start_matches("(\n").split_once("\n)").unwrap_or_default();
 
+    // The name of a foreign key, and in MySQL that of any constraint, must be unique in the database. A load builds the new
+    // table beside the old one, so such constraints are split off and added after the old table is gone.
     let is_unique_in_database = |item: &&str| {
         item.starts_with("  CONSTRAINT `") && (!version.is_mariadb || item.contains("` FOREIGN KEY ("))
     };
     let (constraints, items): (Vec<&str>, Vec<&str>) = items.split(",\n").partition(is_unique_in_database);
 
     let (mut options, mut counter) = (options.to_owned(), None);
-    // Only the engine precedes it, so this is not the text of a comment.
+    // Take `AUTO_INCREMENT=N` out of the options, because it changes with the rows. Only the engine precedes the real option.
+    // After a quote, the same words would be the text of the table's comment.
     if let Some((before, rest)) =
         options.split_once(COUNTER_OPTION).filter(|(before, _)| !before.contains('\''))
     {

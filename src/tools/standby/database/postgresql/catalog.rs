@@ -1,4 +1,7 @@
 //! Reads what this server's database has now, without changing it.
+//!
+//! The primary needs that for its dump, and a standby to find out what a load must change. An *entry* is pg_dump's SQL for
+//! one object. A *fingerprint* is a short text that changes whenever a table's rows do.
 
 use std::collections::BTreeMap;
 
@@ -94,6 +97,8 @@ pub fn sequences(client: &Client) -> Result<Vec<Sequence>, String> {
     client.rows(COUNTERS)
 }
 
+/// A mark for each of the oldest relations, made of the cluster's ID and the OID. A database that was created anew has none
+/// of its earlier marks.
 pub fn births(settings: &ServerSettings, relations: &[Relation]) -> Vec<String> {
     relations
         .iter()
@@ -119,7 +124,8 @@ pub fn fingerprints<'a>(
     let said = client.query(&script)?;
     let mut prints =
         BTreeMap::from_iter(names.into_iter().map(String::from).zip(said.lines().map(String::from)));
-    // A sequence that has moved ahead here does no harm, and each load sets them all.
+    // The sequences get a constant fingerprint, so a change here never causes a load. One that has moved ahead does no harm,
+    // and each load sets them all.
     prints.insert(SEQUENCES.into(), String::new());
     Ok(prints)
 }

@@ -1,4 +1,11 @@
 //! Loads a dump in one transaction. While the schema stays the same, it takes no lock that blocks a reader.
+//!
+//! The dump is from the *source*, the server that gives the copy. It has a *piece* with the rows of each table, and the
+//! schema as a list of pg_dump's *entries*. `own` are the entries of this server. `applied` has notes on earlier loads, and a
+//! table's *fingerprint* changes with its rows here. Together they show which pieces need no load.
+//!
+//! If the schemas differ, the same transaction runs a *migration*, which drops the objects that differ and creates them anew.
+//! If PostgreSQL refuses that, a second attempt rebuilds all tables.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -25,8 +32,10 @@ SET client_min_messages = error;
 SET statement_timeout = 0;
 SET row_security = off;
 ";
-/// The settings of a load's session. As a replica, it fires no trigger and checks no foreign key. A reader looks for a
-/// deadlock after a second, so with these timeouts it is always the load that is aborted.
+/// The settings of a load's session. In the role `replica`, PostgreSQL fires no ordinary trigger and checks no foreign key.
+///
+/// In a deadlock, PostgreSQL aborts the session that notices it. A visitor's session looks for one only after a second. The
+/// load looks sooner, and also stops waiting for a lock before then, so it is always the load that is aborted.
 const LOAD_SETTINGS: &str = "SET session_replication_role = replica; SET default_transaction_read_only = off; \
     SET deadlock_timeout = '20ms'; SET lock_timeout = '900ms';\n";
 /// The block that deletes the old rows of `TABLES`. An extension keeps its own rows.
@@ -184,8 +193,10 @@ impl LoadTransaction<'_> {
         names.filter(|name| matches!(self.schema.fillings.get(*name), Some(Filling::Copy(_))))
     }
 
-    /// Estimates the disk space for the load: the new rows with their indexes, and more for the WAL. The old rows stay until
-    /// the end.
+    /// Estimates the disk space for the load. The old rows stay until the end, so the new ones need room of their own.
+    ///
+    /// A table with its indexes is taken to need as much as it has here now, but between two and four times the size of its
+    /// piece. The WAL needs the size of the piece once more.
     fn bytes_needed(&self, relations: &[Relation]) -> u64 {
         let size_here = |piece: &Piece| {
             relations.iter().find(|relation| relation.name == piece.name).map_or(0, |found| found.bytes)
@@ -249,6 +260,8 @@ fn is_about_locks(refusal: &ScriptError) -> bool {
 /// Whether other statements could succeed after this error. They cannot if a lock, the connection, a resource or the system
 /// has failed.
 fn could_other_plan_succeed(refusal: &ScriptError) -> bool {
+    // The classes are connection errors (08), lack of resources (53), intervention by an operator (57) and system errors
+    // (58).
     let is_external = |code: &String| ["08", "53", "57", "58"].iter().any(|class| code.starts_with(class));
     !is_about_locks(refusal) && refusal.code.as_ref().is_some_and(|code| !is_external(code))
 }

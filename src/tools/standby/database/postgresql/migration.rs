@@ -2,6 +2,11 @@
 //!
 //! An object that both have alike stays, unless it depends on one that must go. So a migration rebuilds only the tables that
 //! it touches, and a type keeps its OID, which drivers such as Django's look up only once.
+//!
+//! The *source* is the server that gives the copy. A schema is a list of *entries*, as pg_dump writes them: each creates an
+//! object, or sets something like a comment or a right. An entry of our `own` is *stale* if it must be taken back. For
+//! example, the source adds a column to `posts`. Our entry for that table then matches none of the source's, so it is stale,
+//! and so are the table's indexes and the views on it. They are dropped, and created from the source's entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,6 +85,7 @@ pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: 
     let is_stale = find_stale(own, matches, &removals, extent);
 
     let mut migration = Migration::default();
+    // Undo the stale entries that are no objects, the last first, and note which tables and views will be dropped.
     for (position, entry) in own.iter().enumerate().rev().filter(|(position, _)| is_stale[*position]) {
         if matches!(removals[position], RemovalMethod::Undo | RemovalMethod::Overwrite) {
             migration.before_rows += &undo(entry);
@@ -89,6 +95,7 @@ pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: 
     }
     migration.before_rows += &drop_objects(own, &removals, &is_stale);
 
+    // The positions of the source's entries that this server has and keeps. All others are created.
     let kept = BTreeSet::from_iter(
         matches.iter().zip(&is_stale).filter(|(_, is_stale)| !**is_stale).flat_map(|(found, _)| *found),
     );
@@ -120,6 +127,7 @@ fn removal(entry: &Entry, wanted_namespaces: &BTreeSet<&str>) -> RemovalMethod {
         "SEQUENCE" if entry.sql.starts_with("ALTER") => RemovalMethod::WithOwner,
         // The query of a view that pg_dump has to create in two steps.
         "RULE" if entry.name.ends_with("_RETURN") => RemovalMethod::WithOwner,
+        // The entry is in no catalog, so it is no object that could be dropped by itself.
         _ if entry.origin.catalog == 0 => RemovalMethod::WithOwner,
         _ => RemovalMethod::Drop,
     }
@@ -137,15 +145,18 @@ fn find_stale(
     let mut followers = vec![Vec::new(); own.len()];
     for (position, entry) in own.iter().enumerate() {
         for &needed in entry.origin.dependencies.iter().filter_map(|number| positions.get(number)) {
+            // An entry goes with what it depends on, unless that is only overwritten and so stays.
             if removals[needed] != RemovalMethod::Overwrite {
                 followers[needed].push(position);
             }
+            // An entry that cannot be dropped alone takes its owner with it.
             if removals[position] == RemovalMethod::WithOwner && is_owner(&own[needed], entry) {
                 followers[position].push(needed);
             }
         }
     }
 
+    // Begin with the entries that are stale in themselves, and spread to their followers.
     let mut pending =
         Vec::from_iter((0..own.len()).filter(|&position| {
             matches[position].is_none() || is_redone_even_if_alike(&own[position], extent)
@@ -163,7 +174,8 @@ fn find_stale(
 /// Whether an entry is taken back and applied again although the source has the same one.
 fn is_redone_even_if_alike(entry: &Entry, extent: Extent) -> bool {
     match &*entry.kind {
-        // Revoking a table's right also revokes those of its columns, and default rights would reach the new tables.
+        // Rights are always redone. Revoking a table's right also revokes those of its columns, which must then be granted
+        // again. And default rights that stayed in force would be given to the tables that the migration creates.
         "ACL" | "DEFAULT ACL" => true,
         "SCHEMA" | "EXTENSION" | "TYPE" | "DOMAIN" | "COLLATION" => false,
         _ => extent == Extent::AllTables,

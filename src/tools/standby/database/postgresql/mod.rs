@@ -1,4 +1,10 @@
 //! A PostgreSQL database, from version 12 on. pg_dump makes the dump, and `reader.rs` splits that into pieces.
+//!
+//! A *piece* is a file with the rows of one table, and an *entry* is pg_dump's SQL for one object. *Births* are marks that
+//! change when the database or a table is created anew. A *lack* is something that this server would miss as the primary.
+//!
+//! The rows of a materialized view are not sent. Its piece has only a *stamp*, a text that changes when the primary refreshes
+//! the view. A standby that sees a new stamp refreshes its own.
 
 mod catalog;
 mod client;
@@ -94,7 +100,8 @@ impl Database for PostgreSql {
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         let client = &self.client;
         let (settings, relations) = (catalog::settings(client)?, catalog::relations(client)?);
-        // A view that is refreshed during the dump then differs again in the next.
+        // Take the stamps before the dump. If a view is refreshed during the dump, the next dump then has another stamp, and
+        // the standby does not miss that refresh.
         let stamps = catalog::fingerprints(client, relations.iter().filter(|relation| relation.is_view))?;
 
         // SQL_ASCII may have any bytes, and all other encodings can be converted.

@@ -1,4 +1,8 @@
 //! Reads the SQL of pg_dump or pg_restore, and splits it into the entries of a schema and the pieces with data.
+//!
+//! pg_dump puts a comment with a name and a type, the *header*, before the statements for each object. A header and its
+//! statements are one *entry*. The data does not become entries. Each table's rows go into a file of their own, a *piece*,
+//! and so do the values of all sequences, and all large objects.
 
 use std::io::{BufRead, Read};
 
@@ -32,6 +36,7 @@ struct DumpReader<'a, 'w> {
     origin: TocDetails,
     /// The statement that chooses the access method of the next tables, unless that is the usual one.
     access_method: Option<String>,
+    /// Set once a table's rows have come. The entries after that, such as indexes, are created after the rows.
     has_seen_rows: bool,
 }
 
@@ -109,6 +114,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
     fn take_comment(&mut self, comment: &str) {
         let words = || comment.split([' ', '(', ')']).filter_map(|word| word.parse().ok());
 
+        // With `--verbose`, comments like `TOC entry 215 (class 1259 OID 16386)` and `Dependencies: 5 214` precede a header.
         if comment.starts_with("TOC entry ") {
             let [number, catalog, oid] = Vec::from_iter(words())[..] else { return };
             self.origin = TocDetails { number, catalog, oid, dependencies: Vec::new() };
@@ -118,7 +124,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             self.end_entry();
             self.entry = Some(Entry { origin: core::mem::take(&mut self.origin), ..entry });
         } else if comment == LAST_COMMENT {
-            // Version 0.9 has appended the database's settings.
+            // Version 0.9 appends the database's settings after the last comment. Begin an entry that takes them.
             self.end_entry();
             self.entry = Some(Entry { kind: DATABASE.into(), ..Entry::default() });
             self.contents.is_complete = true;

@@ -1,6 +1,10 @@
 //! The roles that a database needs. A standby creates those that it lacks, but gives none of them power over the whole server.
 //!
 //! A role that the standby has keeps its password and its settings, because the application there may depend on them.
+//!
+//! The *source* is the server that gives the copy. What the standby does not change by itself becomes a *lack*: a sentence
+//! that tells the operator what to run. In the queries, `POWERS`, `VITAL` and `SETTING` are replaced with the constants of
+//! those names.
 
 use std::collections::BTreeMap;
 
@@ -68,6 +72,8 @@ fn select(client: &Client, query: &str) -> Result<Vec<Role>, String> {
 pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result<Vec<String>, String> {
     let own = select(client, OWN_ROLES)?;
     let own = BTreeMap::from_iter(own.iter().map(|role| (&*role.name, role)));
+    // Membership in a built-in role, or in one that has powers here, reaches beyond this database. Only the operator may
+    // grant it.
     let is_powerful = |group: &str| {
         group.starts_with("pg_")
             || own.get(group.trim_matches('"')).is_some_and(|role| !role.powers.is_empty())
@@ -86,6 +92,7 @@ pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result
                 }
             }
         }
+        // The role has powers on the source, and here it is missing or has others. A superuser has them all.
         if !role.powers.is_empty()
             && here.is_none_or(|here| here.powers != role.powers && here.powers != "SUPERUSER")
         {

@@ -1,4 +1,5 @@
-//! The piece of a PostgreSQL dump that has all but the rows.
+//! The schema in a PostgreSQL dump. A dump has one file, or *piece*, for each table's rows, and one for the [`Schema`]. The
+//! sequences' values and the large objects have a piece each too.
 
 use std::collections::BTreeMap;
 
