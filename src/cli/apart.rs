@@ -3,6 +3,9 @@
 //! The static build gives `child`, `parsers`, `tool` and `dns_handler` a segment each, with everything that the daemon
 //! cannot reach except through them. That code therefore takes none of the daemon's memory. `scripts/dev/link` finds the
 //! functions by their names, so they must not be inlined.
+//!
+//! A *segment* is a separate range of the program's file. The kernel loads a page only when it or a neighbour is used, so
+//! code that is kept apart from the daemon's is never loaded for it.
 
 use std::env::ArgsOs;
 use std::path::PathBuf;
@@ -27,7 +30,8 @@ use crate::tools::web::{
 };
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 
-/// See `src/shipped.rs`.
+/// Returns the files that are built into the program for `install` to write (`src/shipped.rs`). It is a function, so that
+/// the daemon never touches that text.
 pub type Shipped = fn() -> &'static str;
 
 pub const PARSERS: Parsers = Parsers { config: parsers::config, state: parsers::state };

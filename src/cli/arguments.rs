@@ -98,6 +98,7 @@ pub fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
             Value(word) => args.words.push(text(word)?),
             Short(_) | Long(_) => {
                 let found = OPTIONS.iter().find(|option| {
+                    // Before the command's name is known, any command's option is accepted. `action` checks it later.
                     args.words.first().is_none_or(|word| word == option.command)
                         && (arg == Long(option.long) || option.short.is_some_and(|short| arg == Short(short)))
                 });
@@ -264,6 +265,8 @@ fn wrong_words(name: &str, first: &str) -> String {
 
 fn init_options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
+    // These options describe a site, so they need its name as a word. `--node` and `--join` belong to the other form of
+    // `init`, which has no site.
     let needs_site = !words.is_empty()
         || has_any(&[
             "dns",
@@ -335,6 +338,8 @@ fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
     }
 }
 
+/// The fixed wait for the last visitors in `maint run`, or `None` if the wait follows DNS. Unlike other durations, it may
+/// be 0.
 fn drain(args: &RawArgs) -> Result<Option<Duration>, String> {
     match args.value("drain") {
         None => Ok(args.has("quick").then_some(release::QUICK_DRAIN)),

@@ -150,7 +150,8 @@ pub fn run(command: Command, common: &CommonOptions, sources: Sources) -> u8 {
 fn ask_daemon(request: Request, common: &CommonOptions) -> u8 {
     let CommonOptions { ref config, ref socket, json, .. } = *common;
 
-    // After a restart the daemon runs this program, and would exit if it rejects the configuration.
+    // After a restart the daemon runs this program, and would exit if it rejects the configuration. So that is checked
+    // first. With `--socket` and without the file, the daemon must be using another one, which cannot be checked.
     let has_config = socket.is_none() || config.exists();
     let named = client::named(config);
     if request == Request::Restart && has_config {
@@ -161,6 +162,8 @@ fn ask_daemon(request: Request, common: &CommonOptions) -> u8 {
         }
     }
 
+    // Whether the request goes to this configuration's daemon. Only that one can be found without its socket, if it does
+    // not answer.
     let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
     let is_stop = request == Request::Stop && is_own;
     let socket = socket.as_ref().unwrap_or(&named.control);

@@ -1,4 +1,7 @@
 //! Reads and writes the files of the history and of the status page.
+//!
+//! The history's file has a head line, and then one line for each *row*: the uptime of one app on one server, or of a whole
+//! site. A [`Pending`] comes from the daemon, and has the file's path and the observations that are not written yet.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
@@ -20,6 +23,7 @@ pub const IMPORT: &str = "import";
 /// The stored history, together with what the daemon has not written yet.
 pub fn read(pending: &Pending) -> Result<History, String> {
     let (mut history, _) = load(pending)?;
+    // The closure gives a site's DNS TTL. This reader looks none up.
     history.record(pending, &mut |_| 0);
     Ok(history)
 }

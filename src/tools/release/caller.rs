@@ -1,4 +1,8 @@
 //! The worker's caller: whether it is still there, and what it has asked for in environment variables.
+//!
+//! `maint run` is two processes. The operator or a script starts the *viewer*, which only shows the log. The viewer starts
+//! the *worker*, which takes the turn and runs the command. The *caller* is the viewer together with whoever has started
+//! it.
 
 use core::time::Duration;
 use std::env;

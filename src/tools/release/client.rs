@@ -1,4 +1,8 @@
 //! What the worker asks and tells the daemon.
+//!
+//! The *worker* is the process of `maint run` that does the work. The daemon grants it the turn as a *lease*: the worker
+//! must keep renewing it, and so the daemon notices if the worker dies. The *command* is the operator's program that runs
+//! during the turn. The daemon lists a turn among the overrides in its status.
 
 use core::time::Duration;
 use std::path::Path;
@@ -28,7 +32,8 @@ impl TurnClient<'_> {
         Ok(reply_to(self.socket, request)?.value["waiting"].as_str().map(Into::into))
     }
 
-    /// Renews the turn's lease for `time`. The daemon does what `lapse` says if the lease runs out.
+    /// Renews the turn's lease for `time`. The daemon does what `lapse` says if the lease runs out. `serves` says that this
+    /// server, as a primary, may still take the visitors that its standby hands over.
     pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Hold, Failure> {
         let request =
             Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
@@ -50,6 +55,7 @@ impl TurnClient<'_> {
         reply_to(self.socket, &Request::CancelTurn { app: self.app.clone() }).map(drop)
     }
 
+    /// Reports the turn's result: a success, or the reason for its `failure`.
     pub fn end_turn(&self, failure: Option<String>) -> Result<(), Failure> {
         reply_to(self.socket, &Request::EndTurn { app: self.app.clone(), reason: failure }).map(drop)
     }
@@ -67,6 +73,7 @@ impl TurnClient<'_> {
         let was_down =
             |name: &String| overrides.iter().any(|entry| entry.was_down && entry.app.as_ref() == Some(name));
         apps.retain(|app| {
+            // An old copy is shown as down only because it is kept out of DNS, so it counts as working.
             self.covers(&app.name)
                 && app.state != NOT_SERVED
                 && (app.state != AppState::Down || app.copy == Some(CopyState::KeptOut.into()))
@@ -97,6 +104,7 @@ impl TurnClient<'_> {
     pub fn failing_check(&self, apps: &[String], age: Duration) -> Obstacle {
         for app in self.status()?.apps.iter().filter(|app| apps.contains(&app.name)) {
             for check in &app.checks {
+                // Both times are in whole seconds. The extra second makes sure that the result is from after the command.
                 let is_fresh = check.last_secs_ago.is_some_and(|ago| ago + 1 < age.as_secs());
                 if !is_fresh || check.last_passed != Some(true) || check.state != AppState::Up {
                     let last = check.last.as_deref().unwrap_or("no result");
@@ -115,6 +123,7 @@ impl TurnClient<'_> {
 
         let why = self.why(apps)?;
         for address in why.apps.iter().filter(|app| !app.jobs.is_empty()).flat_map(|app| &app.addresses) {
+            // An address of this server that should be in DNS (`publish`), but is not known to be there (`shown`).
             if address.node == why.node && address.publish == Some(true) && address.shown != Some(true) {
                 return Ok(Some(format!("{} is not published again: {}", address.address, address.why)));
             }

@@ -43,6 +43,8 @@ impl RunningCommand {
 
         match exit {
             Exit::Code(0) => Progress::Done,
+            // `deploy --publish` sets this variable. The command is then deploy's own, and its name would tell the operator
+            // nothing.
             exit if std::env::var_os(FOLDER).is_some() => {
                 Progress::Failed(format!("the release failed ({exit})"))
             }
@@ -77,6 +79,8 @@ fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
 
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).process_group(0).stdout(output).stderr(errors);
+    // These variables are the instructions for this turn. A `picored` that the command starts must not take them for its
+    // own.
     for name in [VIEWER, HEARTBEAT, RELEASE, FOLDER, UNDO, PRIVATE, LOG_PATH] {
         command.env_remove(name);
     }

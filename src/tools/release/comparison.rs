@@ -1,6 +1,10 @@
-//! Compares what visitors get after the command with what they got before it.
+//! Compares what visitors get after the command of `maint run` with what they got before it.
 //!
-//! Each call makes one visit, because the worker has to renew its lease in between.
+//! Before the command, each site's home page is recorded as its *baseline*. After the command, a list of *claims* must be
+//! proved: that each home page is no worse, and that a site whose release was switched runs the new one. A *loss* is a way
+//! in which a page is worse than another, such as an error status or a missing style sheet.
+//!
+//! Each call makes only one visit. In between, the caller must tell the daemon that the turn is still alive.
 
 use std::collections::VecDeque;
 
@@ -67,6 +71,7 @@ impl<'a> PageComparison<'a> {
     pub fn visit_before(&mut self) -> bool {
         if let (Some(other), Some(baseline)) = (self.others.pop(), self.baselines.last_mut()) {
             let page = HomePage::visit(&other);
+            // The best page of all servers becomes the baseline.
             if baseline.page.loss_since(&page, &other.app.name).is_some() {
                 baseline.page = page;
             }

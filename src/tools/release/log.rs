@@ -1,4 +1,7 @@
 //! The files that keep the output and the result of each `maint run`.
+//!
+//! The *worker*, the process that takes the turn, writes them. The *viewer*, which the operator has started, reads and
+//! shows them.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom, Write};

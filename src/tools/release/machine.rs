@@ -1,7 +1,12 @@
 //! The states of a turn, without I/O. etc/docs/releases.md has the same rules as a table.
 //!
-//! Before the command, any doubt cancels the turn. Once the command has begun, only its result counts. A command that
-//! can be undone is undone after a failure, which leads through `Running` and `Checking` once more.
+//! The *worker* is the process of `maint run` that does the work. In each round it reports what it has observed, and the
+//! machine answers with the next step. The states follow each other in the order of [`TurnState`]. The *drain* is the wait
+//! until the visitors have left this server, and the *command* is the operator's program that runs after it.
+//!
+//! Until the command begins, the turn is cancelled if a wait fails, the caller goes away, or a site needs this server. Once
+//! the command has begun, only its result counts. If it fails and there is a command that undoes it, that one leads through
+//! `Running` and `Checking` once more.
 
 use core::time::Duration;
 
@@ -29,8 +34,11 @@ pub enum TurnState {
 /// The place that still has this server's addresses, and that the drain waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Drain {
+    /// The DNS provider: the handlers have not removed the addresses yet.
     Provider,
+    /// The zone's name servers, which get the provider's change with a delay.
     NameServers,
+    /// The resolvers' caches, which keep an old answer until its TTL ends.
     Caches,
 }
 
@@ -41,7 +49,9 @@ pub struct Machine {
     started: Instant,
     /// Since when the server has been needed without a break.
     needed_since: Option<Instant>,
+    /// Whether the command reboots the server. The worker then ends without waiting for the checks.
     reboots: bool,
+    /// Whether a command exists that goes back to the previous release, and has not been used yet.
     can_undo: bool,
     has_alarmed: bool,
 }
@@ -75,7 +85,7 @@ pub enum Progress {
     Failed(String),
 }
 
-/// What the daemon says about the turn.
+/// Whether this server still holds the turn, as the daemon says. This is unrelated to the hold of the safety rules.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Hold {
     Held,
@@ -138,7 +148,8 @@ impl Machine {
         now.since(self.entered)
     }
 
-    /// Whether a primary may still take its standby's visitors. The end of the drain is for their running requests.
+    /// Whether this server, if it is a site's primary, may still take the visitors that its standby hands over. That ends
+    /// [`QUICK_DRAIN`] before the end of the drain, so that the requests that are running can finish before the command.
     pub fn may_serve(&self, now: Instant, times: Times) -> bool {
         match self.state {
             TurnState::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
@@ -215,6 +226,8 @@ impl Machine {
     }
 
     fn advance(&self, now: Instant, times: Times, seen: &TurnObservation) -> TurnStep {
+        // A silent caller, or a server that is needed for a moment, does not cancel the turn yet. But the command must not
+        // begin until that has cleared up.
         let is_sure = seen.hold == Hold::Held && seen.caller == Caller::Present;
         match self.state {
             TurnState::Waiting => TurnStep::Enter(TurnState::Draining(Drain::Provider)),

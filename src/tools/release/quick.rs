@@ -1,4 +1,7 @@
 //! `--quick`: waits for the hand-over instead of DNS.
+//!
+//! With `maint run --quick`, the command does not wait until the server has left DNS. It may start as soon as test requests
+//! show that the web server passes the visitors on to another server.
 
 use core::time::Duration;
 use std::path::Path;

@@ -1,7 +1,8 @@
-//! A standby's copy just before the command, which brings it the migrations that the primary has run.
+//! A standby's copy just before the command of `maint run`.
 //!
-//! If the copy fails, the turn goes on without it. The command then migrates this server's own data, and the next copy
-//! replaces that.
+//! The primary may have had its turn already, and the release may have migrated its database. A new copy brings those
+//! migrations here. If the copy fails, the turn goes on without it. The command then migrates this server's own data, and
+//! the next copy replaces that.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;

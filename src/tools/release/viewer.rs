@@ -1,4 +1,8 @@
 //! Starts the worker, shows its log, and exits as it does.
+//!
+//! `maint run` is two processes. The operator starts this one, the *viewer*. It starts the same program again as the
+//! *worker*, which takes the turn and runs the command. So Control-C or a lost connection ends only the viewer, and never
+//! the command.
 
 use std::io::{self, Read, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};

@@ -1,4 +1,12 @@
 //! Drives the turn's state machine: it observes, and carries out each step.
+//!
+//! This is the process of `maint run` that does the work. It waits for the turn, *drains* the server (waits until its
+//! visitors have left), lets a standby copy its data, runs the operator's command, and tests the sites. In each *round* it
+//! tries the current state's work once, and the machine chooses the next step. An *obstacle* is the reason why that work is
+//! not done yet. The *caller* is the operator or the script that has started `maint run`.
+//!
+//! The daemon grants the turn as a *lease*, which each round renews. The answer is a [`Hold`]: whether this server still
+//! holds the turn. Each renewal also names a [`Lapse`], which is what the daemon does if this process dies.
 
 use core::time::Duration;
 use std::path::Path;
@@ -76,8 +84,10 @@ struct Worker<'a> {
     daemon: TurnClient<'a>,
     config: &'a Config,
     file: &'a Path,
+    /// The wait of `--quick`, which is for the hand-over instead of DNS.
     quick: Quick,
     options: &'a TurnOptions,
+    /// The request for the turn. It is repeated until the daemon grants it.
     request: Request,
     caller: CallerWatch,
     /// The apps that must work after the command.
@@ -88,6 +98,7 @@ struct Worker<'a> {
     last_visitors: Duration,
     copies: Option<StandbyCopies<'a>>,
     command: Option<RunningCommand>,
+    /// Visits the home pages before the command and after it.
     comparison: PageComparison<'a>,
     /// Whether an earlier turn has failed, and left this server out.
     has_failed_before: bool,
@@ -195,6 +206,7 @@ impl Worker<'_> {
             if !self.options.any_page {
                 self.comparison = PageComparison::new(self.config, &self.apps, self.has_failed_before);
             }
+            // With `--force`, the server may stay in DNS. There is then no change to wait for at the name servers.
             if !self.daemon.is_out(&self.apps)? {
                 self.zones = None;
             }
@@ -210,6 +222,7 @@ impl Worker<'_> {
     fn time_for_last_visitors(&self) -> Result<Duration, Failure> {
         let (apps, ages): (Vec<_>, Vec<_>) = self.daemon.apps_that_left(&self.apps)?.into_iter().unzip();
         let Some(age) = ages.into_iter().min() else { return Ok(Duration::ZERO) };
+        // The app that left DNS last decides. With a TTL of 60 s, one that left 20 s ago needs 40 s more, plus the margin.
         let ttl = lookup::drain::Drain::new(self.config, &apps).map(|zones| zones.ttl() + MARGIN);
         Ok(ttl.unwrap_or_default().saturating_sub(age))
     }
@@ -228,6 +241,8 @@ impl Worker<'_> {
     /// Names an address that the provider still has. If a safety rule keeps it there, `hold` becomes [`Hold::Needed`].
     fn still_published(&mut self, spent: Duration, hold: &mut Result<Hold, Failure>) -> Obstacle {
         let mut why = self.daemon.why(&self.apps)?;
+        // By now the daemon has applied the safety rules to the turn. If it still wants this server's address published,
+        // waiting will not remove it. `--force` then stops waiting for that app.
         let is_decided = spent >= DECISION_TIME;
         if is_decided && self.options.force {
             let is_kept = |app: &WhyApp| {
@@ -308,6 +323,7 @@ impl Worker<'_> {
 
     /// Tests the checks, the home pages and the private files. If all pass, it tells the daemon that the turn has succeeded.
     fn check(&mut self, spent: Duration) -> Result<Progress, Failure> {
+        // The undo has restored the state that an earlier turn left broken, so the server must not return.
         if self.is_undoing && self.has_failed_before {
             return Ok(Progress::Failed("the release has failed, and so had the turn before it".into()));
         }
@@ -421,6 +437,7 @@ impl Worker<'_> {
             TurnOutcome::Failed(why) | TurnOutcome::NotBack(why) => Err(refused(&why)),
         };
 
+        // Ends the lease, so that the daemon does not take this process's exit for a crash.
         if self.has_lease {
             let _ = self.daemon.keep_turn(Duration::ZERO, Lapse::Nothing, false);
         }

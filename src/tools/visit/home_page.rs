@@ -1,5 +1,9 @@
 //! Grades a site's home page, so that two visits can be compared. A site need not have a home page, so only a
 //! grade that has got worse is a fault.
+//!
+//! For example, a page that answers 404 both before and after a release is fine, but one that goes from 200 to 404 is not.
+//! Such a change is a *loss*. Within one grade, a new fatal error, a page that is cut short, or more missing *assets*
+//! (style sheets and scripts) are losses too.
 
 use serde::{Deserialize, Serialize};
 
@@ -34,11 +38,13 @@ pub struct HomePage {
     pub text: String,
     pub is_cached: bool,
     status: Option<u16>,
+    /// Whether this visit let caches answer. A later visit does the same, so that the two can be compared.
     #[serde(skip)]
     caches: Caches,
     /// Whether the page has `</html>`. `None` for a redirect, and for a page that is too long to tell.
     has_end: Option<bool>,
     has_fatal_error: bool,
+    /// The page's title and words, which tell whether two pages are of the same site.
     outline: Outline,
     /// The site's own style sheets and scripts that do not load. Their names may change with each release.
     missing: Vec<String>,
@@ -49,6 +55,7 @@ pub struct HomePage {
 /// How a page has got worse.
 pub struct Loss {
     pub text: String,
+    /// Set if the operator may have wanted this change, as with a page that now needs a login.
     pub may_be_intended: bool,
 }
 
@@ -86,6 +93,8 @@ impl HomePage {
             let text = format!("the home page of {app} ends before its </html>");
             return Some(Loss { text, may_be_intended: true });
         }
+        // Only the numbers are compared, because the names change. An asset that was not tested before may have been
+        // missing then too.
         if self.missing.len() > before.missing.len() + before.untested {
             let names = self.missing.join(", ");
             let text = format!("the home page of {app} cannot load {}", shortened(&names, NAMES_WIDTH_MAX));

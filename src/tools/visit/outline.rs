@@ -69,6 +69,7 @@ fn words(text: &str) -> impl Iterator<Item = String> {
 /// Whether the sets share at least half of their words, by the Dice coefficient.
 fn are_alike(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
     let shared = one.intersection(other).count();
+    // The coefficient is 2 * shared / (the sum of both sizes), and it must be at least 1/2.
     shared > 0 && 4 * shared >= one.len() + other.len()
 }
 

@@ -1,5 +1,9 @@
 //! Finds out by requests which release of a `deploy --publish` folder is running, and whether visitors can download its
 //! private files. scripts/lib/deployment/README.md has the folder's layout.
+//!
+//! In that folder, `releases/ID` has each release, and `current` is a link to one of them. An ID is 12 hex digits. A
+//! *health page* is a page that one of the app's checks requests, and it may print the ID of the code that is running. A
+//! *private file* is one that deploy has listed as not for visitors, such as `.env`.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -26,7 +30,8 @@ const PREFIXES: [&str; 2] = ["", "/static"];
 const ID_LENGTH: usize = 12;
 /// How much of a private file is compared.
 const SAMPLE_MAX: u64 = 64 << 10;
-/// No request for a private file begins after this time, so that a turn's lease does not lapse.
+/// No request for a private file begins after this time. During a turn, the daemon must hear from this process regularly,
+/// or it takes the process for dead.
 const PRIVATE_TIME: Duration = Duration::from_secs(10);
 /// The most requests for private files at the public address. CrowdSec's scenario `http-sensitive-files` bans an address
 /// at the fifth such path.
@@ -147,8 +152,8 @@ fn sample(path: &Path) -> Option<Vec<u8>> {
     Some(content).filter(|content| !content.trim_ascii().is_empty())
 }
 
-/// The URLs that may lead to a file. The web server may serve any folder above it, such as `public`, under any of the
-/// `prefixes`.
+/// The URLs that may lead to a file. The web server may serve any folder above it, under any of the `prefixes`. So
+/// `public/.env` gives `/.env`, `/static/.env`, `/public/.env` and `/static/public/.env`.
 fn urls_of(path: &[u8], prefixes: &BTreeSet<String>) -> Vec<String> {
     let (mut urls, mut end) = (Vec::new(), String::new());
     for name in path.rsplit(|&byte| byte == b'/') {

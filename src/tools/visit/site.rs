@@ -118,7 +118,8 @@ impl Browser<'_> {
 
             let location = page.header("location").filter(|_| page.status / 100 == 3);
             match location.and_then(|location| redirected(&self.place, location, self.names)) {
-                // A redirect to the same page means that the site removes our query. Ask without it.
+                // A redirect to the same page, without a new cookie, means that the site removes the query with which we
+                // bypass its caches. Ask without it.
                 Some(next) if next == self.place && self.cookies.len() == known_cookies => {
                     self.caches = Caches::Allow
                 }

@@ -1,8 +1,13 @@
-//! The files that a web server looks for. `sites/NAME/X` is a link to the empty file `apps/APP/X`. The test makes the
-//! link and the verdict makes the file, so the web server finds X only if both agree.
+//! Writes and reads the marks: the files that a web server looks for to decide whether it hands a request over.
 //!
-//! While X is not set, `apps/APP/X` is a link to a missing file in memory. Creating that file sets the mark without the
-//! disk. The marks are on the disk too, because they must outlast a reboot, and a container may mount only that.
+//! A mark X has two parts. `sites/NAME/X`, where NAME is a host name, is a link to `apps/APP/X`. The hand-over's test makes
+//! that link once it has seen the hand-over work. The daemon's verdict makes the empty file at its end. The web server
+//! follows the link, so it finds X only if both exist. For example, `pass` and `192.0.2.2` together send all visitors to
+//! the *peer* (the other server) with that address. A *way* is a peer to which the test has found a working hand-over.
+//!
+//! Marks must also work while the disk cannot be written. So while X is not set, `apps/APP/X` is itself a link, to a
+//! missing file under /run. Creating that file sets the mark without the disk. A set mark is written to the disk too,
+//! because it must outlast a reboot, and a container may mount only the folder on the disk.
 
 use core::net::IpAddr;
 use std::os::unix::fs::symlink;
@@ -56,6 +61,7 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
         let _ = folder.write_to_memory(plan);
     }
 
+    // `running` leads to the daemon's entry in /proc, so it dangles once the daemon is gone. Apache then ignores the marks.
     let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
     for folder in &folders {
         if let Err(error) = folder.write_to_disk(plan)
@@ -73,6 +79,7 @@ impl<'a> MarkFolder<'a> {
         let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == marks.app)?);
 
         let known = marks.takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
+        // The takers come best first, and `places` is how many of them may get the visitors.
         let chosen = known.take(marks.places).map(|(_, peer)| peer.addr);
         Some(Self {
             name: marks.app,
@@ -112,7 +119,8 @@ impl<'a> MarkFolder<'a> {
             set_file(&folder.join(entry))?;
         }
 
-        // A link to a file that could not be removed would set the mark.
+        // Each mark that is not wanted becomes a link to its place in memory. If the file there could not be removed, such
+        // a link would set the mark. The entry is then deleted instead.
         let mut kept = self.wanted.clone();
         for entry in self.possible.iter().filter(|entry| !self.wanted.contains(entry)) {
             let spare = self.in_memory(plan).map(|memory| memory.join(entry));
@@ -139,7 +147,8 @@ impl<'a> MarkFolder<'a> {
     }
 }
 
-/// Remembers that a site's hand-over works, and returns whether it ever has. deploy forgets that for a site without the line.
+/// Records that a site's hand-over works, if it does now, and returns whether it ever has. deploy deletes that record for a
+/// site without picored's line.
 pub fn has_ever_worked(plan: &HandOverPlan, site: &SharedSite, works: bool) -> bool {
     if plan.is_waived {
         return false;
@@ -183,6 +192,7 @@ pub fn is_primary(plan: &HandOverPlan, site: &SharedSite) -> bool {
 /// reads the marks in memory, because those do not outlast a reboot.
 pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
     let running = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
+    // The link's target is `/proc/PID/stat`.
     let daemon = running.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
     let memory = Path::new(MARKS_IN_MEMORY);
 
@@ -244,7 +254,12 @@ fn folder_of(plan: &HandOverPlan, name: &str) -> PathBuf {
     plan.marks.join("sites").join(name)
 }
 
-/// The names of the files that express this mark, with these peers to take the visitors.
+/// The names of the files that express this mark, with these peers to take the visitors:
+///
+/// - `In` has only the peers' addresses.
+/// - `Standby` adds [`WRITES`], if there is a peer.
+/// - `Doubt` also adds [`PASS`], if there is a peer.
+/// - `Out` also adds [`OUT`], even without a peer. So it gives all the names that are possible.
 fn entries(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
     let mut entries = Vec::from_iter(peers.map(|addr| addr.to_string()));
     if mark != Mark::In && !entries.is_empty() {

@@ -1,6 +1,10 @@
 //! Finds out whether this server can renew its certificates, whichever server the CA asks for the token.
 //!
 //! `install` and deploy write the relay (etc/docs/certificates.md), and give each server a token for this test.
+//!
+//! A *token* is the file that the CA requests to see who controls a name. A renewal's *source* is where the ACME client
+//! puts it, usually a folder. The test plays the CA: it asks each server at port 80 for this server's test token. Another
+//! server can only answer if its relay fetches the token from here.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -36,12 +40,14 @@ const TEST_TIME_MAX: Duration = Duration::from_secs(60);
 /// The output of `__renewals`, from which deploy makes this server's relay.
 #[derive(Serialize)]
 pub struct RenewalSurvey<'a> {
+    /// Whether this server needs the other servers to relay its challenges.
     pub is_needed: bool,
     renewals: &'a [Renewal],
     names: BTreeSet<String>,
     peers: Vec<IpAddr>,
     token: String,
     pub faults: Vec<RenewalFault>,
+    /// For each web server, the advice on how to include the relay.
     pub includes: Vec<String>,
 }
 
@@ -124,7 +130,8 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSur
         return None;
     }
 
-    // A server with the relay and no known client may be about to get its first certificate.
+    // Only the names that this server renews need the relay. There is one exception: if it renews none but has the relay's
+    // folder, it may be about to get its first certificate, so all names stay.
     let is_renewed = |shared: &SharedName<'_>| renewals.iter().any(|renewal| renewal.name == shared.name);
     if shared.iter().any(is_renewed) || !Path::new(FOLDER).exists() {
         shared.retain(is_renewed);

@@ -1,4 +1,7 @@
 //! Whether the hand-over works: the tests of a server's sites, and what `install`, `doctor` and deploy say about them.
+//!
+//! Each server's tests give a [`HandOverReport`]. A *fault* is the text of any problem that they have found. A *flaw* is a
+//! problem that shows in the web server's configuration, and so can be found without a second server.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +26,14 @@ pub struct HandOverReport {
     pub advice: OperatorAdvice,
 }
 
-/// The advice from one server's survey. [`WebSurvey`](super::facts::survey::WebSurvey) explains the fields, and its JSON
-/// can be read as this type. The type of the same name in `servers/adapter.rs` is one web server's fixed text.
+/// What the operator should change in one server's web server. The JSON of a whole
+/// [`WebSurvey`](super::facts::survey::WebSurvey) can be read as this type.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OperatorAdvice {
+    /// For each web server, how to add picored's line, with all that must change in the same edit.
     pub lines: Vec<String>,
+    /// The changes that are due apart from that, such as a missing mount of a container.
     pub preparations: Vec<String>,
 }
 
@@ -39,7 +44,9 @@ pub struct SiteResult {
     pub protection: Protection,
     pub faults: Vec<String>,
     lacks_line: bool,
+    /// Set if the web server hands over only once picored has noticed a failure, as Apache does.
     needs_mark: bool,
+    /// The notice on whether this server, as a standby, refuses writes.
     about_writes: Option<String>,
 }
 
@@ -77,8 +84,8 @@ impl HandOverReport {
         self.sites.iter().any(|site| site.lacks_line) && !self.advice.lines.is_empty()
     }
 
-    /// The lines that `install` prints. While it `awaits_peer`, the test must fail, so only flaws of this server's own
-    /// configuration are named.
+    /// The lines that `install` prints. `awaits_peer` says that another server has yet to be set up. The test must then
+    /// fail, so only the flaws of this server's own configuration are named.
     pub fn for_install(&self, plan: &HandOverPlan, awaits_peer: bool) -> Vec<String> {
         let reports = core::slice::from_ref(self);
         let mut text = Vec::new();

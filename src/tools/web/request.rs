@@ -1,4 +1,7 @@
-//! The requests of the tests.
+//! The requests with which the hand-over is tested.
+//!
+//! picored's line answers the paths below `/.picored-web/test/` itself, with a text that names the server. So the answer
+//! shows which server a request has reached. A *peer* is a server that visitors can be handed over to.
 
 use core::time::Duration;
 

@@ -29,11 +29,12 @@ objects! {
         pub paths: Vec<String>,
         /// The running web servers that include one of those.
         pub reloads: Vec<String>,
-        /// See [`WebSurvey::pools_file`].
+        /// A new file among the operator's own, which makes nginx keep its connections to the other servers open.
         pools_file: Option<PathBuf>,
         /// This server's token for the test of the relay.
         token: String,
-        /// Set if no set-up has written the files here yet. Docker makes the folder for a mount, so only a file shows that.
+        /// Set if no set-up has written the files here yet. The folder alone does not tell, because Docker creates it for a
+        /// mount.
         pub is_first: bool,
         /// Set if a web server is known to need the files before it can serve the site.
         pub is_awaited: bool,
@@ -49,7 +50,8 @@ objects! {
 }
 
 impl WebUpdate {
-    /// Compares the `wanted` files with those on this server. It changes nothing.
+    /// Compares the `wanted` files with those on this server. It changes nothing. `sites` is what was found about this
+    /// server's sites and web server, if it shares any site.
     pub fn plan(wanted: &Files, sites: Option<&WebSurvey>, token: &str) -> Self {
         let changed =
             wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));

@@ -1,4 +1,9 @@
-//! `picored __audit CONFIG` asks the name servers for the daemon's Audit rule (`delivery/job/audit.rs`).
+//! `picored __audit CONFIG` asks the name servers whether DNS still has what the handlers have published.
+//!
+//! Each line of standard input is a *question* of the daemon: a handler, its published set, and the addresses that picored
+//! knows. The child prints a *finding* for each question that the name servers have answered. It names any difference, and
+//! any *unmanaged* address: one that the handler does not update, such as an AAAA record while `DNS_TYPES` has only A. The
+//! daemon's Audit rule (`delivery/job/audit.rs`) decides what follows.
 
 use core::time::Duration;
 use std::io;
@@ -31,6 +36,7 @@ pub fn run(path: &Path) -> u8 {
     // The search for unmanaged records comes last, and gets the time that is left.
     for (question, comparisons) in &examined {
         let Some(mut finding) = judge(question, comparisons) else { continue };
+        // A mere look follows no run of the handler. Those come every few seconds, so they skip this search.
         if !question.is_only_look
             && let Ok(unmanaged) = first_unmanaged(&mut client, question, comparisons)
         {
@@ -52,6 +58,8 @@ struct Compared<'a> {
 fn compare<'a>(client: &mut DnsClient, config: &'a Config, question: &Question) -> Vec<Compared<'a>> {
     let mut all = Vec::new();
     for name in lookup::managed(config) {
+        // The file may have changed since the daemon has read it. A handler with other settings is not the one that was
+        // asked about.
         if name.handler.name == question.handler && name.handler.settings_hash() == question.settings {
             let comparison = client.compare(&name, &question.published, &question.known);
             all.push(Compared { name, comparison });
@@ -67,6 +75,8 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<AuditFinding> {
         return None;
     }
 
+    // A proxied name resolves to the provider's proxy, so it cannot show the published addresses. The handler counts as
+    // displaced if all other names have none of them.
     let unproxied = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
     let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
     Some(AuditFinding {

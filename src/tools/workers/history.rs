@@ -1,4 +1,9 @@
 //! The daemon's child that writes the history and the public status page, and answers a peer's request for rows.
+//!
+//! The history is made of *rows*, each with the uptime of one app on one server or of a whole site. Nodes exchange them: a
+//! peer sends *hashes* of what it has, and gets the rows that it lacks. The first line of standard input is a [`Pending`],
+//! with what the daemon has observed and not written yet. The rest is the peer's rows for `write`, or its hashes for
+//! `answer`.
 
 use std::ffi::OsString;
 use std::fs;
@@ -26,8 +31,8 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     output.map_or_else(|why| print_then(&why, 1), |text| print(&text))
 }
 
-/// The rows that a peer with these `hashes` lacks. They include the TTLs already, because the peer may not ask again after
-/// this server's next write.
+/// The rows that a peer with these `hashes` lacks. The pending observations are recorded first, with the sites' DNS TTLs,
+/// just as the next write will record them. The peer may not ask again after that write, so it must get the final rows now.
 fn answer(pending: &Pending, hashes: &str, config: &Path) -> Result<String, String> {
     let (mut history, _) = load(pending)?;
     history.record(pending, &mut lookup::ttls(config));

@@ -1,4 +1,7 @@
 //! `picored __parse …` parses a file for a daemon that is starting (`driver/parsers.rs`).
+//!
+//! The parsers thus stay out of the daemon's memory. The result is *packed*: written in a binary form that takes little
+//! code to read.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
@@ -30,7 +33,8 @@ fn config(path: &Path) -> Option<Vec<u8>> {
 
 fn state(length: &OsStr) -> Option<Vec<u8>> {
     let text = io::read_to_string(io::stdin()).ok()?;
-    // A part of the text would look damaged, and the daemon would set a good file aside.
+    // `length` is the size of the text that the daemon has sent. If only a part has arrived, it would look damaged, and the
+    // daemon would set a good file aside.
     if *text.len().to_string() != *length {
         return None;
     }

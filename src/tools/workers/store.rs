@@ -1,4 +1,8 @@
 //! `picored __store …`: reads and writes files for the daemon.
+//!
+//! The first argument names the job: writing the log, the history or the keys, removing the socket, trying a file, or
+//! reading the configuration or a secret. Without such a word, it writes the state file. A read goes through
+//! [`Disk::Noted`], which records its results as *notes*. The daemon can replay them, and so never touches the disk itself.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -58,7 +62,9 @@ fn try_file(mut args: impl Iterator<Item = OsString>) {
     }
 }
 
-/// Loads the configuration for a reload. See [`READ`] for the arguments.
+/// Loads the configuration for a reload. The arguments are its path, the log that the daemon has open, the path of the
+/// program, and the daemon's build. If that program is the same build, the daemon gets the parsed configuration in packed
+/// form. After an upgrade it might misread that, so it gets the notes, and parses them itself.
 fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut word = || args.next().unwrap_or_default();
     let (path, open_log) = (PathBuf::from(word()), word());

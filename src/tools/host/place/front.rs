@@ -1,5 +1,8 @@
 //! Finds the process that really gets a site's connections. It opens one, and looks for the other end in each network.
 //! So it need not know Docker's NAT, and an nginx inside an application's container does not mislead it.
+//!
+//! A *network* is a network namespace: the host has one, and so has each container. The process that is found is the
+//! *front*.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -88,6 +91,7 @@ fn listener(processes: &[Process], own_end: SocketAddr) -> Option<FrontListener>
     let takes_any =
         |socket: &Socket| socket.local.ip().is_unspecified() && socket.local.port() == other_end.port();
     listeners.retain(|socket| socket.local == other_end || takes_any(socket));
+    // `false` sorts first: like the kernel, this prefers a socket for the exact address to one for any address.
     let socket = listeners.into_iter().min_by_key(takes_any)?;
 
     let process = processes.iter().find(|process| holds(process, &socket))?.clone().master();

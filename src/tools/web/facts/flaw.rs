@@ -1,4 +1,8 @@
 //! The faults in a web server's configuration that no request to a healthy site can show, and their remedies.
+//!
+//! The *sender* of a hand-over is the server that passes the request on, and the *peer* is the one that takes it. The
+//! peer's connection comes from the sender, so a rule or an application that looks at that address mistakes a server for
+//! the visitor.
 
 /// A fault in a web server's configuration. [`Flaw::text`] explains each one.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,7 +1,11 @@
-//! What a server's files need from the surveys of all servers. Only deploy sees those, so it leaves this on each server
-//! for `picored install`.
+//! What a server's web server files need to know about the other servers.
 //!
-//! What one server says must not add a directive to another's web server, or make it serve a folder such as /etc.
+//! Each server reports its sites in a *survey*, and the certificates that it renews in [`Renewals`]. Only deploy sees the
+//! reports of all servers. It stores this summary on each, so that a later `picored install` there makes the same files. A
+//! *token* is the file that an ACME client offers to the CA to prove that it controls a name.
+//!
+//! Another server's report is not trusted. It must not add a directive to this web server, or make it serve a folder such
+//! as /etc. So a path must have only plain characters, and end as a folder for tokens usually does.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -20,6 +24,7 @@ pub const FILE: &str = "learned.json";
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Learned {
+    /// The further addresses from which the servers may hand requests over.
     pub sources: BTreeSet<SourceAddress>,
     /// The names that any server renews. A new server has no ACME client yet, so its relay needs those of the others.
     pub names: BTreeSet<String>,
@@ -43,19 +48,24 @@ pub struct SourceAddress {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Renewals {
+    /// Whether this server needs the other servers to relay its challenges.
     pub is_needed: bool,
     pub renewals: Vec<Renewal>,
+    /// The names that this server shares with others.
     pub names: Vec<String>,
+    /// The addresses at which the relay asks the other servers.
     pub peers: Vec<IpAddr>,
     /// The name of the token that doctor requests to test the relay.
     pub token: String,
 }
 
-/// A name whose certificate a server renews over HTTP. acme-clients.sh explains the fields.
+/// A name whose certificate a server renews over HTTP.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Renewal {
+    /// The ACME client, such as `certbot`.
     pub client: String,
     pub name: String,
+    /// Where the client puts its tokens: a folder, [`Self::AT_PORT_80`] or [`Self::OTHER`].
     pub source: String,
 }
 

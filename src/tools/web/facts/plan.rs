@@ -1,4 +1,8 @@
 //! `plan.json`: what deploy has made the web servers' files from.
+//!
+//! The *plan* lists the sites that this server shares with others. For each it has the host names and the *peers*, the
+//! servers that its visitors can be handed over to. `picored install` writes it too. An *adapter* is picored's code for one
+//! kind of web server.
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -19,7 +23,8 @@ pub struct HandOverPlan {
     pub marks: PathBuf,
     /// The folder in memory in which marks can be set while the disk cannot be written.
     pub marks_in_memory: Option<PathBuf>,
-    /// Set if the web servers' files answer the tests that need a real hand-over. The files of version 0.6 do not.
+    /// Set if the web servers' files support the tests in which a request is handed over like a visitor's, such as that of
+    /// the home page. The files of version 0.6 do not.
     #[serde(default)]
     pub has_real_tests: bool,
     /// The names that must not be handed over. They are stored because the daemon's user may be unable to read the web
@@ -29,8 +34,8 @@ pub struct HandOverPlan {
     /// Set if the operator has chosen to do without the hand-over.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_waived: bool,
-    /// Set if the first install has found a proxy that cannot hand over. An upgrade does not set it, and so starts no
-    /// warning.
+    /// Set if the first install has found a proxy that cannot hand over. The tests then report the hand-over as broken. An
+    /// upgrade never sets it, so that an existing installation does not suddenly begin to warn.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_other_proxy: bool,
     /// The peers of all sites. The web servers' files number them from 1.
@@ -61,7 +66,7 @@ pub struct SharedSite {
     pub aliases: Vec<String>,
     /// The site's peers, as positions in [`HandOverPlan::peers`].
     pub peers: Vec<usize>,
-    /// Set if `publish_max` is 1.
+    /// Set if only one server of the site is in DNS at a time (`publish_max` is 1).
     #[serde(default)]
     pub has_primary: bool,
     /// The primary that the configuration names, if the standbys are read-only.
@@ -76,7 +81,8 @@ pub struct Container {
     pub challenges: Challenges,
 }
 
-/// The settings that the adapters have copied from their web servers. Each adapter has its own keys.
+/// Settings from the operator's own web server configuration that picored's files must repeat or respect, such as nginx's
+/// limit for uploads. Each adapter has its own keys.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Copied(BTreeMap<String, Value>);
 

@@ -1,4 +1,6 @@
 //! All that one server's files are made from.
+//!
+//! `install` and deploy collect this *survey* on the server, and render from it the files that its web server includes.
 
 use core::net::IpAddr;
 use std::path::PathBuf;
@@ -15,6 +17,7 @@ pub const CHOICE_FILE: &str = "hand-over";
 
 #[derive(Serialize, Deserialize)]
 pub struct WebSurvey {
+    /// The sites, and their peers: the servers that visitors can be handed over to.
     pub plan: HandOverPlan,
     /// The text with which this server answers a test.
     pub answer: String,
@@ -24,6 +27,7 @@ pub struct WebSurvey {
     pub sources: Vec<IpAddr>,
     /// The IPv4 address at which the web server reaches itself.
     pub local: IpAddr,
+    /// The certificates with which the web server verifies the peers.
     pub trust: Trust,
     /// For each web server, the advice on how to include picored's file, with all changes that go with that. Each text may
     /// have several lines.

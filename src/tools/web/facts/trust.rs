@@ -1,4 +1,8 @@
 //! The certificates with which a web server verifies its peers.
+//!
+//! A *peer* is a server that visitors are handed over to, by HTTPS. The system offers its trusted CAs in two forms. The
+//! *bundle* is one file with all of them. The *hashed folder* has a file for each, named by a hash, so that OpenSSL loads
+//! only those that it needs. A site can also name CAs of its own in `ca_file`.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,8 @@
 //! Compares a page that was handed over with the same page straight from the peer.
+//!
+//! The *peer* is the other server, which answers both requests. The `direct` pages were requested from it, and the `handed`
+//! ones through this server's web server. Only the status and the headers are compared, to find what the hand-over loses or
+//! doubles.
 
 use std::collections::BTreeSet;
 

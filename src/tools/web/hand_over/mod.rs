@@ -1,4 +1,12 @@
-//! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. See `../README.md`.
+//! `picored __hand-over STEP CONFIG`: all of the hand-over that touches files and web servers. `../README.md` has the
+//! design.
+//!
+//! - `survey` prints what this server's files for the web server are made from. A part of that is stored as the *plan*: the
+//!   sites, and the other servers that can take their visitors. The other steps read the plan.
+//! - `test` sends real requests through the hand-over, and prints the results.
+//! - `prove` does the same for the daemon. It also makes the links through which the web server sees the marks, but only
+//!   for the servers that have passed.
+//! - `mark` sets and clears the marks, as the daemon says on standard input.
 
 mod comparison;
 pub mod proof;

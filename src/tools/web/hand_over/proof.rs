@@ -1,4 +1,14 @@
 //! Sends requests the whole way: through this server's web server to each peer's. Only the home page reaches an application.
+//!
+//! This is the test of the hand-over. A *peer* is another server of the site, and its *number* is the one that the web
+//! server's files give it. The *plan* lists this server's sites, their host names and their peers. Each name is tested in
+//! three steps:
+//!
+//! - picored's line answers a test path with the server's name. That shows whether the line is in effect here.
+//! - Another test path is handed over to one chosen peer. Its answer shows that there is a *way* to that peer.
+//! - The home page is requested both through the hand-over and straight from the peer, and the two are compared.
+//!
+//! A *flaw* is a problem that is found by reading the web server's configuration. A *fault* is the text of any problem.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -30,6 +40,7 @@ const FAILURES_MIN: usize = 3;
 #[derive(Default, Serialize)]
 pub struct Proof {
     pub app: String,
+    /// The summary: whether the hand-over is off, broken, partly working or on.
     pub protection: Protection,
     pub faults: Vec<String>,
     /// Set if the operator still has to add picored's line.
@@ -38,12 +49,14 @@ pub struct Proof {
     pub needs_mark: bool,
     /// Set if the web server makes a new connection for each request that it hands over.
     pub lacks_pools: bool,
+    /// What this server does with writes as a standby. `None` if it is none.
     #[serde(skip)]
     pub writes: Option<Writes>,
     /// The notice that install and deploy print about `writes`.
     pub about_writes: Option<String>,
-    /// The arguments for [`marks::link`]: each name with its usable peers, or with `None` if it lacks picored's line. A
-    /// name that has not answered is left out, and so keeps its links.
+    /// Each name with its usable peers, or with `None` if it lacks picored's line. [`marks::link`] makes the links from
+    /// this, without which the web server sees no mark for a peer. A name that has not answered is left out, and so keeps
+    /// its links.
     #[serde(skip)]
     pub links: Vec<(String, Option<Vec<IpAddr>>)>,
 }
@@ -138,6 +151,8 @@ impl<'a> Tester<'a> {
                 NameResult::Redirects => {}
                 NameResult::NoLine => {
                     let flaws = self.web_servers.flaws(self.plan, name, false);
+                    // Flaws are only found in blocks that have the line. So the line is there, although the test has not
+                    // reached it.
                     has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
                     // A web server that demands a client certificate refuses the test, even if it has the line.
                     if !flaws.contains(&Flaw::ClientCertificates) {
@@ -153,9 +168,11 @@ impl<'a> Tester<'a> {
                 }
             }
         }
-        // An application may redirect every unknown page.
+        // All names have redirected the test. An application may redirect every unknown page, so that does not show that
+        // the line is unnecessary.
         proof.lacks_line |= !has_line && all_work;
 
+        // An alias is a name with or without `www`, which the site need not serve. It gets links, but causes no fault.
         for alias in site.aliases.iter().filter(|alias| has_line || marks::had_line(self.plan, alias)) {
             let result = self.test_name(site, alias);
             proof.note_links(alias, &result);
@@ -174,6 +191,7 @@ impl<'a> Tester<'a> {
             proof.protection = Protection::Broken;
             proof.faults = vec![OTHER_PROXY.into()];
         }
+        // The operator has chosen to do without the hand-over, so its faults are not reported.
         if self.plan.is_waived && proof.protection != Protection::On {
             proof = Proof { app: proof.app, links: proof.links, ..Proof::default() };
         }
@@ -223,6 +241,8 @@ impl<'a> Tester<'a> {
 
     fn test_name(&mut self, site: &SharedSite, name: &str) -> NameResult {
         let lacks_pools = match Page::fetch(&request(site, name, TEST_PATH, ""), TIMEOUT) {
+            // nginx puts a variable between these parentheses. It is empty if nginx has no pools of connections to the
+            // peers.
             Ok(page) if is_from(&page, &self.plan.node) => page.header("picored-pools") == Some("()"),
             Ok(page) if page.status / 100 == 3 => return NameResult::Redirects,
             Ok(_) => return NameResult::NoLine,
@@ -232,6 +252,7 @@ impl<'a> Tester<'a> {
         let flaws = self.web_servers.flaws(self.plan, name, true);
         let mut faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
         let (mut has_working_peer, mut usable_peers) = (false, Vec::new());
+        // If this user cannot read the configuration, what the last install has found in it still holds.
         let was_forbidden =
             flaws.contains(&Flaw::Unreadable) && self.plan.forbidden.iter().any(|one| one == name);
         if was_forbidden || flaws.iter().any(|flaw| flaw.forbids()) {
@@ -276,6 +297,8 @@ impl<'a> Tester<'a> {
         let began = Instant::now();
         match Page::fetch(&request(site, name, &peer_test_path(number), ""), TIMEOUT) {
             Ok(page) if is_from(&page, &peer.node) => PeerResult::Reached,
+            // picored's own rules in the web servers answer with 409 and 412. Any other status below 500 is not from those
+            // rules.
             Ok(Page { status: 409, .. }) => PeerResult::Misconfigured(NO_MARKS),
             Ok(Page { status: 412, .. }) => PeerResult::Misconfigured(NOT_TRUSTED),
             Ok(Page { status: ..500, .. }) => PeerResult::Misconfigured(NO_LINE),
@@ -324,18 +347,24 @@ impl<'a> Tester<'a> {
         let (mut direct, mut handed) = (vec![direct], vec![handed]);
         difference(&direct, &handed)?;
 
-        // In this order, two workers that take turns do not look like a difference.
+        // The requests go direct, handed, handed, direct. If the application has two workers that take turns and answer
+        // differently, each list thus gets a page from both.
         handed.push(self.home_page(through)?);
         direct.push(self.home_page(there)?);
         difference(&direct, &handed)?;
 
-        // A header may name the server.
+        // A header may name the server that has answered. If this server's own page has another value than the peer's, the
+        // header counts as varying, and is not compared.
         direct.push(self.home_page(here)?);
         difference(&direct, &handed)
     }
 
-    /// Whether the peer may be marked `out`, and so refuses what it is handed. Such a peer passes a visitor's request on.
-    /// If it has no server for that, only this server's own marks hint at it.
+    /// Whether the peer may have the mark `out`. It then refuses what it is handed, so a failed page shows no fault in the
+    /// set-up.
+    ///
+    /// Such a peer passes a visitor's request on, so a test that looks like a visitor is answered by another server. But a
+    /// peer that has no taker answers itself. The only hint is then that this server is out too, and has not chosen that
+    /// peer.
     fn may_be_out(&self, site: &SharedSite, name: &str, peer: &Peer) -> bool {
         let as_visitor = to_peer(peer, request(site, name, TEST_PATH, AS_VISITOR));
         marks::is_out_without(self.plan, site, peer.addr)

@@ -36,6 +36,8 @@ pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
     let Some(writer) = &site.only_writer else {
         return if site.has_primary { Some(Writes::Taken) } else { None };
     };
+    // `writer` is the primary that the configuration names, but a promotion may have changed the roles. So a server is
+    // tested whenever it is marked read-only.
     if (*writer == plan.node || marks::is_primary(plan, site)) && !marks::is_read_only(plan, site) {
         return None;
     }

@@ -1,4 +1,8 @@
 //! Finds what this server's files are made from.
+//!
+//! The result is a *survey*, from which `install` and deploy render the files that the web server includes. Its main part
+//! is the *plan*: the sites that this server shares with other servers, their host names, and their *peers*, which are the
+//! servers that visitors can be handed over to. The rest is read from the web server's own configuration.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::BTreeSet;
@@ -50,6 +54,7 @@ pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<
 
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
     let own_ipv4 = all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr));
+    // The address at which the web server can send a request to itself. A container does not have the host's address.
     let local = match own_ipv4 {
         Some(addr) if plan.container.is_none() => addr,
         _ => Ipv4Addr::LOCALHOST.into(),
@@ -133,6 +138,7 @@ fn plan(config: &Config, own: &Server) -> HandOverPlan {
     // A name belongs to one app: the one whose handler updates its DNS records, or else the first that checks it.
     let managed = lookup::managed(config);
     let mut apps = Vec::from_iter(&own.apps);
+    // `false` sorts first, so the apps with such a handler get their names first.
     apps.sort_by_key(|(app, _)| !managed.iter().any(|name| name.handler.has_app(app)));
     let mut taken = BTreeSet::new();
 

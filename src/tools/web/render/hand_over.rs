@@ -1,4 +1,8 @@
 //! The values that the hand-over's templates of all web servers have.
+//!
+//! The values are one JSON object, and a template refers to them by key. A list of objects is a list of *rows*, for each of
+//! which the template repeats some lines. A *peer* is a server that this one hands visitors over to, and a *sender* is one
+//! that may hand visitors over to this one.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +15,21 @@ use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::marks::{ANY_NAME, READ_ONLY_FOLDER};
 
-/// The address from which a web server sends a request to itself. No server has it. 127.0.0.1 would not do, because a
+/// The source address of a request that nginx sends to itself, as it does to try the peers after its application has
+/// failed. It is an arbitrary loopback address, so nginx can recognize such a request. 127.0.0.1 would not do, because a
 /// tunnel on the same machine brings visitors from there.
 pub const HOP: &str = "127.112.105.99";
 /// The visitor's address in a test. It is reserved for documentation, so no server has it.
 const TEST_VISITOR: &str = "192.0.2.255";
-/// A pattern for an address's last digit, which matches half of all visitors.
+/// A pattern for an odd last digit of the visitor's address, in decimal or hex. It splits the visitors into two halves,
+/// which try different peers first. So two peers share the load, and each visitor stays with one.
 pub const ODD: &str = "[13579bdf]";
 const EVEN: &str = "[^13579bdf]";
 /// The most idle connections that are kept for one name and one peer.
 pub const KEPT_MAX: usize = 32;
+/// How long an idle connection to a peer is kept.
 pub const IDLE_SECS: usize = 10;
+/// The `Retry-After` header with which a read-only standby refuses a write.
 const RETRY_AFTER_SECS: usize = 30;
 
 /// Rendered files: each one's name in picored's folder, and its content.
@@ -29,9 +37,12 @@ pub type Rendered = Vec<(&'static str, String)>;
 
 /// The input from which the adapters render one server's files for the hand-over.
 pub struct HandOverInput<'a> {
+    /// What was found on this server: its sites, their peers, and the web server's settings.
     pub own: &'a WebSurvey,
+    /// What deploy has found on the other servers.
     pub learned: &'a Learned,
     pub relay: &'a RelayInput,
+    /// The folder that the files will be in.
     pub folder: &'a str,
 }
 
@@ -133,7 +144,11 @@ pub fn keeps_connections(site: &SharedSite) -> bool {
     !site.has_primary
 }
 
-/// The order in which the peers are tried. Half of the visitors begin with the second.
+/// The rows for the attempts to reach a peer, in order. `visitors` is a pattern for the last digit of the addresses that an
+/// attempt applies to.
+///
+/// With the peers A, B and C, the rows are B (odd), A (all), B (even) and C (all). So a visitor with an odd address tries
+/// B, A, C, and any other tries A, B, C.
 pub fn attempts(peers: &[Value]) -> Value {
     let mut order = Vec::from_iter(peers.iter().map(|peer| (peer, ".")));
     if let Some(second) = peers.get(1) {

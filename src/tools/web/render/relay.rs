@@ -2,6 +2,10 @@
 //!
 //! A web server serves a token from its own folders, or else asks each peer in turn. Its requests carry the header
 //! Picored-Relay, and a request with that header is never passed on.
+//!
+//! A *token* is the file that the CA requests to see who controls a name. It exists only on the server that is renewing,
+//! but the CA may ask any server in DNS. The *peers* are those other servers. An *adapter* is the code for one kind of web
+//! server.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -29,12 +33,15 @@ pub struct RelayInput {
     /// The folders in which picored puts its own test token.
     own_folders: Vec<String>,
     pub peers: Vec<IpAddr>,
-    /// Set if the hand-over's file includes the relay. In Apache and Caddy, the relay hides the site's own rules for
-    /// challenges, so a site with such rules gets it only if it is needed.
+    /// Set if the hand-over's file includes the relay, so that picored's line brings both. In Apache and Caddy, the relay
+    /// hides the operator's own rules for challenges. A site with such rules therefore gets it only if some server needs
+    /// it.
     pub is_in_line: bool,
 }
 
 impl RelayInput {
+    /// `own` has the certificates that this server renews, `sites` what was found in its web server, and `learned` what
+    /// deploy has found on the other servers.
     pub fn new(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> Self {
         let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
         let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);

@@ -1,5 +1,9 @@
 //! The one interface to a web server. An [`Adapter`] finds and reads it, and renders its files. The [`WebServer`] that
 //! it has read tells what no request can show, and tests and reloads itself.
+//!
+//! A *flaw* is a setting in the operator's configuration that would harm the hand-over. The *plan* lists this server's
+//! shared sites, and the *survey* is the plan with all else that picored's files are made from. "picored's folders" are
+//! /etc/picored-web for the hand-over, and /etc/picored-acme for the relay.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -96,12 +100,12 @@ pub trait WebServer {
         Vec::new()
     }
 
-    /// See [`WebSurvey::preparations`].
+    /// The lines of advice on what the operator must change in the way that the web server is started, such as its mounts.
     fn preparations(&self, _survey: &WebSurvey) -> Vec<String> {
         self.instance().missing_mounts()
     }
 
-    /// See [`WebSurvey::warnings`].
+    /// The reasons why certificate renewals would fail once DNS has several servers, each with its remedy.
     fn warnings(&self, _survey: &WebSurvey) -> Vec<String> {
         Vec::new()
     }
@@ -136,7 +140,8 @@ pub trait WebServer {
         None
     }
 
-    /// See [`WebSurvey::pools_file`].
+    /// The path of a new file that would make the web server keep its connections to the other servers open, if it needs
+    /// one.
     fn pools_file(&self) -> Option<PathBuf> {
         None
     }
@@ -162,6 +167,7 @@ pub trait WebServer {
 pub struct WebInstance {
     /// The name of the web server's process.
     pub name: String,
+    /// The host or the container, through which the web server's files are read.
     pub place: Place,
     /// The main process, if the web server is running.
     pub process: Option<Process>,
@@ -281,6 +287,7 @@ pub fn outside_of(networks: &[String], addrs: &[IpAddr]) -> Vec<String> {
 }
 
 fn contains(network: &str, addr: IpAddr) -> bool {
+    // An IPv4 address goes into the top 32 bits, so that a prefix length counts from the same end in both families.
     let bits = |addr: IpAddr| match addr {
         IpAddr::V4(addr) => u128::from(addr.to_bits()) << 96,
         IpAddr::V6(addr) => addr.to_bits(),

@@ -1,7 +1,13 @@
 //! `picored __web-server STEP [ARGUMENT...]`: what install and deploy ask of a web server.
 //!
-//! Only a released deploy uses the step `add-pools` and the output of `users`. The current scripts run `users` just to find out
-//! whether the program has this command.
+//! - `users FOLDER...` prints the running web servers that include a file from these folders.
+//! - `reload NAME` tests and reloads one.
+//! - `add-pools FILE` writes the file that makes nginx keep its connections to the other servers.
+//! - `follow-marks` rewrites Traefik's file, because Traefik cannot look at the marks itself.
+//! - `widen-sandbox` gives picored's systemd service the rights to read a web server in a container.
+//!
+//! Only the deploy of older versions uses `add-pools` and the output of `users`. The current scripts run `users` just to
+//! find out whether the program has this command.
 
 use std::ffi::OsString;
 use std::path::Path;

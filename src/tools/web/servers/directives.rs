@@ -1,4 +1,7 @@
 //! Reads the configuration of nginx or Caddy as a tree, with the files that it includes. It reports no syntax errors.
+//!
+//! A *directive* is a list of words, with an optional block of further directives in braces. A *snippet* is Caddy's named
+//! block, `(name) { … }`, which `import name` inserts.
 
 use core::iter::Peekable;
 use core::str::Chars;
@@ -158,6 +161,7 @@ impl DirectiveReader<'_> {
                     open.block = self.block(path, text, depth + 1);
                     open.last_line = self.line();
                 }
+                // In a Caddyfile, a list of addresses goes on in the next line after a comma.
                 "\n" if open.words.last().is_some_and(|word| word.ends_with(',')) => continue,
                 ";" | "\n" => {}
                 _ => {
@@ -232,6 +236,7 @@ impl DirectiveReader<'_> {
         let is_quoted = quotes.contains(first);
         let mut token = String::from(first);
         while let Some(&next) = text.peek() {
+            // The braces of nginx's `${name}` belong to the word.
             let is_variable = next == '}' || (next == '{' && token.ends_with('$'));
             if !is_quoted && (next.is_whitespace() || (marks.contains(next) && !is_variable)) {
                 break;

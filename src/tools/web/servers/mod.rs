@@ -1,4 +1,12 @@
 //! Finds the web server that serves the sites. Each kind has an adapter, in a folder of its own.
+//!
+//! An *adapter* reads one kind of web server's configuration, and renders picored's files for it. The *front* is the
+//! process that really takes the sites' connections. A server may have several web servers installed, so [`WebServers`]
+//! asks each and joins their answers; the trait `WebServer` documents the single questions.
+//!
+//! A *flaw* is a setting that would harm the hand-over. A *gap* is the flaw that picored could not read the whole
+//! configuration. A *caveat* is a warning that the operator must accept before a web server without picored's line
+//! (Traefik) hands over.
 
 mod adapter;
 mod apache;
@@ -83,7 +91,8 @@ impl WebServers {
         self.each().find(|server| server.instance().name == name)
     }
 
-    /// Whether the site's web server may be a container that has yet to start. Docker makes an empty folder for a mount.
+    /// Whether the site's web server may be a container that has yet to start. Nothing listens then. Besides, either no web
+    /// server is installed on the host, or picored's folder exists but is empty, as when Docker has created it for a mount.
     pub fn is_absent(&self) -> bool {
         let has_empty_folder = Path::new(FOLDER).read_dir().is_ok_and(|mut files| files.next().is_none());
         self.is_silent() && (self.all.is_empty() || has_empty_folder)
@@ -281,6 +290,8 @@ impl WebServers {
         for server in self.each() {
             let own = server.flaws(&site);
             is_line_read |= own.is_some();
+            // Missing permissions always count, because the line may be in the unread part. Any other gap counts only in a
+            // web server whose line is in effect for the name.
             if let Some(gap) = server.gap()
                 && (gap == Flaw::Unreadable || (has_line && own.is_some()))
             {

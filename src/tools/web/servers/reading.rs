@@ -1,4 +1,7 @@
 //! Reads the files of one configuration within limits, and remembers what it could not read.
+//!
+//! The configuration is a web server's, on the host or in a container (its *place*). *Traces* are the files that mention
+//! picored.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -50,6 +50,7 @@ pub fn publish(page: &Page, mut history: History, now: u32, config: &Path) -> Re
     if let Ok((config, _)) = files::load_parts(config) {
         removed::hide(&config, &mut history);
     }
+    // Replaces the names that the operator has not chosen to publish.
     conceal(page, &mut history, now);
     let shared = PageData::new(&history, now, clock::unix_now().as_secs());
     write_page_data(&data, &PublicPage { public: true, shared })?;

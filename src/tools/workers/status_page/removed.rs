@@ -1,4 +1,9 @@
 //! Hides on the status page the apps and servers that the operator has removed. The history's file keeps them.
+//!
+//! The history has a *row* for each app on each server, and a *site row* for the app as a whole. A row is a list of
+//! *spans*, periods with one state, so its end shows when it was last recorded. A row is *abandoned* if it ends well before
+//! the newest row of its app. That stands in for "removed" where the configuration cannot tell. A site row is dropped if it
+//! is abandoned and no handler publishes the app any more.
 
 use crate::config::Config;
 use crate::history::archive::History;
@@ -59,6 +64,7 @@ fn has_handler(config: &Config, app: &str) -> bool {
     config.agent.handlers.iter().any(|handler| handler.mode.publishes() && handler.has_app(app))
 }
 
+/// The time up to which the row is recorded. A row without spans has only totals, which reach up to `summed`.
 fn end(row: &Row) -> u32 {
     row.spans.last().map_or(row.summed, |span| span.to)
 }

@@ -1,4 +1,7 @@
-//! Apache.
+//! Apache: reads its configuration, and finds the settings that would harm the hand-over (*flaws*). It implements the two
+//! traits that each kind of web server has.
+//!
+//! The configuration is read as a flat list of lines, without its blocks. So a finding in one virtual host counts for all.
 
 mod render;
 
@@ -33,7 +36,9 @@ struct ApacheServer {
     instance: WebInstance,
     /// The words of each line in all configuration files, without the comments.
     lines: Vec<Vec<String>>,
+    /// The reason why a part of the configuration could not be read, if that is so.
     gap: Option<Flaw>,
+    /// The files that mention picored.
     traces: Traces,
 }
 
@@ -49,6 +54,8 @@ impl Adapter for Apache {
     fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let words = instance.arguments();
         let usual = FILES.into_iter().find(|file| instance.place.has(file)).unwrap_or(FILES[0]);
+        // The default for `ServerRoot`, where relative paths begin: the main file's folder, or the one above it if that is
+        // `conf`.
         let root = Path::new(usual)
             .parent()
             .map(|folder| folder.join(if folder.ends_with("conf") { ".." } else { "" }));

@@ -1,4 +1,8 @@
-//! Apache's files.
+//! Renders the files that Apache includes for the hand-over and the relay.
+//!
+//! The templates get their values as JSON, in which a list of *rows* repeats some lines. A *peer* is a server that takes
+//! this one's visitors. Each peer is written in two ways: Apache keeps the connections to its `kept_host` open, and not
+//! those to its `host`. The *unkept* sites use only the latter.
 
 use core::net::IpAddr;
 
@@ -10,7 +14,8 @@ use crate::tools::web::render::template::{Templates, merged, only_if, rows, temp
 
 /// The plan's key for the operator's own `RemoteIPHeader`.
 pub const ADDRESS_HEADER_KEY: &str = "apache_header";
-/// The plan's key for the response headers that both the sender and the peer would set.
+/// The plan's key for the response headers that the operator's configuration sets. After a hand-over, both servers would
+/// set them.
 pub const HEADERS_KEY: &str = "apache_response_headers";
 const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache.conf" };
 
@@ -38,7 +43,8 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
         "own_header": only_if(header.is_none()),
         "apache_header": header.as_deref().unwrap_or("Picored-Visitor"),
         "response_headers": rows("header", response_headers),
-        // A container does not see the daemon's entry in /proc.
+        // The file that must exist for the marks to count. `running` is a link to the daemon's entry in /proc, so the marks
+        // lapse when the daemon dies. A container does not see that entry, and looks for another file.
         "running": if own.plan.container.is_some() { "ready" } else { "running" },
     }));
     vec![("apache.conf", TEMPLATES.file("apache.conf", &values))]

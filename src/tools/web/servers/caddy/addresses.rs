@@ -1,4 +1,8 @@
 //! Finds the places in a Caddyfile that use a connection's address. After a hand-over, that is a server's.
+//!
+//! So a rule such as `remote_ip` would judge the sending server instead of the visitor, and an application would get the
+//! wrong address. picored's line defines the placeholder `{picored_visitor}`, which has the visitor's address in either
+//! case. The *peers* are the other servers of the site.
 
 use core::net::IpAddr;
 
@@ -23,8 +27,10 @@ pub fn uses_connection(site: &Directive, peers: &[IpAddr]) -> bool {
     })
 }
 
-/// Whether a condition on the connection's address is harmless: it exempts no peer, and its matcher exempts the same
-/// addresses as visitors too. Such a matcher works both with and without picored's line.
+/// Whether a condition on the connection's address is harmless. That is so in a matcher that has both `not vars
+/// {remote_host} 192.0.2.9` and `not vars {picored_visitor} 192.0.2.9`, if that address is no peer's. The second condition
+/// exempts the same visitor after a hand-over, and the first exempts nobody else. Such a matcher works both with and
+/// without picored's line.
 fn is_redundant(condition: &Directive, matcher: &Directive, peers: &[IpAddr]) -> bool {
     let visitors =
         matcher.block.iter().find_map(|one| exempted(one, "{picored_visitor}")).unwrap_or_default();

@@ -1,4 +1,9 @@
 //! Finds all changes that the operator's Caddyfile needs, and writes them as a diff. picored does not make them itself.
+//!
+//! A site's block needs picored's line, and each *proxy* in it (a directive that passes requests to the application) must
+//! pass on the visitor's address. After a hand-over, the connection comes from another server, the *sender*, so the address
+//! must be taken from `{picored_visitor}`, which the line defines. A *snippet* is a named block that several sites can
+//! import, and a *plain* block serves only HTTP.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +36,9 @@ struct Diff(BTreeMap<FileLine, Vec<String>>);
 pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
     let blocks = site_blocks(tree);
     let mut own = Vec::from_iter(plan.sites.iter().flat_map(|site| serving(site, &blocks)));
-    // A redirect to HTTPS leads the CA to a block with the relay, and the relay alone comes before any redirect.
+    // A block that only redirects needs no line if the CA's challenges still reach the relay. They do if the block is
+    // plain, because its redirect leads to the HTTPS block, which has the relay. They also do if the Caddyfile imports the
+    // relay by itself, because that comes before any redirect.
     own.retain(|block| !(only_redirects(block) && (is_plain(block) || tree.has(relay::FOLDER))));
 
     let mut diff = Diff::default();
@@ -174,7 +181,8 @@ impl Diff {
                 None => missing.push(variable),
             }
         }
-        // After a crash, Caddy would repeat a GET from a kept connection, find the port closed, and hand the GET over.
+        // Suppose that a GET on a kept connection crashes the application. Caddy would repeat it, find the port closed, and
+        // hand it over to another server. Without kept connections, Caddy does not repeat it.
         if proxy.word(0) == "reverse_proxy" {
             match transport {
                 Some(transport) if transport.word(1) == "http" => self.end_keepalive(transport),

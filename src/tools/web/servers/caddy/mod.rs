@@ -1,4 +1,5 @@
-//! Caddy, with a Caddyfile.
+//! Caddy, with a Caddyfile: reads its configuration, and finds the settings that would harm the hand-over (*flaws*), and
+//! the certificates that it renews. It implements the two traits that each kind of web server has.
 
 mod addresses;
 mod advice;
@@ -34,8 +35,11 @@ pub struct Caddy;
 struct CaddyServer {
     instance: WebInstance,
     file: PathBuf,
+    /// The whole Caddyfile, with its imports.
     tree: Directive,
+    /// The reason why a part of the configuration could not be read, if that is so.
     gap: Option<Flaw>,
+    /// The files that mention picored.
     traces: Traces,
 }
 
@@ -186,6 +190,7 @@ impl WebServer for CaddyServer {
             .filter_map(|folder| place.text(&folder.join("autosave.json")).ok())
             .next()
             .unwrap_or_default();
+        // A Caddy that is not running renews nothing, and one with a DNS challenge needs no relay.
         if self.instance.process.is_none() || saved.contains(r#""dns":{"#) {
             return Vec::new();
         }
@@ -195,6 +200,7 @@ impl WebServer for CaddyServer {
         let folders = self.folders("XDG_DATA_HOME", ".local/share").into_iter();
         let paths =
             folders.flat_map(|folder| place.matching(&folder.join("certificates/*/*")).unwrap_or_default());
+        // The path is `certificates/ISSUER/NAME`, and the issuer `local` is Caddy's own CA.
         let is_public =
             |path: &PathBuf| path.parent().and_then(Path::file_name).is_some_and(|issuer| issuer != "local");
         let names = paths.filter(is_public).filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));

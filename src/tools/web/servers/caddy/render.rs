@@ -1,4 +1,8 @@
-//! Caddy's files.
+//! Renders the files that a Caddyfile imports for the hand-over and the relay.
+//!
+//! The templates get their values as JSON. A list of *rows* repeats a part of a template, once for each row. A *transport*
+//! is Caddy's set of connections to a *peer*, a server that takes visitors. It reuses a connection whatever name it was
+//! verified for, so connections can only be kept if each name has a transport of its own.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +30,8 @@ const KEPT_NAMES_MAX: usize = 2;
 #[derive(Default, Serialize, Deserialize)]
 pub struct CaddySettings {
     pub version: Vec<u32>,
-    /// The response headers that both the sender and the peer would set.
+    /// The response headers that the operator's Caddyfile sets. After a hand-over, both servers would set them, so that the
+    /// visitor would get them twice.
     pub headers: BTreeSet<String>,
 }
 
@@ -68,7 +73,9 @@ fn values(input: &HandOverInput<'_>, settings: &CaddySettings) -> Value {
     }))
 }
 
-/// The lines of a `map` from a read-only site's names to its first. Caddy's `{host}` is as the visitor has written it.
+/// The lines of a `map` from each name of a site with read-only standbys to the site's first name. The read-only mark is a
+/// file with that name. Caddy's `{host}` would not always find it, because it is as the visitor has written it: in any
+/// letter case, and perhaps with a final dot.
 fn spellings(sites: &[SharedSite]) -> String {
     let line = |site: &SharedSite| {
         Some(format!("~(?i)^({})[.]?$ {}", one_of(site.all_names()), site.names.first()?))

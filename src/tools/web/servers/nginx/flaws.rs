@@ -1,4 +1,8 @@
 //! Finds the flaws of a `server` block that would harm the hand-over, and that no test request can show.
+//!
+//! picored's line hands a request over by an `error_page` for status 502, which nginx produces when the application is
+//! down. nginx uses the first page for a status, and a block inherits error pages only if it has none of its own. So
+//! several flaws are about the operator's error pages hiding picored's, or the reverse.
 
 use core::time::Duration;
 
@@ -86,6 +90,7 @@ fn is_front_controller(page: &Directive) -> bool {
 fn uses_connection(http: &Directive, server: &Directive) -> bool {
     let mut tables = [http.children("map"), http.children("geo")].concat();
     let mut variables = vec!["realip_remote_addr"];
+    // A table that uses one of the variables adds its own result, which is its last word, to them.
     while let Some(position) = tables.iter().position(|table| uses(table, &variables)) {
         let table = tables.remove(position);
         variables.push(table.word(table.words.len() - 1).trim_start_matches('$'));

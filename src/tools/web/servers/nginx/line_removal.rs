@@ -1,5 +1,5 @@
-//! Takes picored's line out of nginx's files, and the directives that depend on it. What `site_edit.rs` has put in goes
-//! byte for byte. This file only makes the new texts.
+//! Takes picored's line out of nginx's files, and the directives that depend on it. A file to which picored has added the
+//! line becomes exactly as it was before. This module only makes the new texts, and writes nothing.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,8 +13,10 @@ const INCLUDED_FILES: [&str; 2] = ["/etc/picored-web/nginx.conf", "/etc/picored-
 /// Whether a directive is to go, given its words without quotes.
 type IsUnwanted = fn(&[&str]) -> bool;
 
-/// The changes that take picored's line out, or `None` if there are none. A line in an unknown form stays, and then so does
-/// everything that it may need.
+/// The changes that take picored's line out, or `None` if there are none. `traces` lists the files that mention picored.
+///
+/// The first pass removes only the line. If a line is written in an unknown form, it stays, and still needs the error pages
+/// and the files that go with it. So those are removed, in a second pass, only if no line is left.
 pub fn of(traces: &Traces, web_server: &str) -> Option<LineRemoval> {
     let with_line = real_paths(&traces.with_line);
     let mut edits = edit_all(&with_line, is_line, web_server);

@@ -1,4 +1,8 @@
-//! nginx.
+//! nginx: reads its configuration, and answers the questions that picored asks of each kind of web server.
+//!
+//! A *flaw* is a setting that would harm the hand-over. A *pool* is a set of connections to another server that nginx keeps
+//! open; pools need a file of their own in the `http` block. nginx is *managed* if Nginx Proxy Manager writes its sites, so
+//! that the operator cannot add picored's line.
 
 mod flaws;
 mod line_removal;
@@ -48,7 +52,9 @@ struct NginxServer {
     file: PathBuf,
     /// The `http` block of the configuration.
     http: Directive,
+    /// The reason why a part of the configuration could not be read, if that is so.
     gap: Option<Flaw>,
+    /// The files that mention picored.
     traces: Traces,
 }
 
@@ -145,6 +151,8 @@ impl WebServer for NginxServer {
     }
 
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
+        // picored's files repeat some of the operator's settings. They are outdated if those have changed since they were
+        // copied.
         let is_outdated = self.gap.is_none() && Some(self.settings()) != site.plan.copied.get(settings::KEY);
         let is_in_container = self.instance.place.is_container();
 
@@ -297,6 +305,7 @@ fn add_challenges(server: &Directive, challenges: &mut Challenges) {
         let roots =
             [location.children("root"), if inherits { server.children("root") } else { Vec::new() }].concat();
 
+        // nginx appends the whole URL path to a `root`, but only the part after the location's path to an `alias`.
         if let Some(root) = roots.first() {
             challenges.folders.push([trimmed(root.word(1)), CHALLENGES].concat());
         } else if let Some((alias, rest)) =

@@ -1,4 +1,10 @@
-//! nginx's files.
+//! Renders the files that nginx includes for the hand-over and the relay.
+//!
+//! The templates get their values as JSON. A list of *rows* repeats a part of a template, once for each row. A *peer* is a
+//! server that takes this one's visitors, and a *pool* is an `upstream` for one host name and one peer. The *kept* pools
+//! leave idle connections open. nginx also sends requests to itself, through the *own* pools and from the loopback address
+//! [`HOP`]. [`ODD`] matches half of the visitors' addresses, which try the second peer first. `copied` has the operator's
+//! own settings that picored's files must repeat.
 
 use serde_json::{Value, json};
 
@@ -120,7 +126,8 @@ fn page_rows(pages: &ErrorPages) -> Value {
     pages.iter().map(|(page, names)| json!({ "page": page, "names_pattern": one_of(names) })).collect()
 }
 
-/// The rows that save and restore `$1` to `$COUNT`.
+/// The rows that save and restore `$1` to `$COUNT`. A `server_name` may have set those, and any regular expression in
+/// picored's file would clear them. They are saved as one text, and `pattern` matches that to set them again.
 fn captures(count: usize) -> Value {
     if count == 0 {
         return json!([]);

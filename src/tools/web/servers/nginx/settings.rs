@@ -1,4 +1,9 @@
-//! The operator's settings that our file hides or needs, and therefore repeats.
+//! The settings of the operator's nginx that picored's included file must know.
+//!
+//! An nginx block inherits a directive such as `error_page` or `set_real_ip_from` only if it has none of its own. picored's
+//! file brings some, and so would hide the operator's unless it repeats them. Besides, nginx hands a request over by
+//! sending it to itself and then to another server. A filter or a limit could thus apply twice, unless a *reset* turns it
+//! off.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +49,8 @@ pub struct NginxSettings {
     pub body_max: u64,
     /// The sites' own error pages for status 502.
     pub pages: ErrorPages,
-    /// An upper limit for how many of `$1` to `$9` come from a `server_name`.
+    /// An upper limit for how many of `$1` to `$9` come from a `server_name`. picored's regular expressions would clear
+    /// those, so its file saves and restores them.
     pub captures: usize,
     /// Set if a `listen` names an IPv4 address or a host.
     pub has_bound_listener: bool,
@@ -117,7 +123,9 @@ fn is_bound(listen: &str) -> bool {
         && !["*", "0.0.0.0", "[", "unix:"].iter().any(|start| listen.starts_with(start))
 }
 
-/// A new file that the `http` block would include. `None` unless nginx has the line, and lacks the pools.
+/// The path for a new file that defines the *pools*, the connections to other servers that nginx keeps open. They must
+/// stand in the `http` block, so the file goes into a folder such as `conf.d` that this block includes. `None` unless nginx
+/// has picored's line, and lacks the pools.
 pub fn pools_file(http: &Directive, folder: &Path) -> Option<PathBuf> {
     let includes = http.children("include");
     if !http.has(FOLDER) || includes.iter().any(|one| one.mentions(FOLDER)) {

@@ -1,4 +1,7 @@
 //! Keeps picored's file in the folder that Traefik watches. The container may write there too, so no link is followed.
+//!
+//! Traefik cannot look at the marks, so the file is rendered again whenever they change. The *plan* lists this server's
+//! sites and has Traefik's settings. Each text has a *revision*, which a request to Traefik reports back once it is loaded.
 
 use core::time::Duration;
 use std::fs::{self, File, OpenOptions};
@@ -39,7 +42,8 @@ struct WantedFile<'a> {
 
 #[derive(PartialEq)]
 enum FolderAccess {
-    /// Reading takes no lock. While Traefik rejects the file, the daemon's children hold the lock nearly all the time.
+    /// Reading takes no lock, or a check could wait in vain. While Traefik rejects the file, the daemon's children write it
+    /// again and again, and each holds the lock while it waits for Traefik.
     Read,
     /// Writing takes a lock, so that older marks never replace newer ones.
     Write,
@@ -99,7 +103,8 @@ impl<'a> WantedFile<'a> {
         };
         let revision = format!("{:08x}", Fnv::start().write(with_marks("").as_bytes()).hash());
 
-        // Every state has the size of the longest, so that a change needs no free disk space.
+        // The text is padded to the size that it would have with all marks set. A later change then fits into the blocks of
+        // the spare file, and works on a full disk.
         let mut text = with_marks(&revision);
         let longest = render::with_marks(plan, &values, &revision, &|_, _| ALL_MARKS).len();
         text += &"\n".repeat(longest.saturating_sub(text.len()));

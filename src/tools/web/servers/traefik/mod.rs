@@ -1,5 +1,12 @@
 //! Traefik. It cannot include a file, or test for one during a request. So picored keeps one file in the folder that it
 //! watches, and writes that again whenever a mark changes.
+//!
+//! In Traefik's words, an *entry point* is a port that it listens at, a *router* is a rule that matches requests, and a
+//! *resolver* gets certificates from a CA. The *static* options are read at the start, so only the operator can change
+//! them, and much of this file words that advice. The *dynamic* configuration is in the watched folder.
+//!
+//! `instance.front()` is Traefik's process, if that takes the site's connections. Its version is not asked for: picored
+//! searches the program's file for texts that only newer versions contain.
 
 mod file;
 mod options;
@@ -29,6 +36,8 @@ use render::TraefikSettings;
 const CAVEAT: &str = "Traefik can hand the visitors of a failed application over to another server. That server then sees this \
     one as the client:\nits ipAllowList and rateLimit judge this server's address, and X-Forwarded-For ends with it.\n\
     Answer no if a rule or the application admits visitors by their address.";
+/// `picored-guard` is a middleware that only picored's file defines. Traefik disables a router whose middleware is missing,
+/// so a site that names it is not served without that file. It is unrelated to the guard of the safety rules.
 const GUARD_ADVICE: [&str; 3] = [
     "A standby would store writes if Traefik failed to load picored's file. To prevent that, add picored-guard@file to the \
      middlewares of the site's router. For a router named app that has none yet:",
@@ -44,6 +53,7 @@ const CHALLENGE_RULE: &str = "PathPrefix(`/.well-known/acme-challenge/`)";
 /// The priority to advise for the redirect of an older Traefik. It is above any usual router's, and below those in
 /// picored's file.
 const REDIRECT_PRIORITY: u64 = 1_000_000;
+/// A redirect with this priority or a higher one would come before the routers in picored's file.
 const OWN_PRIORITY_MIN: u64 = 2_000_000_000;
 const USUAL_FOLDER: &str = "/etc/traefik/dynamic";
 /// The folder to advise for a container whose `/etc/traefik` is a mount. Docker cannot mount into that if it is read-only.
@@ -56,6 +66,7 @@ struct TraefikServer {
     options: StaticConfig,
     /// The host's path of the folder that Traefik watches.
     folder: Option<PathBuf>,
+    /// The reason why a part of the configuration could not be read, if that is so.
     gap: Option<Flaw>,
 }
 
@@ -247,6 +258,7 @@ impl TraefikServer {
             return Vec::new();
         }
 
+        // `present` is what Traefik reads now, and would lose by the change.
         let (present, why) = match (watched, self.options.get("providers.file.filename")) {
             (Some(watched), _) => {
                 (Some(process.absolute(watched).join(".")), "The mount hides what the folder has now")

@@ -1,6 +1,9 @@
 //! Traefik's static configuration. It comes from a file, or else from flags, or else from the environment.
 //!
 //! The readers know only the YAML and TOML that such a file needs. What they miss is reported as missing.
+//!
+//! These are the options that Traefik reads only at its start. Each form is read into the same flat list, such as
+//! `entryPoints.web.address` = `:80`. Missing options are written back in the operator's own form, as advice.
 
 use std::path::PathBuf;
 
@@ -127,6 +130,7 @@ fn as_yaml(options: &[(String, String)]) -> Vec<String> {
     let (mut lines, mut last) = (Vec::new(), Vec::new());
     for (key, value) in options {
         let parts = Vec::from_iter(key.split('.'));
+        // The sections that this key shares with the previous one are already written.
         let shared = parts.iter().zip(&last).take_while(|(part, earlier)| part == earlier).count();
         for (depth, part) in parts.iter().enumerate().skip(shared) {
             let value =

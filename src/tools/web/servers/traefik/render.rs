@@ -1,4 +1,8 @@
 //! Makes Traefik's file in two steps. `install` and deploy write the values that they know, and the marks add the rest.
+//!
+//! The first step stores its values as JSON. The second runs whenever a mark changes, and fills in the template. A list of
+//! *rows* repeats a part of the template, once for each row. An *entry point* is a port that Traefik listens at, and a
+//! *peer* is a server that can take this one's visitors.
 
 use core::net::IpAddr;
 use std::path::PathBuf;
@@ -52,8 +56,13 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     vec![(VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n")]
 }
 
-/// The template's values for the relay, which is a ring: a server asks only the next one that answers, and that asks its
-/// own next. All servers must agree on the order, so it is by address.
+/// The template's values for the relay. Traefik cannot try the next server after an answer without the token, so the
+/// servers form a ring: each asks only the next one that answers, and that asks its own next. All servers must agree on the
+/// order, so it is by address.
+///
+/// A *hop* is the row of one other server, numbered by its distance in the ring. Its `asked` is a rule on the header
+/// Picored-Relay: hop 1 is for a request without that header, and hop N for one with the value N - 1. Its `fallback` is the
+/// service for the later hops, which takes over if this server does not answer.
 fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value {
     let own = input.own.plan.addr();
     let mut ring: Vec<IpAddr> =
