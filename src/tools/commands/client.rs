@@ -76,7 +76,8 @@ pub fn require_config(config: &Path) -> Result<(), String> {
     Err(["is not a configuration: it must begin with {", hint].concat())
 }
 
-/// Finds the string value of a top-level `key` in text that is not valid JSON. A tag may have the same name.
+/// Finds the string value of a top-level `key` in text that is not valid JSON. The same key may also occur deeper, for
+/// example in `tags`, so the braces are counted and the least deeply nested match wins.
 fn find_string_value(text: &str, key: &str) -> Option<String> {
     let mut depth = 0i32;
     let mut in_string_until = 0;

@@ -1,4 +1,7 @@
 //! `picored run --cron`: keeps a daemon running in the background.
+//!
+//! cron runs this again and again. A daemon is recognized by its answer at the control socket, and by its lock on the state
+//! file, which also gives its pid. It *hangs* if it holds the lock but leaves repeated pings unanswered.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -43,7 +46,8 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     if answers(&named, PROMPT_MAX) {
         return Ok(exit::DONE);
     }
-    // The path may be a guess, so do not create the lock file. A free lock is released again for the daemon.
+    // With a damaged configuration, the state's path is only a guess, so the lock file is not created here. If the lock is
+    // free, testing it takes it for a moment only, so the new daemon can have it.
     let mut hung = None;
     if lock::lock_path(&named.state).exists()
         && let Lock::Held { pid } =

@@ -1,4 +1,5 @@
-//! `picored uptime --page`, for `etc/status/write-status`. This page has all names, and the replies to `status` and `why`.
+//! `picored uptime --page`, for `etc/status/write-status`: writes the data of a status page that is meant for the operator
+//! only. Unlike the public page, it has the names of all apps and servers, and the replies to `status` and `why`.
 
 use core::time::Duration;
 use std::fs;
@@ -44,12 +45,14 @@ enum DaemonState {
 pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure> {
     assets::update(folder).map_err(Failure::system)?;
 
+    // The part of the uptime history that the daemon has not written yet, with the path of the history's file.
     let pending = uptime::pending(socket, config)?;
     import_old_rows(folder, Path::new(&pending.file)).map_err(Failure::system)?;
     let mut history = history_files::read(&pending).map_err(Failure::system)?;
     let daemon = ask_daemon(socket).unwrap_or(DaemonState::Stopped);
 
-    // With `--socket`, the file may be another daemon's.
+    // Hide what the configuration no longer has. With `--socket`, that file may be another daemon's, so it is used only if
+    // it leads to the same history.
     if let Ok((config, _)) = files::load_parts(config)
         && beside(Path::new(&*config.state), HISTORY) == Path::new(&pending.file)
     {
@@ -69,7 +72,8 @@ pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure>
     Ok(exit::DONE)
 }
 
-/// Hands the daemon the rows that `write-status` has converted from a page of version 0.2 or 0.3.
+/// Passes on the uptime history that `write-status` has converted from a page of version 0.2 or 0.3. It is moved to a file
+/// beside the history's, from which the daemon imports it.
 fn import_old_rows(folder: &Path, history_file: &Path) -> Result<(), String> {
     let converted = folder.join(".status.import");
     if let Ok(rows) = fs::read(&converted) {

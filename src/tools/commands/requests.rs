@@ -93,8 +93,8 @@ fn store_release(socket: &Path, request: &Request) -> Result<u8, Failure> {
     }
 }
 
-/// `picored holds`: succeeds if the app is active on this server. It prints only if the daemon gives no answer, so that
-/// cron mails the error: the job behind this command might otherwise never run.
+/// `picored holds`: succeeds if the app is active on this server, so that a cron job can run on one server only. It prints
+/// only if it gets no usable answer. cron then mails the error, and the operator learns that the job is not running.
 pub fn holds(socket: &Path, app: String) -> u8 {
     let why = reply_to(socket, &Request::Why { app: Some(app) }).and_then(|reply| reply.parse::<Why>());
     match why.map(|why| why.apps.first().and_then(|app| app.holds)) {
@@ -171,7 +171,7 @@ fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Result<
     Ok(exit::DONE)
 }
 
-/// Passes each line of a counted reply to `take`. Stops at a refusal.
+/// Reads a reply whose first line says how many lines follow, and passes each of those to `take`. Stops at a refusal.
 fn each_line(
     socket: &Path,
     request: &Request,

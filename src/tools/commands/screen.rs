@@ -247,6 +247,8 @@ fn problem_groups(status: &Status) -> Vec<alike::Group> {
     let nodes = Vec::from_iter(status.servers.iter().map(|server| &*server.node));
     let mut names = Vec::from_iter(status.apps.iter().map(|app| &*app.name));
     names.extend(status.handlers.iter().map(|handler| &*handler.name));
+    // Problems that differ only in one of the `merged` names form a group, unless they name different ones of `kept_apart`.
+    // With many apps, "shop is down on par1" and "blog is down on par1" share a line. With few, the servers are merged.
     let (merged, kept_apart) =
         if status.apps.len() > alike::LISTED_MAX { (names, nodes) } else { (nodes, names) };
 

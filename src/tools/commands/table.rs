@@ -162,6 +162,7 @@ impl Table {
 
     /// Narrows the widest columns until the table fits. Words, such as addresses, are broken only as a last resort.
     fn widths(&self) -> Vec<usize> {
+        // For each column: the width of its widest cell, and that of its longest word, below which it should not shrink.
         let (mut widths, mut words) = (vec![0; self.columns], vec![COLUMN_MIN; self.columns]);
         for row in self.cells.chunks(self.columns) {
             for ((width, word), cell) in widths.iter_mut().zip(&mut words).zip(row) {

@@ -94,7 +94,7 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
             State::ReadOnly => "the standby refused writes".into(),
             _ => secs(outage.lost_ms.div_ceil(1000).into()),
         };
-        // The history has one state for both.
+        // The history records a slow instance as `Flaky` too, so the text names both.
         let partial = [Verdict::Slow, Verdict::Flaky].map(Verdict::words).join(" or ");
         let state = match outage.state {
             State::Flaky => &partial,

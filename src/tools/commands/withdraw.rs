@@ -1,8 +1,12 @@
 //! `maint on`: starts maintenance and waits until the addresses are no longer published.
 //!
-//! The command cancels the maintenance if too few other servers would remain. When several servers enter
-//! maintenance at once, only the needed ones cancel. Among those still published, the last by name cancels
-//! first. All nodes agree on this because they see the same tags.
+//! If too few other servers would remain, a safety rule keeps the address in the desired set, and the command cancels the
+//! maintenance. When several servers enter maintenance at once, only as many cancel as are needed. Say that fra1 and par1
+//! both do, and both are kept. par1 is the last by name, so it cancels, while fra1 waits and can then be removed. All nodes
+//! agree on that order because they see the same tags.
+//!
+//! In the reply to `why`, an address's `shown` says that it is in the published set, and `publish` that it is in the desired
+//! set. In the reply to `status`, an instance's `published` means the desired set.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -78,7 +82,8 @@ pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, F
     }
     let app = if let Request::TakeTurn { app, .. } = request { app.clone() } else { None };
     let patience = wait.saturating_sub(start.elapsed()).max(WAIT_MAX);
-    // A reboot takes nothing from an app that is down, even if min_up keeps its address.
+    // Apps that were already down are not waited for. `min_up` may keep such an address in DNS, but a reboot costs its
+    // visitors nothing more.
     let status: Status = reply_to(socket, &Request::Status { verbose: false })?.parse()?;
     let down: Vec<String> =
         status.overrides.into_iter().filter(|it| it.was_down).filter_map(|it| it.app).collect();
@@ -207,7 +212,8 @@ fn cancel(socket: &Path, what: Withdrawn<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Whether the latest run is unfinished or failed, so that its effect is unknown.
+/// Whether the latest run is unfinished or failed, so that it is unknown what DNS has. Each node's tag for the job has the
+/// number of its last run and a hash of the set that it has published. The highest number is the latest run.
 fn is_in_doubt(job: &WhyJob) -> bool {
     let tags = job.records.iter().filter_map(|(node, record)| Some((Tag::parse(record)?, node)));
     tags.max_by_key(|(tag, node)| (tag.number, *node)).is_some_and(|(tag, _)| tag.hash == Hash::Unknown)

@@ -1,4 +1,8 @@
 //! Compares what visitors get for a name with what picored has published.
+//!
+//! An answer can differ without any fault. A *proxy* such as Cloudflare's answers with its own addresses. And a name server
+//! with several *views* gives different records to different clients, for example to those that sign with the handler's key.
+//! `DNS_SERVER` is the handler's setting for the name server that it sends its updates to.
 
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
@@ -90,7 +94,8 @@ impl Comparison {
         self.hosts(|server| {
             let given = self.answer.sources.iter().filter(|(source, _)| *source == server);
             let given = Vec::from_iter(given.map(|(_, addr)| addr.to_string()));
-            // The answer that has its addresses may have been lost.
+            // A server that gave no address lacks the name only if it has answered for every type. Otherwise the reply with
+            // its addresses may have been lost.
             let has_answered_all = self.answers_of(server) == self.kinds;
             let lacks_name = given.is_empty() && !self.published.is_empty() && has_answered_all;
             lacks_name || !without(&given, &self.published).is_empty()

@@ -1,4 +1,8 @@
-//! Tells `maint run` when visitors no longer get this server's addresses.
+//! Tells `maint run` when visitors no longer get this server's addresses. The wait for that is the *drain*.
+//!
+//! It has two parts. First every name server of each name must stop answering with the addresses
+//! ([`Drain::still_answered`]). Then the resolvers' caches must expire ([`Drain::ttl`]). `Why` is the daemon's reply to
+//! `picored why`, and tells which addresses this server has and which of them stay published.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -32,6 +36,7 @@ struct Watched<'a> {
     /// The answer from before the removal. Its TTL is the one that counts, because the handler may lower the TTL while
     /// it removes the address.
     before: NameAnswer,
+    /// Which of the name's servers have confirmed the removal so far.
     spread: Spread,
     /// This server's addresses that must disappear from the answers.
     removed: Vec<IpAddr>,
@@ -127,7 +132,8 @@ impl<'a> Watched<'a> {
         {
             self.removed.extend(removed_addresses(self.name.config, why, app));
 
-            // The daemon also knows the addresses that are not in the file.
+            // The first answer was taken for a proxy's if it had no address from the file. The daemon knows more addresses,
+            // and one of those in the answer shows that there is no proxy.
             if app.addresses.iter().any(|known| self.before.addresses.contains(&known.address)) {
                 self.before.is_proxied = false;
             }
@@ -160,7 +166,7 @@ impl<'a> Watched<'a> {
         let mut confirmed_kinds = 0;
         for (_, reply) in by_kind.iter().flatten().filter(|(from, _)| *from == server) {
             if let Some((addr, ttl)) = reply.addresses().find(|(addr, _)| self.removed.contains(addr)) {
-                // This server may have been silent at first.
+                // This name server may have been silent before the removal, so its TTL is not counted yet.
                 self.before.ttl = self.before.ttl.max(ttl.into());
                 return RemovalAnswer::Has(addr);
             }
@@ -185,11 +191,13 @@ impl<'a> Watched<'a> {
 fn removed_addresses(config: &Config, why: &Why, app: &WhyApp) -> Vec<IpAddr> {
     let own = app.addresses.iter().filter(|entry| entry.node == why.node);
     let mut addrs: Vec<IpAddr> = own.filter_map(|entry| entry.address.parse().ok()).collect();
+    // The daemon has shortened its reply, which may then lack this server. So the file's addresses are added.
     if why.short.is_some() {
         let in_file = config.servers.iter().find(|server| *server.name == *why.node);
         addrs.extend(in_file.map_or(&config.agent.publish[..], |server| server.addresses(&app.name)));
     }
 
+    // An address stays if it is published now (`shown`), and the safety rules do not want it removed (`publish`).
     for kept in app.addresses.iter().filter(|entry| entry.shown == Some(true) && entry.publish != Some(false))
     {
         addrs.retain(|addr| addr.to_string() != kept.address);

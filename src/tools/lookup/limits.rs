@@ -73,7 +73,8 @@ impl Limit {
         cost.reads + if self.counts_writes { cost.writes } else { 0 }
     }
 
-    /// How long the last request of `cost` has to wait because of this limit.
+    /// How long the last request of `cost` has to wait because of this limit. With 50 requests a minute, the 50th waits for
+    /// nothing, the 51st for one minute, and the 101st for two.
     fn wait_for(&self, cost: Cost) -> Duration {
         self.window() * (self.counted(cost).saturating_sub(1) / self.requests)
     }
@@ -114,6 +115,7 @@ pub fn slow_failovers(config: &Config) -> Vec<String> {
     let mut accounts: Vec<(&delivery::Config, Cost)> = Vec::new();
     for handler in shared_handlers(config) {
         let cost = failover_cost(config, handler);
+        // Handlers with the same provider and the same file of secrets are taken to share an account.
         let is_same = |other: &delivery::Config| {
             providers::name(other) == providers::name(handler) && other.env_file == handler.env_file
         };
@@ -153,6 +155,7 @@ fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
     });
     let families =
         if has_both_families && !matches!(variable(handler, "DNS_TYPES"), "A" | "AAAA") { 2 } else { 1 };
+    // The number of record sets to write: one for each name and type of address.
     let sets = names().count() as u32 * families;
     // The survivor of a pair reads the records again.
     let reads = if config.servers.len() == 2 { 2 * domains } else { domains };

@@ -10,6 +10,7 @@ pub const MX: u16 = 15;
 pub const TXT: u16 = 16;
 pub const AAAA: u16 = 28;
 pub const HTTPS: u16 = 65;
+/// The keys of the parameters of an HTTPS record that hold addresses.
 const IPV4_HINT: u16 = 4;
 const IPV6_HINT: u16 = 6;
 /// The most labels and pointers that are followed in one name, which ends a loop of pointers. A name has at most 127
@@ -51,6 +52,7 @@ pub enum Data {
     Alias(String),
     MailServer(String),
     Text(String),
+    /// The addresses in an HTTPS record.
     Hints(Vec<IpAddr>),
 }
 
@@ -78,6 +80,8 @@ pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
     if reply.get(..2) != question.get(..2) || !matches!(number(2)? & 0x800f, 0x8000 | 0x8003) {
         return None;
     }
+    // The header has 12 bytes. The counts of answer and authority records are at 6 and 8, and the flag 0x0400 marks
+    // authority.
     let (asked, _) = name_at(question, 12)?;
     let (answers, authorities) = (usize::from(number(6)?), usize::from(number(8)?));
 
@@ -144,6 +148,7 @@ fn name_at(message: &[u8], mut at: usize) -> Option<(String, usize)> {
     for _ in 0..STEPS_MAX {
         match usize::from(*message.get(at)?) {
             0 => return Some((name, next.unwrap_or(at + 1))),
+            // The two top bits mark a pointer. The other 14 give the offset at which the name goes on.
             high @ 0xc0.. => {
                 next.get_or_insert(at + 2);
                 at = (high - 0xc0) << 8 | usize::from(*message.get(at + 1)?);

@@ -1,5 +1,11 @@
 //! Asks a zone's own name servers for the names that the handlers manage. A resolver's cache would hide both a change
 //! and the real TTL. The commands, the daemon's children and `picored-dns` use this.
+//!
+//! A *managed* name is one in the `DNS_NAME` of a shared handler. A *kind* is a record type, such as A or AAAA. A name is
+//! *proxied* if Cloudflare answers with its proxy's addresses in place of the servers'.
+//!
+//! The name servers to ask are chosen in one of three ways. `public_servers_of` gives those in the zone's NS records.
+//! `servers_of` prefers the handler's `DNS_SERVER`, which gets the updates. `visitors_servers_of` prefers the public ones.
 
 pub mod compare;
 pub mod drain;

@@ -1,11 +1,16 @@
 //! Judges from the name servers' answers whether the removal of an address has reached them all. It does no I/O.
+//!
+//! A name server has *confirmed* once enough answers in a row lack the address. One that still has the address is waited
+//! for. A silent one is given up after a while, but only if another has confirmed. A *drain* is this whole wait, before a
+//! server's maintenance. A *host* is a name server's name, and each of its addresses is followed separately.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use super::zones::NameServer;
 
-/// How many answers in a row must lack the address. Several machines may share a name server's address.
+/// How many answers in a row must lack the removed address. One is not enough, because several machines may answer at a name
+/// server's address, and not all of them may have the change yet.
 const CONFIRMATIONS: u32 = 2;
 /// How long to wait for a name server that has never answered, not even before the drain.
 const DEAD_AFTER: Duration = Duration::from_secs(20);

@@ -45,7 +45,7 @@ impl Transport {
         received.retain(|(_, reply)| !message::is_truncated(reply));
         received.extend(by_tcp(&without(&servers, &senders(&received)), &question, timeout));
 
-        // A server that sent no datagram is silent, unless it has answered over TCP.
+        // A server that sent no datagram is remembered as `tcp_only` if it has answered over TCP, and otherwise as `silent`.
         self.silent.extend(without(&no_datagram, &senders(&received)));
         self.tcp_only.extend(without(&no_datagram, &self.tcp_only));
         self.tcp_only = without(&self.tcp_only, &self.silent);

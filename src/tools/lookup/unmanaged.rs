@@ -1,6 +1,8 @@
 //! Finds what a name's failover leaves out: records that no handler updates, and addresses that none publishes.
 //!
-//! This file has only the definite faults, for the Audit rule and `why`. The set-up also warns about doubtful records (`others.rs`).
+//! For example, with `DNS_TYPES=A` the handler leaves a name's AAAA records alone, so visitors with IPv6 keep going to a
+//! dead server. This file finds only such definite faults, for the daemon's regular audit of DNS and for `why`. The set-up
+//! also warns about records that may be intended, such as those for mail.
 
 use core::fmt;
 use core::net::IpAddr;
@@ -32,7 +34,8 @@ impl DnsClient {
         comparison: &Comparison,
         known: &[IpAddr],
     ) -> Result<Option<Unmanaged>, NoAnswer> {
-        // A proxy has addresses of both types, whatever its origins have.
+        // A proxy has addresses of both types, whatever the servers behind it have. And the operator can turn this test off
+        // in `safety.without`.
         if comparison.is_proxied || name.config.agent.safety.without.contains(&Waiver::AllRecords) {
             return Ok(None);
         }

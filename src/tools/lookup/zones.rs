@@ -1,4 +1,9 @@
 //! Finds the name servers of the zone that holds a name.
+//!
+//! There are three sources: this machine's resolvers, the *delegation* (the NS records that the parent zone has for the
+//! zone), and the zone's own servers. The *public* servers are those that the first two name, and that visitors' resolvers
+//! ask. The *primary* here is the handler's `DNS_SERVER`, which takes the updates and need not be public. A *stub* is a
+//! forwarder on this machine, such as systemd-resolved, which may make up answers from /etc/hosts.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;

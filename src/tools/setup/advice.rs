@@ -47,7 +47,8 @@ pub fn notes(config: &Config) -> Vec<Problem> {
 /// A function that takes one warning: first the path of the setting, and then the text.
 type AddNote<'a> = &'a mut dyn FnMut(String, String);
 
-/// Says why a fence handler can never refuse visitors. `None` if it can, or if the handler is no fence.
+/// A handler with the mode `fence` makes a server refuse visitors while it answers wrongly and another server can take them.
+/// Says why this one can never do so. `None` if it can, or if the handler has another mode.
 fn why_never_refuses(config: &Config, fence: &delivery::Config) -> Option<&'static str> {
     if fence.mode != delivery::Mode::Fence {
         return None;
@@ -118,6 +119,7 @@ fn cluster(config: &Config, note: AddNote<'_>) {
         return;
     }
     for app in &agent.apps {
+        // Whether the loss of one server is enough to fall below `min_up`.
         let is_all = match app.policy.min_up {
             MinUp::Count(count) => count as usize >= servers,
             MinUp::Percent(percent) => (servers - 1) * 100 < servers * usize::from(percent),
@@ -161,6 +163,8 @@ fn apps(config: &Config, note: AddNote<'_>) {
                 );
                 note(format!("apps.{name}.checks[{index}]"), text);
             }
+            // The next warning is for a plain HTTP check of a published app whose Host header is only an address or
+            // localhost.
             let is_published = handlers.iter().any(|it| it.mode.publishes() && it.has_app(name));
             if let Target::Http(http) = &check.target
                 && is_published

@@ -1,5 +1,9 @@
-//! The third phase: the steps before and after the change of a server. The change itself is made by the shell functions
-//! `remember`, `run_installer` and `go_live`, which also undo it after a failure.
+//! The third phase of a set-up: the steps before and after the change of a server. The change itself is made by the shell
+//! functions `remember`, `run_installer` and `go_live`, which also undo it after a failure.
+//!
+//! A *last run* is one more run of an old handler, for a DNS name that the new file no longer has. It takes the retired
+//! servers' addresses out of that name. A *note* is a file that lists the last runs or test alerts that are still to do, so
+//! that they survive an interrupted set-up.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -54,6 +58,8 @@ pub fn note(work: &Work) -> Result<(), String> {
         return Ok(());
     }
 
+    // No other server could test this one's web port. The flag in the state file keeps it out of DNS until a peer has
+    // reached it. `OF_NEWCOMER` is a whole state file with that flag.
     let path = Path::new(&work.state_file);
     let saved = fs::read_to_string(path).ok().filter(|text| Saved::parse(text).is_ok());
     let text = saved.map_or(OF_NEWCOMER.into(), |text| with_member(&text, "is_newcomer", "true"));

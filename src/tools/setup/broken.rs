@@ -1,4 +1,7 @@
 //! Which apps were broken before a set-up. They hold up no other change, and the set-up does not wait for them.
+//!
+//! Say that the shop is down on par1, and the operator deploys a change to the blog. The shop's failing check is then
+//! *excused* on par1. If the shop worked with the old file and fails with the new one, it is not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +38,8 @@ objects! {
 pub struct BrokenApps {
     /// The apps whose checks may fail with the new file.
     excused: BTreeSet<String>,
-    /// The apps that fail with the new file, and have passed with the old one. The daemon's next check may still fail too.
+    /// The apps that `doctor` finds failing with the new file, although the daemon's last check with the old file has
+    /// passed. Either the new file is at fault, or the app has just broken and the daemon has not noticed yet.
     unnoticed: BTreeSet<String>,
 }
 

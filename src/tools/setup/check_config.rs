@@ -38,11 +38,14 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
             Err(error) if path != Path::new(CONFIG_DEFAULT) => Err(error),
             _ => files::load_parts(path),
         };
+    // `problems` and `unusable` are faults that do not stop the parser, such as wrong permissions or a missing program.
     let (mut config, [mut problems, unusable]) = match loaded {
         Ok(loaded) => loaded,
         Err(error) => return (error_text(error), CONFIGURATION),
     };
     problems.extend(unusable);
+    // `unlisted` is the complaint that `nodes` lacks this machine. It replaces the other problems, and on a workstation it
+    // is only a warning.
     if let Some(unlisted) = config.unlisted.take() {
         problems = Vec::new();
         if is_on_server(path, &config) {
@@ -216,6 +219,7 @@ fn summary(path: &Path, config: &Config) -> String {
 /// Says how much sooner a check without `fastinter` would fail if it had the default one.
 fn fastinter_hint(check: &CheckConfig) -> Option<String> {
     let fast = FASTINTER_DEFAULT;
+    // An app is down after `fall` failures in a row, and there is one pause less than that between them.
     let gaps = u32::from(check.fall.saturating_sub(1));
     let [now, then] = [check.interval, fast].map(|gap| units::show_duration(gap * gaps));
     if check.fastinter != check.interval || fast >= check.interval || gaps == 0 {

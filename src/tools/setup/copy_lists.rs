@@ -1,5 +1,8 @@
 //! Compares the apps' lists in `copy` with each other. It does no I/O.
 //!
+//! An app's `copy` lists the folders and databases that its standbys get from its primary. Two apps *overlap* if both list
+//! the same data, such as /srv and /srv/shop. With different primaries, one app's copy would overwrite the other's writes.
+//!
 //! Version 0.9 gave each further site the first site's list. The daemon must still start with such a file, so an overlap is
 //! only a warning. `install` and deploy refuse a file that brings a new one.
 
@@ -53,7 +56,8 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     notes
 }
 
-/// This server's apps that have read-only standbys, and whose way of copying data is `copying`.
+/// This server's apps that have read-only standbys, and whose way of copying data is `copying`. With `Made`, picored copies
+/// what `copy` lists. With `Unknown`, the app has no `copy`.
 fn with_copying(config: &Config, copying: Copying) -> impl Iterator<Item = &AppConfig> {
     let served = config.agent.apps.iter().filter(|app| app.check.is_served());
     served.filter(move |app| app.policy.has_read_only_standby() && app.policy.copying() == copying)

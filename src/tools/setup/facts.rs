@@ -1,4 +1,5 @@
-//! What the survey has found on one server.
+//! What the *survey*, the first phase of a set-up, has found installed and running on one server. The plan is made from
+//! these facts and the new configuration alone. `Files` maps a path on the server to the file's text.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -51,7 +52,9 @@ objects! {
         pub status: Option<Status>,
         /// What DNS answers for each name that the new configuration no longer has.
         pub answers: BTreeMap<String, DnsAnswer>,
+        /// The runs that an interrupted set-up has left in [`LAST_RUNS`].
         pub last_runs: Vec<LastRun>,
+        /// The handlers that an earlier set-up has left in [`UNTESTED_ALERTS`].
         pub untested_alerts: Vec<String>,
     }
 

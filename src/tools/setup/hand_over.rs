@@ -1,6 +1,11 @@
 //! Tests this server's hand-over at the end of a set-up, and has the daemon test it too.
 //!
-//! Only the daemon's own test has an effect. Without a reload, that may be ten minutes away.
+//! Our test gives the operator a report, but the daemon acts only on its own test. The next one may be ten minutes away, so
+//! a reload makes it test at once. If its result still differs from ours after a while, the site is *disputed* and gets a
+//! fault.
+//!
+//! The *plan* is the file that describes the sites that can be handed over. A site's `protection` is the result of its test,
+//! and is `Off` if the web server lacks picored's line.
 
 use core::time::Duration;
 use std::fs;
@@ -63,16 +68,17 @@ fn wait_for_standby_marks(plan: &HandOverPlan) {
     });
 }
 
-/// Whether the marks say what this server does with the site's writes, as far as the test needs that.
+/// Whether the test of this site can begin. If only another server may take its writes, the daemon must first have set the
+/// mark that says whether this server is read-only or has become the primary.
 fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
     site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
         || is_read_only(plan, site)
         || is_primary(plan, site)
 }
 
-/// Deletes the record that the hand-over has worked for each site that lacks picored's line. The operator is told about these
-/// sites now, so a removed line needs no alarm. Returns whether there was such a record. See `has_ever_worked` in
-/// `web/marks.rs`.
+/// A file in `worked/` records that a site's hand-over has once worked, so that the loss of picored's line raises an alarm.
+/// This deletes that file for each site that lacks the line, because the set-up tells the operator about those sites anyway.
+/// Returns whether there was such a file.
 fn forget_sites_without_line(plan: &HandOverPlan, sites: &[SiteResult]) -> bool {
     let folder = plan.marks.join("worked");
     // The daemon's user owns the marks, and must not lead root to another folder.

@@ -1,6 +1,7 @@
-//! `picored __setup STEP`: lets `scripts/deploy` run one step of a phase. It reads JSON, and prints JSON or a refusal.
+//! `picored __setup STEP`: lets `scripts/deploy` run one step of a set-up's phases (survey, plan, apply and verify). It
+//! reads JSON, and prints JSON or a refusal.
 //!
-//! Without a step it prints [`PROTOCOL`]. Deploy brings its own build of the program if that is another.
+//! Without a step it prints [`PROTOCOL`]. If deploy expects a different number, it brings its own build of the program.
 
 use std::cell::RefCell;
 use std::io;

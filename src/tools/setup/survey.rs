@@ -57,14 +57,19 @@ pub fn read_note<T: DeserializeOwned>(path: &str) -> Vec<T> {
     json::read(&fs::read(path).unwrap_or_default()).unwrap_or_default()
 }
 
+/// Whether the file `installed` is the same as the program that this set-up brings: the one that deploy has unpacked, or
+/// else this process's own.
 fn is_new_program(installed: &str) -> bool {
     let brought = fs::read(format!("{UNPACKED}picored")).or_else(|_| fs::read("/proc/self/exe"));
     fs::read(installed).is_ok_and(|installed| Some(installed) == brought.ok())
 }
 
+/// Reads this server's present configuration, the files that `wanted` would replace, and the secrets that either
+/// configuration names.
 fn installed_files(wanted: &Files) -> Files {
     let mut paths = Vec::from_iter(wanted.keys().cloned().chain([CONFIG.into()]));
     for text in read_text(CONFIG.as_ref()).iter().chain(wanted.get(CONFIG)) {
+        // The text is parsed only to learn the paths of its secrets.
         let _ = Config::parse(text, "host", Ok(()), &mut |secret| {
             paths.push(secret.into());
             Ok(String::new())

@@ -11,6 +11,7 @@ use crate::encoding::json::{self, members};
 
 const CHECK_TIMING: [&str; 9] =
     ["interval", "fastinter", "timeout", "rise", "fall", "grace", "flaky", "overload", "untested_names"];
+/// The keys of `safety` that need both the quorum and a witness.
 const OF_QUORUM: [&str; 2] = ["half_delay", "minority_delay"];
 
 pub fn notes(path: &Path) -> Vec<Problem> {

@@ -61,6 +61,7 @@ pub fn handlers(expected: &Expected) -> Outlook {
         faults.extend(address_faults(&status, &daemon::ask(&Request::Why { app: None }).unwrap_or_default()));
     }
 
+    // A handler that waits although it has not failed was told to wait by its provider.
     let is_postponed =
         status.handlers.iter().any(|one| one.phase == Phase::Backoff && one.failures_in_a_row == 0);
     Outlook { faults, is_postponed, ..Outlook::default() }
@@ -117,7 +118,8 @@ fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
 }
 
 fn handler_faults(status: &Status) -> Vec<String> {
-    // A site that is down is critical everywhere, and so is a server without a working app. `membership_faults` reports both.
+    // A `status.code` above 1 means critical. That is no fault of the handlers if an override is in effect, if all of this
+    // server's apps are down, or if a whole site is down. `membership_faults` reports the apps that should not be down.
     let mut served = status.apps.iter().filter(|app| app.state != control::NOT_SERVED).peekable();
     let is_explained = !status.overrides.is_empty()
         || (served.peek().is_some() && served.all(|app| app.state == AppState::Down))
@@ -155,6 +157,9 @@ fn was_never_served(app: &App) -> bool {
 fn address_faults(status: &Status, why: &Why) -> Vec<String> {
     let mut faults = Vec::new();
     for app in status.apps.iter().filter(|app| app.state == AppState::Up) {
+        // An address may be missing for a good reason: it was withdrawn, it is a backup that is not needed, or observers
+        // cannot reach it. Below, `publish` says that an address is in the desired set, and `shown` that it is in the
+        // published set.
         let is_withdrawn =
             app.instances.iter().any(|one| one.node == status.node && one.withdrawn_by.is_some());
         let explained =
@@ -190,6 +195,7 @@ fn answer_fault(
     let instances = status.apps.iter().flat_map(|app| &app.instances);
     let has_ours =
         instances.flat_map(|one| &one.addrs).chain(retired).any(|address| answered.contains(address));
+    // Cloudflare's proxy answers with its own addresses, so an answer without any of ours is no fault there.
     let may_be_proxied = providers::name(name.handler) == "cloudflare" && !answered.is_empty() && !has_ours;
 
     if sets.contains(&answered) || may_be_proxied || apps.iter().all(|app| was_never_served(app)) {

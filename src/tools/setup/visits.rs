@@ -1,4 +1,7 @@
 //! Fetches the home pages by which a new server is judged: its own, and those of the live servers.
+//!
+//! A *live* server is one that visitors get now. The set-up later compares the pages, so that it does not publish a server
+//! that shows an error or the web server's default page in place of the site.
 
 use std::net::TcpStream;
 
@@ -43,7 +46,8 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
                 }
             }
         }
-        // The first visit may have met an application that was still starting.
+        // `Grade::Page` is a proper page. Anything else is tried again, because the application may still have been
+        // starting.
         if visit.own.grade != Grade::Page {
             visit.own = HomePage::visit(&site);
         }

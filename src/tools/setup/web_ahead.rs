@@ -1,4 +1,8 @@
-//! When the web servers' files are written although a test has failed, because the site may need them to pass it.
+//! Decides whether picored's files for the web server are written *ahead*, although a test of the set-up has failed.
+//!
+//! Normally a failed test changes nothing. But if the operator's web server already has picored's line, it may be unable to
+//! start until the included files exist, and the site could never pass its test. `update.is_awaited` says that the web
+//! server waits for the files, and `update.is_first` that this server gets them for the first time.
 
 use std::collections::BTreeMap;
 

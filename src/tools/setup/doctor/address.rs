@@ -15,14 +15,18 @@ use crate::tools::commands::client;
 const ADVICE: &str =
     "If the address has changed, correct it in \"nodes\" and deploy, or install on each server";
 
-/// Reports this server's addresses that do not lead to it. Only the daemon can tell a changed address from one behind
-/// NAT, so a failure needs its finding. A staged file gets only notes, because it may be the repair.
+/// Reports this server's addresses that do not lead to it.
+///
+/// An address that is on no interface may have changed, or may be behind NAT. Only the running daemon can tell which, so
+/// only an address that it reports as *lost* is a failure. With `is_staged`, the file is not installed yet and may be the
+/// repair, so even that is only a note.
 pub fn own(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
     report.begin(Test::Address, "");
     let configured = configured(config);
     let lost = lost_addresses(path).unwrap_or_default();
 
     for &addr in &configured {
+        // The public address that this machine has in place of `addr`, unless the file lists that one too.
         let successor = advertise::public_successor(addr).filter(|new| !configured.contains(new));
         let instead = successor.map(|new| format!(", which has {new}")).unwrap_or_default();
 

@@ -1,4 +1,8 @@
 //! Tests the copy of the data, and keeps a new file from promoting a standby that lacks writes.
+//!
+//! A server's *role* is primary or standby. A daemon that knows the roles promotes a standby in an orderly way, and
+//! `copy_findings` covers that case. One that does not would simply follow the new file's `prefer`, and the writes that were
+//! not copied yet would be lost. So such a file fails while the old primary still works.
 
 use std::path::Path;
 
@@ -9,7 +13,7 @@ use crate::safety::ranking::Rank;
 use crate::tools::commands::client::reply_to;
 use crate::tools::standby::{CopyFinding, copy_findings};
 
-/// Reports what `standby::readiness` finds. `is_staged` is set for a file that is not installed yet.
+/// Reports whether each app's data can be copied. `is_staged` is set for a file that is not installed yet.
 pub fn test(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
     for (app, finding) in copy_findings(config, path, is_staged) {
         report.begin(Test::Copy, app);
@@ -55,6 +59,8 @@ fn test_without_role(report: &mut DoctorReport, config: &Config) {
         let addresses = live.addresses.iter().filter(|address| address.node == old);
         let mut verdicts = addresses.filter_map(|address| address.verdict.as_ref()?.known());
         report.begin(Test::File, "");
+        // Ranks are ordered from best to worst. Up to `Impaired`, the old primary still serves visitors and takes their
+        // writes.
         if verdicts.any(|verdict| verdict.rank() <= Rank::Impaired) {
             report.fail(
                 &format!("it makes {new} the primary of {}, which lacks the latest writes to {old}", live.name),

@@ -1,5 +1,9 @@
 //! Tests the hand-over. A fault is only a note, because failover works without it. A standby that takes writes
 //! is a failure.
+//!
+//! The *plan* is the file in which the set-up has listed the sites and the servers that can take their visitors. Without
+//! one, no hand-over is set up here. A *proof* is the result of real requests to one site. Its `protection` says whether the
+//! hand-over works, and `writes` what became of a test write.
 
 use std::path::Path;
 
@@ -66,6 +70,8 @@ pub fn test(report: &mut DoctorReport, path: &Path, config: &Config) {
     }
 }
 
+/// Fails each app for which this server should be a read-only standby, while the plan names no server as its only writer.
+/// The web server's files then do nothing to refuse writes.
 fn unprepared_standbys(report: &mut DoctorReport, config: &Config, plan: Option<&HandOverPlan>) {
     for app in
         config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby() && app.check.is_served())

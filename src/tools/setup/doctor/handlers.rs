@@ -1,4 +1,8 @@
-//! The dry runs of `doctor`.
+//! The tests of the handlers. In a *dry run*, a handler gets `PICORED_DRY_RUN`, and says what it would change without doing
+//! it.
+//!
+//! A *shipped* handler, one that comes with picored, heeds that variable. Any other is run only if it has `retest`, by which
+//! the operator says that dry runs are safe. A handler with the mode `fence` closes the web port while the app fails.
 
 use core::net::IpAddr;
 use std::path::Path;
@@ -75,7 +79,8 @@ pub fn name_servers(report: &mut DoctorReport, config: &Config, is_staged: bool)
 
     for handler in &config.agent.handlers {
         report.begin(Test::Handler, &handler.name);
-        // The set-up has its own notes about the records.
+        // This tag names records that get no failover. A staged file is part of a set-up, which has its own notes about
+        // those.
         if !is_staged && let Some(records) = announced(&members, Name::Unmanaged(&handler.name)) {
             report.note(&records);
         }
@@ -120,9 +125,11 @@ fn dry_run(
     let sends = options.sends && handler.mode == Mode::Event;
     let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set, sends);
     if handler.mode == Mode::Sync {
+        // The handler may use only this fraction of the provider's rate limit.
         run.set("PICORED_SHARE", format!("1/{}", options.servers).into());
     }
     if handler.mode == Mode::Fence {
+        // Such a handler is told the gossip port and the other apps' ports, which it must not close.
         let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
         let ports = others.flat_map(|it| safety::fence::ports(&it.check, &it.policy)).collect();
         delivery::fence::set_ports(&mut run, config.bind.first().map_or(0, |addr| addr.port()), ports);

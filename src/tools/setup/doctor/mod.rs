@@ -36,7 +36,8 @@ use report::{DoctorReport, FAILURES_MAX};
 /// The internal command `__try-handler FILE NAME`, with which `install` tests one handler of a staged file. A handler
 /// for alerts sends a real message.
 pub const TRY_HANDLER: &str = "__try-handler";
-/// The variable by which `install` says that it knows nothing about the other servers.
+/// The variable that `install` sets. Unlike deploy, it cannot make the other servers listen at their gossip ports, so a
+/// closed port there need not be a fault.
 const ALONE: &str = "PICORED_ALONE";
 
 /// The variable in which `scripts/deploy` lists the apps that fail with the old file too.
@@ -77,6 +78,7 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
         let passed = checks(&mut report, &config);
         pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
+        // How many servers make their dry runs at once and share the provider's rate limit. Under deploy, all do.
         let servers = if peers == PeerState::Listening { config.servers.len().max(1) } else { 1 };
         handlers::dry_runs(&mut report, &config, DryRunOptions { servers, sends: false });
         handlers::name_servers(&mut report, &config, options.is_staged);

@@ -1,7 +1,8 @@
 //! Tries each of a site's DNS names at this server's web server.
 //!
-//! A name may serve anything, or no website at all. So a fault stops a deploy only if the deploy would make it worse:
-//! another server does better, and DNS does not send the name's visitors here yet.
+//! A name may serve anything, or no website at all, so a fault is often only a note. For a staged file, it is a failure only
+//! if the set-up would make things worse: the name works better on another server, and DNS does not send its visitors here
+//! yet. For the installed file, it is a failure if another server does better, or if the certificate is at fault.
 
 use core::net::IpAddr;
 
@@ -25,6 +26,7 @@ pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]
 
         let mut good = Vec::new();
         for name in tester.names_of(app) {
+            // The app's check has already tested the name that it asks for.
             if names::asks_for(request, &name.name) || report.failures >= FAILURES_MAX {
                 continue;
             }
@@ -62,6 +64,7 @@ impl<'a> NameTester<'a> {
         names.retain(|name| name.handler.has_app(&app.name));
 
         for name in names.clone() {
+            // The same name with `www.` added or removed.
             let other = name.renamed(&redirect::other_name(&name.name));
             if name.name.starts_with('*') || names.iter().any(|known| known.name == other.name) {
                 continue;
@@ -143,6 +146,7 @@ impl<'a> NameTester<'a> {
             let mut there = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
             there.addr.set_ip(addr);
             match (visit(&there, name), fault) {
+                // A bad page there is still better than a bad certificate here.
                 (Ok(()), _) | (Err(NameFault::Page(_)), NameFault::Certificate(_)) => return Some(addr),
                 (Err(NameFault::NoAnswer(_)), _) => self.silent.push(addr),
                 (Err(_), _) => {}

@@ -25,7 +25,8 @@ pub fn missing(report: &mut DoctorReport, path: &Path, config: &Config) {
     note_sites(report, &sites, NO_ALERT, |app| {
         !handlers.iter().any(|handler| alerts_on_outages(handler, &app.check.name))
     });
-    // With a plan, the test of the hand-over names the missing line.
+    // Without a plan file, no hand-over is set up, and that gets a note unless `safety.without` waives it. With one, the
+    // test of the hand-over reports what is missing.
     if matches!(HandOverPlan::read(path), Ok(None))
         && !config.agent.safety.without.contains(&Waiver::HandOver)
     {

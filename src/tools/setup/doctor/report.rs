@@ -17,6 +17,7 @@ pub const FAILURES_MAX: usize = 8;
 pub struct DoctorReport {
     pub json: bool,
     pub failures: usize,
+    /// The number of dry runs that a provider's rate limit has postponed.
     pub untested: usize,
     /// The test that the next lines are about.
     pub test: Test,
@@ -31,17 +32,24 @@ names! {
         File = "file",
         Address = "address",
         Check = "check",
+        /// What a passing check may hide, such as a cache.
         Page = "page",
+        /// Whether a new server may be published for the first time. The set-up adds these findings.
         Newcomer = "newcomer",
+        /// The site's other DNS names, at this web server.
         Name = "name",
         Handler = "handler",
+        /// The DNS provider's rate limits.
         Limit = "limit",
         Witness = "witness",
+        /// Another server's gossip port.
         Port = "port",
+        /// Another server's web port.
         Verify = "verify",
         Renewal = "renewal",
         HandOver = "hand-over",
         Copy = "copy",
+        /// Safeguards that the file leaves switched off.
         Protection = "protection",
     }
 }

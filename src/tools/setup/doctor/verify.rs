@@ -1,4 +1,7 @@
 //! Tries each app's `verify` at the other servers.
+//!
+//! An app's `verify` is the request with which the daemon tests a failed member's app at its public address. If a firewall
+//! blocks it, a server is taken out of DNS as soon as its picored stops, although its site works.
 
 use core::net::SocketAddr;
 use std::io::{self, ErrorKind};

@@ -1,8 +1,11 @@
 //! The file that `init --output` replaces, and the edits that would be lost with it.
 //!
-//! init leaves a stamp in the file, which shows whether the file was edited since. An unedited file may be replaced with any
-//! options. In any other file, an edit cannot be told from an option of the earlier run. So only the servers, and the settings
-//! that init derives from them, may change there.
+//! init leaves a *stamp* in the file: a hash that shows whether the file was edited since. An unedited file may be replaced
+//! with any options. In an edited one, init cannot tell which settings the operator wrote and which came from the earlier
+//! options. So it refuses to lose or change any of them, except the servers and the settings that it derives from them.
+//!
+//! To find the losses, the `drop_*` functions remove from the old JSON whatever may change. The new file must have all the
+//! rest.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -81,7 +84,8 @@ impl Earlier {
     fn lost_by(&self, new: &Value) -> Vec<String> {
         let stamp = self.0[STAMP].as_str().and_then(|stamp| stamp.split_once(' '));
         let is_unedited = stamp.is_some_and(|(settings, _)| settings == settings_hash(&self.0));
-        // A forgotten `--primary` would let the standbys take writes, and a forgotten `--copy` would end the copy.
+        // An unedited file loses nothing, unless the new one lacks its `standby` or `copy`. A forgotten `--primary` would
+        // let the standbys take writes, and a forgotten `--copy` would end the copy.
         if is_unedited
             && ["standby", "copy"].iter().all(|key| has_setting(new, key) || !has_setting(&self.0, key))
         {
@@ -91,6 +95,7 @@ impl Earlier {
         let mut old = settings(&self.0);
         drop_derived(&mut old);
         drop_forms_of_released_versions(&mut old, new);
+        // The servers may be replaced unless the stamp shows that the operator has edited them.
         if stamp.is_none_or(|(_, servers)| servers == servers_hash(&self.0)) {
             drop_servers(&mut old, new);
         }
@@ -208,6 +213,7 @@ fn drop_derived(old: &mut Value) {
 /// Removes from `old` what released versions wrote differently for the same options.
 fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
+    // `door` is the earlier name of the handler `refuse`.
     remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
 
     // Version 0.3 checked at localhost, and guessed the zone.

@@ -47,8 +47,8 @@ pub fn advertise(node: &Node, all: &[Node]) -> Option<IpAddr> {
     IpFamily::common(all)?.address_of(node).filter(|addr| node.addrs.first() != Some(addr))
 }
 
-/// The entries of `safety.witness`. They have the family of the gossip: a server that loses only that family must not
-/// conclude that the others are dead.
+/// The entries of `safety.witness`. They use the same IP family as the gossip. Otherwise a server that lost only that family
+/// would still reach its witnesses, and conclude that the other servers are dead.
 pub fn witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let families = IpFamily::common(nodes).map_or(vec![IpFamily::V4, IpFamily::V6], |family| vec![family]);
     let name_server = name_server.filter(|addr| families.contains(&IpFamily::of(*addr)));
@@ -73,7 +73,8 @@ fn witnesses_in(families: Vec<IpFamily>, nodes: &[Node], name_server: Option<IpA
     format!("\"tcp://{}\"", endpoints.join("\", \"tcp://"))
 }
 
-/// The value of `DNS_TYPES`. A type for which no server has an address is left out, or its records would be deleted.
+/// The value of `DNS_TYPES`. It leaves out a type for which no server has an address, because the handler would delete the
+/// name's records of that type.
 pub fn record_types(nodes: &[Node]) -> &'static str {
     let has = |family: IpFamily| nodes.iter().any(|node| family.address_of(node).is_some());
     match (has(IpFamily::V4), has(IpFamily::V6)) {

@@ -305,6 +305,7 @@ fn next_steps(
 /// Groups the names into sites for `--each`. Returns the text of the setting `sites`, and the page to check at each
 /// `{host}`.
 fn separate_sites(all: &[SiteUrl], earlier: &SiteNames) -> Result<(String, SiteUrl), String> {
+    // Names form one site if they have the same `bare` name, which is the name without `www.` or `*.`.
     let mut rest = all.to_vec();
     let mut lines = String::new();
     let mut common: Option<SiteUrl> = None;
@@ -327,7 +328,8 @@ fn separate_sites(all: &[SiteUrl], earlier: &SiteNames) -> Result<(String, SiteU
             }
         }
 
-        // A site's history is kept under its name.
+        // Choose the site's key in `sites`. Its uptime history is kept under that key, so the earlier file's key is
+        // preferred. A new one is made from the domain, with a number if it is taken.
         let is_free = |key: &String| !lines.contains(&quote(key));
         let kept = group.iter().find_map(|site| earlier.get(&site.name)).cloned().filter(is_free);
         let key = kept.unwrap_or_else(|| {
@@ -366,6 +368,7 @@ fn app_settings(site: &SiteUrl, options: &InitOptions) -> String {
     let more = String::from_iter(
         text.iter().chain(&options.check_settings).map(|(key, value)| format!(r#", "{key}": {value}"#)),
     );
+    // Only an unusual port needs a `verify` of its own. Otherwise `port` is empty, and so is this text.
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
     format!(r#""checks": [{{ {check}{more} }}]{verify}, "outside": "auto""#)
 }
@@ -433,6 +436,7 @@ fn dns_handler_env(
         (_, None) => lexicon.unwrap_or_default(),
     };
     let types = families::record_types(&options.nodes);
+    // A `www` name may be a CNAME of a bare domain that is not listed. `DNS_FOLLOW_WWW` lets the handler write that domain.
     let lacks_bare =
         names.iter().filter_map(|name| name.strip_prefix("www.")).any(|bare| !names.contains(&bare));
     let follow = if lacks_bare { r#", "DNS_FOLLOW_WWW": "1""# } else { "" };

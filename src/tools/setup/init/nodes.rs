@@ -30,6 +30,7 @@ pub fn read(entries: &[String]) -> Result<Vec<Node>, String> {
 
 fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
     let (name, rest) = entry.split_once('=').ok_or("write NAME=ADDRESS, or NAME=USER@ADDRESS")?;
+    // The user may stand before the name or before the addresses: `admin@fra1=ADDRESS` or `fra1=admin@ADDRESS`.
     let [(before_name, name), (before_addrs, addrs)] =
         [name, rest].map(|part| part.trim().split_once('@').unwrap_or(("", part.trim())));
     let user = if before_addrs.is_empty() { before_name } else { before_addrs };
@@ -38,6 +39,7 @@ fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
     if index == nodes.len() {
         nodes.push(Node { name: name.into(), addrs: Vec::new(), ssh: None });
     }
+    // The number of addresses that earlier entries have given this name. Only those must differ in family from the new ones.
     let earlier = nodes[index].addrs.len();
     for addr in addrs.split('+') {
         let addr = address::public_ip(addr)?;

@@ -1,4 +1,7 @@
 //! The DNS providers, and the secrets that each needs.
+//!
+//! Some providers have a handler of their own. The handler `lexicon` reaches the others through the Python library
+//! dns-lexicon.
 
 /// The shipped DNS handlers. Each has its name, its line for `dns.env`, and a description of the secret to fill in.
 pub const PROVIDERS: [(&str, &str, &str); 7] = [

@@ -1,6 +1,11 @@
-//! Remembers which files have been live on this server, so that an old copy cannot undo later changes.
+//! Remembers which files have been *live* (installed and in use) on this server, so that an outdated copy cannot undo later
+//! changes.
 //!
-//! A version of a file is a set of hashes: one for each setting, or one for a whole file of secrets.
+//! Say that a colleague has added a server, and the operator then installs an edited copy from last month. That would remove
+//! the server again. Such a file is recognized because it is closer to an earlier version than to the live one.
+//!
+//! A *version* of a file is a set of hashes: those of each setting, or one for a whole file of secrets. The *distance*
+//! between two versions is the number of hashes that only one of them has.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -70,11 +75,12 @@ impl History {
         })
     }
 
-    /// Whether the settings `new`, from the file `source`, are based on an outdated copy. They are if an earlier
-    /// version is closer to them than the live one.
+    /// Whether the settings `new`, from the file `source`, are based on an outdated copy. They are if an earlier version is
+    /// closer to them than the live one.
     ///
-    /// If the live settings came from the same file, only an exact match counts. Otherwise the operator could not
-    /// replace a server that was just added.
+    /// The rule is milder for the operator's *working copy*, the file from which the live settings were installed. That is
+    /// outdated only if it equals an earlier version. Otherwise the operator could not replace a server that was just added,
+    /// because the result is closer to the version without that server.
     fn is_old(&self, source: &Path, live: &FileVersion, new: &FileVersion) -> bool {
         let distance = |version: &FileVersion| version.symmetric_difference(new).count();
         let is_working_copy = self.source.as_ref().is_some_and(|(path, then)| path == source && then == live);

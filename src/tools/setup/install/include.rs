@@ -1,5 +1,8 @@
 //! Adds the line that includes picored's files to the web server's own configuration, or takes it out. Either change is undone
 //! if the site answers differently afterwards.
+//!
+//! The functions of the set-up's shell make the edits. They keep the old files until `keep_edits` drops them, or
+//! `undo_edits` puts them back. A `HandOverPlan` lists this server's sites with their names and addresses.
 
 use std::fs;
 
@@ -132,6 +135,8 @@ impl<'a> Answers<'a> {
     /// Fetches the pages again once the reload has taken effect. Fails if one now answers differently.
     fn compare(&self) -> Result<(), String> {
         std::thread::sleep(RELOAD_TIME);
+        // A page that gave an error before cannot get worse. Any other must have lost nothing, and still look like the same
+        // site.
         for (site, before) in self.pages.iter().filter(|(_, page)| page.grade != Grade::Error) {
             let after = HomePage::visit(site);
             if let Some(loss) =

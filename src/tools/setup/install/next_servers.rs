@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::tools::web::in_url;
 
 pub const SSH_PORT: u16 = 22;
-/// sudo and a shell or two stand between sshd and this program.
+/// How many processes [`ssh_port`] searches. sudo and a shell or two stand between sshd and this program.
 const PARENTS_MAX: usize = 8;
 
 /// The servers that still need the change.
@@ -21,9 +21,10 @@ pub struct NextServers {
     pub absent: Vec<String>,
     /// The servers that run with a different file.
     pub behind: Vec<String>,
-    /// The servers that may lack a change that their tags do not show, such as a new token.
+    /// The running servers that may lack this change. Their tags show no difference, but tags do not cover everything: a new
+    /// API token, for example, changes none.
     pub unsure: Vec<String>,
-    /// Whether the commands need `--go-back`.
+    /// Whether the commands need `--go-back`, which lets `install` return to an earlier version of the file.
     pub goes_back: bool,
 }
 
@@ -122,7 +123,8 @@ impl SshLogin {
     }
 }
 
-/// The commands, one per line. The running servers get the file first, so that they expect the new ones.
+/// The commands, one per line. They first fetch the folder from this server, `own`. Then they install it on the `running`
+/// servers, so that those expect the new ones. The `absent` servers come last, and get the program too.
 fn lines(
     origin: &Origin,
     own: Option<&SshLogin>,

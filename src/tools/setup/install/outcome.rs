@@ -1,4 +1,8 @@
 //! After the change: waits until this server works in its cluster, and shows what DNS answers.
+//!
+//! The operator installs on one server after another, so the others may not be ready. One is *absent* if the file lists it
+//! but it is no member yet. A *former* server is one that the new file no longer lists. A new server whose web port nobody
+//! could test beforehand stays out of DNS until a peer has reached it, which is its *admission*.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -140,6 +144,7 @@ pub fn with_other_file(config: &Config) -> Vec<String> {
         own.tags.get(&name).zip(member.tags.get(&name)).is_some_and(|(own, other)| own != other)
     };
     let mut others = Vec::from_iter(members.iter().filter(|member| wanted::lists(config, &member.name)));
+    // Both tags are hashes of parts of a member's configuration. A tag that either side lacks shows no difference.
     others.retain(|member| differs_in(member, Name::Fingerprint) || differs_in(member, Name::Setup));
     others.into_iter().filter(|member| is_running(member)).map(|member| member.name.clone()).collect()
 }

@@ -13,9 +13,12 @@ pub struct Findings(pub Vec<DoctorFinding>);
 
 impl Findings {
     pub fn of_doctor(server: &mut LocalServer, node: &str) -> Result<Self, String> {
+        // Opens the gossip port and closes it again, to find out whether a daemon could use it.
         server.shell.run("listen; stop_listening")?;
 
         let broken_apps = server.broken_apps();
+        // `doctor_alone` runs `doctor` without expecting the other servers to listen. Its arguments are the apps that may
+        // fail.
         let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken_apps.iter().map(String::as_str)));
         let Self(findings) = Self::read(server.shell.call(&call))?;
 
@@ -48,7 +51,8 @@ impl Findings {
         self.0.iter().filter(|finding| finding.verdict == DoctorVerdict::Fail)
     }
 
-    /// Makes it a failure that an address neither is on this server nor answers.
+    /// `doctor` gives only a note for an address of this server that is on none of its interfaces and does not answer. This
+    /// turns the note into a failure, because the file may be meant for another machine.
     pub fn distrust_address(&mut self) {
         for finding in self.0.iter_mut().filter(|finding| finding.test == Test::Address) {
             finding.verdict = DoctorVerdict::Fail;
@@ -65,7 +69,8 @@ impl Findings {
         answered.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()).collect()
     }
 
-    /// Prints what has not passed. `picored doctor` has the rest.
+    /// Prints the notes and failures. It leaves out the results of dry runs, which have an `app` and are shown with the
+    /// plan.
     pub fn show(&self) {
         for DoctorFinding { verdict, test, name, text, advice, .. } in
             self.0.iter().filter(|one| one.app.is_empty())

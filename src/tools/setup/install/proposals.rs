@@ -71,9 +71,12 @@ impl SiteDns {
             return String::new();
         }
         let others = self.addresses.iter().filter(|addr| !own.contains(addr));
+        // `first` has the addresses of the same IP family as this server's first one, and `second` those of the other
+        // family.
         let (first, second): (Vec<&IpAddr>, _) = others.partition(|addr| addr.is_ipv4() == own[0].is_ipv4());
 
-        // With more servers, DNS does not tell which addresses belong together.
+        // With one other server, its two addresses are joined by `+`. With more, DNS does not tell which belong together, so
+        // only one family is proposed.
         match (&first[..], &second[..]) {
             ([first], [second]) if own.len() > 1 => format!("{first}+{second}"),
             _ => Vec::from_iter(first.iter().map(ToString::to_string)).join(", "),

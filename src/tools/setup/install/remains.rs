@@ -1,4 +1,8 @@
 //! Says what outlasts picored on this server: its address in DNS, and the web server's trust in the other servers.
+//!
+//! `uninstall` cannot remove picored's line from the web server without consent. While the line stays, the web server keeps
+//! relaying a CA's challenges to the other servers' addresses, so whoever holds one of those can get a certificate for the
+//! site. That is what *trust* means here. A `Leftover` is what one web server's configuration still has of picored.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -79,6 +83,8 @@ fn is_only_working_server(app: &App, node: &str) -> bool {
         && !others.iter().any(|other| works(other))
 }
 
+/// Whether the instance serves the site, even if badly. Ranks are ordered from best to worst, and `Mismatch` is the first
+/// that does not count as working.
 fn works(server: &Instance) -> bool {
     server.verdict.known().is_some_and(|verdict| verdict.rank() < Rank::Mismatch)
 }

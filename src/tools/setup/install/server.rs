@@ -1,4 +1,7 @@
 //! This server as `install` finds it, with the new release unpacked beside the one in use.
+//!
+//! A *run* here is one install or deploy, and only one at a time may change a server. The *facts* say what is installed and
+//! running before the change. `Sources` are the scripts and handlers that are embedded in this program.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -22,7 +25,7 @@ const LOCK: &str = "/run/picored-install.lock";
 pub struct LocalServer {
     pub shell: Shell,
     pub facts: Facts,
-    /// The handlers and checks that the installer will replace.
+    /// The shipped handlers and checks that the installer will replace. Those that the operator has edited are kept.
     replaced: Vec<&'static str>,
 }
 

@@ -17,7 +17,8 @@ use crate::tools::setup::init;
 use crate::tools::setup::survey::read_text;
 
 pub const FOLDER: &str = "picored-setup";
-/// The folder that takes the place of [`FOLDER`] if the configuration was edited in place, or came from elsewhere.
+/// The folder that is made for the next servers if the installed file did not come from [`FOLDER`]. It gets copies of this
+/// server's configuration and secrets.
 const EXPORT: &str = "picored-current";
 
 pub fn file() -> PathBuf {
@@ -75,7 +76,8 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
         contents.insert(path.clone(), files::read_secret(path)?);
     }
 
-    // It may be the folder that was just installed, with other servers' secrets and the operator's notes.
+    // If the file was just installed from that very folder, the folder is left as it is. It may also hold other servers'
+    // secrets and the operator's notes.
     let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
     if !is_source {
         refuse_to_lose_an_edit(&contents)?;

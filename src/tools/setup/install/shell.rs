@@ -34,7 +34,7 @@ struct ShellProcess {
 
 impl Shell {
     pub fn start(functions: &str) -> io::Result<Self> {
-        // Other runs know the shell by its argument.
+        // Another install or deploy recognizes this shell by the argument `picored-deploy`.
         let mut command = Command::new("/bin/sh");
         command.args(["-s", "picored-deploy"]).env("PATH", files::PATH).current_dir("/").process_group(0);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
@@ -61,6 +61,7 @@ impl Shell {
         let lost = |_| {
             "another deploy has taken over, or the installer's shell was killed; install again".to_owned()
         };
+        // The script runs in a subshell without input. The reply is its exit code and its output, each ended by a NUL.
         let line =
             format!("said=$(exec </dev/null 2>&1; set -eu; {script}); printf '%s\\0%s\\0' $? \"$said\"\n");
         self.send(&line).map_err(lost)?;

@@ -1,4 +1,11 @@
 //! One install: read the file, test, ask, change the server, and check the result.
+//!
+//! [`run`] has the order. `wanted` is the operator's file with its secrets, and `server.facts` is what was installed and
+//! running here before. From both comes the `plan` for the cluster, of which `work` is this server's part. A *former* server
+//! is one that the new file no longer lists. The tests are those of `doctor`, and each of their results is a *finding*.
+//!
+//! A shell with the functions of `scripts/lib` makes the changes. Its `remember` saves the old state, and `go_live` puts the
+//! staged files in place and starts or reloads the daemon.
 
 use std::path::{Path, PathBuf};
 
@@ -27,9 +34,12 @@ use crate::tools::web::SiteEdit;
 #[derive(Debug, PartialEq)]
 pub struct InstallOptions {
     pub file: Option<PathBuf>,
+    /// Set by `--yes`.
     pub is_confirmed: bool,
     pub node: Option<String>,
+    /// Set by `--any-page`: this server may show a different home page than the servers in DNS.
     pub admits_any_page: bool,
+    /// Set by `--go-back`: the file may undo changes that were installed after it.
     pub goes_back: bool,
     pub no_cron: bool,
 }
@@ -124,12 +134,14 @@ impl<'a> Install<'a> {
             self.server.shell.call(&["test_page_folder", &self.work.page_folder])?;
         }
         let mut findings = Findings::of_doctor(&mut self.server, &self.work.name)?;
+        // A new address that does not seem to lead here becomes a failure, unless `--node` confirms which server this is.
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
         }
         let findings = self.judge_admission(findings)?;
         findings.show();
         if findings.failures().next().is_none() {
+            // A note of this test says that it is unknown whether visitors would get the site on this new server.
             let is_unknown = findings.0.iter().any(|finding| finding.test == Test::Newcomer);
             say(if is_unknown { "The other tests have passed." } else { "All tests have passed." });
             return Ok(findings);
@@ -271,7 +283,7 @@ impl<'a> Install<'a> {
         shell.call(&["make_page_folder", &work.page_folder])?;
         apply::note(work)?;
 
-        // One step, so that no interruption comes between the two.
+        // `go_live` and the web server's files are one step of the shell, so that no interruption comes between them.
         let go_live = command_line(&[&["go_live", &work.supervisor], &paths[..]].concat());
         let applied = match shell.run(&format!("{go_live}; {apply_web_files}")) {
             Ok(output) => web::show_applied(&output),
@@ -318,7 +330,7 @@ impl<'a> Install<'a> {
         outcome::forget(&mut self.server, &self.plan.former);
         let authorized = report(apply::authorize_copy(&self.work));
         let joined = outcome::join(&findings.running_peers());
-        // A server that still has the old file may have told this one of a dead member.
+        // A server that still has the old file may have gossiped a retired member back into the list, so forget those again.
         let again = request(&mut self.server, &self.wanted, plan::PlanOptions::default())?;
         outcome::forget(&mut self.server, &plan::members::former(&again)?);
 
@@ -336,7 +348,8 @@ impl<'a> Install<'a> {
         let absent = outcome::absent(config);
         let behind = outcome::with_other_file(config);
         let mut unsure = if self.is_change { outcome::running_servers(config) } else { Vec::new() };
-        // A server that has differed is either still behind, or has had this change first.
+        // `absent` servers are no members yet, `behind` ones show a different file in their tags, and `unsure` ones may lack
+        // a change that tags do not show. A server that differed before and no longer does has had this change first.
         unsure.retain(|name| !behind.contains(name) && !self.differed.contains(name));
         let next = NextServers { absent, behind, unsure, goes_back: self.options.goes_back };
         if next.absent.is_empty() {

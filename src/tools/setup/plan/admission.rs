@@ -1,5 +1,14 @@
-//! Judges what `doctor` has found: which findings are excused, and whether a server may be published for the first time.
-//! For that, a peer must reach its web port, and it must show the live site.
+//! Judges the tests of a set-up. A *finding* is the result of one of `doctor`'s tests: ok, a note, or a failure.
+//!
+//! [`excuse`] drops the findings that should not stop the set-up, such as the closed port of a server that is known to be
+//! dead.
+//!
+//! [`judge`] decides whether a server may be published for the first time. Another server must reach its web port, and its
+//! home page must be like that of a *live* server, one that visitors get now. If no other server could test the port, the
+//! set-up may go on, but the server stays out of DNS until a running peer has reached it. That is its *admission*.
+//!
+//! `Test::Port` tries another server's gossip port, and `Test::Verify` its web port. Such a finding has the other server's
+//! name.
 
 use std::collections::BTreeSet;
 
@@ -134,7 +143,7 @@ fn probes(server: &Tested) -> impl Iterator<Item = &DoctorFinding> {
 }
 
 /// Whether this is a new server of a live site whose web port no other server has tested. It is false if the server reaches
-/// no other one itself, because all firewalls may then admit only a CDN.
+/// no other web port itself. All firewalls may then admit only a CDN, and the server would wait for its admission forever.
 fn lacks_probe(server: &Tested, all: &[Tested]) -> bool {
     server.must_answer
         && server.visits.iter().any(|visit| !visit.live.is_empty())
@@ -149,6 +158,7 @@ fn judge_ports(servers: &mut [Tested]) {
     let reached = BTreeSet::from_iter(
         attempts.iter().filter(|one| one.verdict == DoctorVerdict::Ok).map(|one| &one.name),
     );
+    // A failed attempt to reach this server, provided that no attempt has succeeded.
     let failed_at = |name: &String| attempts.iter().find(|one| one.name == *name && !reached.contains(name));
     let closed = Vec::from_iter(servers.iter().filter_map(|server| failed_at(&server.name)));
 
@@ -182,6 +192,7 @@ fn of_pages(server: &Tested, all: &[Tested]) -> Vec<DoctorFinding> {
 /// The finding about one home page, or `None` if it is fine. The page must be like that of a live server, and no worse than
 /// that of any other. The `others`' visits to their own pages count too, because a firewall may admit only a CDN.
 fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Option<DoctorFinding> {
+    // `live` collects the pages that ours must resemble, and `all` the pages that it must not be worse than.
     let mut live = Vec::from_iter(visit.live.iter().map(|(server, page)| (&**server, page)));
     let mut all = live.clone();
     for other in others {
@@ -191,6 +202,7 @@ fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Op
         live.extend((is_live && !visit.is_published).then_some((&*other.name, &theirs.own)));
     }
 
+    // Grades are ordered from worst to best. First compare with the best page that has a higher grade than ours.
     let better =
         all.iter().filter(|(_, page)| page.grade > visit.own.grade).max_by_key(|(_, page)| page.grade);
     let worse = better.and_then(|(server, page)| Some((*server, visit.own.mismatch(page, &visit.app)?)));
@@ -206,6 +218,7 @@ fn of_page<'a>(visit: &'a Visit, others: impl Iterator<Item = &'a Tested>) -> Op
         ));
     }
 
+    // No difference was found. That proves nothing if all live servers give an error, so the operator gets a note then.
     let (server, page) = live.first().filter(|_| live.iter().all(|(_, page)| page.grade == Grade::Error))?;
     let text = format!(
         "it is unknown whether this server shows the same site as {server}, which gives: {}",

@@ -1,7 +1,12 @@
-//! Takes retired addresses out of the DNS names that leave the file in the same change.
+//! Plans what becomes of a DNS name that the new configuration file no longer has.
 //!
-//! No daemon knows those names afterwards, so their old handlers run once more. Before anything changes, a server gets a
-//! note of those runs. After an interruption, the next run finds that note.
+//! Say that one change removes both the name old.example.com and the server par1. No daemon updates that name afterwards, so
+//! it would point to par1's address forever. The set-up therefore runs the name's old handler once more, with only the
+//! addresses that stay. That is the name's *last run*. The planned runs are stored on a server before anything changes, so
+//! that the next set-up can finish an interrupted one.
+//!
+//! A *former* server is one that the cluster has and the new file lacks. The *surveyed* servers are those whose state this
+//! set-up has read: the ones that it changes, and the former ones that it stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +37,7 @@ pub fn find(
 ) -> Result<Departures, String> {
     let (staying, addresses) = (names::managed(new), names::addresses(new, None));
     let gone = gone_addresses(request, old, &addresses, former);
+    // The names that need no further plan: those that stay, and those that are dealt with below.
     let mut known = staying.clone();
     let mut found = Departures::default();
 
@@ -62,7 +68,8 @@ pub fn find(
                 continue;
             }
 
-            // A running server keeps the old file until it stops, and may still add itself.
+            // A former server keeps the old file for as long as its picored runs, and may put its address back into the
+            // name. `may_go_on` is true if this set-up cannot stop that picored.
             let running = Vec::from_iter(former.iter().filter(|one| is_alive(facts, &one.name)));
             if let Some(Former { name: server, .. }) = running.iter().find(|one| may_go_on(one, request)) {
                 return Err(format!(
@@ -84,8 +91,8 @@ pub fn find(
     Ok(found)
 }
 
-/// The addresses that the cluster had and that are not among the `staying` ones. It is empty for a file without
-/// `nodes`, which does not tell.
+/// The addresses that the cluster had and that are not among the `staying` ones. A file without `nodes` lists no addresses,
+/// so `staying` is empty then, and no address counts as gone.
 fn gone_addresses(
     request: &PlanRequest,
     old: &[Option<Config>],
@@ -133,8 +140,8 @@ pub(super) fn last_run(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>
     Ok(LastRun { name, kept: kept.into_iter().map(with_server).collect(), removed, config })
 }
 
-/// Chooses the addresses that a name keeps. Its current ones are preferred, and then a healthy backup in place of the
-/// retired server. Even a failing server is better than a retired address, which may go to a stranger.
+/// Chooses the addresses that a name keeps. `current` has those that it points to now, and `owners` has the instance behind
+/// each of the app's addresses. Returns `None` if only addresses that are `gone` are left.
 fn addresses_to_keep(
     current: &BTreeSet<String>,
     owners: &BTreeMap<String, &Instance>,
@@ -153,5 +160,8 @@ fn addresses_to_keep(
         staying.iter().cloned().partition(|address| is_healthy(owners[address]));
 
     let remaining = current - gone;
+    // In order of preference: the current addresses that stay and do not fail, all healthy ones (such as a backup's), the
+    // current ones that stay, and any that stay. Even a failing server is better than a retired address, which may go to a
+    // stranger.
     [&remaining - &failing, healthy, remaining, staying].into_iter().find(|choice| !choice.is_empty())
 }

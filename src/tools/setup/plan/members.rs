@@ -1,4 +1,10 @@
 //! Finds the servers that the cluster has and the new file lacks, and refuses a file that belongs to another cluster.
+//!
+//! Such a server is a *former* server, and the set-up *retires* it: it stops picored there if it can. If it cannot, the
+//! server's name goes into `safety.retired`, which keeps it out of the cluster.
+//!
+//! `request.servers` has the servers of the new file that this set-up changes. Each one's `files` are the new ones, and its
+//! `facts` tell what is installed and running there now. `nodes` is the new file's list of servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,9 +56,11 @@ pub fn former(request: &PlanRequest) -> Result<Vec<Former>, String> {
         }
     }
     for member in request.servers.iter().flat_map(|server| &server.facts.members) {
-        // With "join", a file need not list all members. Serf agents have no version. A running member that no file here has
-        // listed may be a new server, whose file has not arrived yet.
+        // A member can be missing from `nodes` without being retired: a file with "join" need not list all members, and no
+        // file lists Serf agents, which have no version.
         let should_be_listed = file["join"].is_null() && member.version.is_some();
+        // A running member that no installed file lists may be a new server, whose file has not arrived here yet. So it is
+        // retired only if this set-up brings the file to the whole cluster.
         if found.contains_key(&member.name)
             || (should_be_listed && (request.options.is_for_all || !is_running(member)))
         {
@@ -157,6 +165,7 @@ fn refuse_stranger(server: &Surveyed, request: &PlanRequest, nodes: &Value) -> R
     let running = members.iter().filter(|member| is_running(member) && !member.is_self);
     let outside = Vec::from_iter(running.map(|member| &member.name).filter(|name| nodes[*name].is_null()));
 
+    // Whether `other` is in a cluster that has no member in common with this server's.
     let is_apart = |other: &Surveyed| {
         let others = &other.facts.members;
         !others.is_empty() && others.iter().all(|other| members.iter().all(|own| own.name != other.name))

@@ -1,4 +1,5 @@
-//! The second phase: turns the file and the facts into steps, or into a refusal. It does no I/O.
+//! The second phase of a set-up: turns the operator's new configuration file and the *facts* into steps, or into a refusal.
+//! The facts are what the first phase, the survey, has found installed and running on each server. This phase does no I/O.
 
 pub mod admission;
 pub mod changes;
@@ -26,8 +27,9 @@ use work::Work;
 
 #[derive(Serialize)]
 pub struct Plan {
+    /// The servers that the cluster has and the new file lacks.
     pub former: Vec<Former>,
-    /// The value of `safety.retired`.
+    /// The value of `safety.retired`: the removed servers whose picored could not be stopped, and must not come back.
     pub kept_out: Vec<String>,
     /// What becomes of the sites and their DNS names, for the operator.
     pub sites: Vec<String>,
@@ -38,6 +40,7 @@ pub struct Plan {
 pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     let former = members::former(request)?;
     let kept_out = members::kept_out(request, &former);
+    // The number of the sites' latest release that any member announces. A new server starts with that number.
     let release = request.servers.iter().map(|server| last_release(&server.facts.members)).max().unwrap_or(0);
 
     let (mut work, mut configs) = (Vec::new(), Vec::new());

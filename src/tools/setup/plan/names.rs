@@ -8,8 +8,8 @@ use crate::text::alike;
 use crate::tools::lookup;
 use crate::tools::setup::facts::{ManagedName, listed};
 
-/// The names that the shared `sync` handlers write, each once. Names are compared by their displayed text, so a DNS
-/// name stays the same when its site is renamed.
+/// The names that the shared `sync` handlers write, each once. Names are compared by their displayed text. That is the DNS
+/// name alone if the handler has one, so a name counts as the same after its app is renamed.
 pub fn managed(config: &Config) -> Vec<ManagedName> {
     let mut all: Vec<ManagedName> = Vec::new();
     for handler in config.agent.handlers.iter().filter(|one| one.mode == Mode::Sync && one.place.is_one()) {
@@ -56,6 +56,7 @@ pub fn changes(old: &[&Config], new: &Config) -> Vec<String> {
     let mut lines = Vec::from_iter(added.chain(removed));
 
     let earlier = Vec::from_iter(old.iter().flat_map(|config| managed(config)));
+    // The new names, grouped by the servers that they will point to, so that each group takes one line.
     let mut coming = Vec::new();
     for name in managed(new) {
         let text = name.to_string();

@@ -1,4 +1,7 @@
 //! What a plan is made from.
+//!
+//! A *former* server is one that the cluster has and the new configuration file lacks. The *survey* is the set-up's first
+//! phase, which reads what is installed and running on a server.
 
 use serde::Serialize;
 
@@ -29,6 +32,7 @@ objects! {
     }
 
     pub struct PlanOptions {
+        /// Set by `--no-cron`: cron must not become picored's supervisor.
         pub no_cron: bool,
         /// The value of `--prefix`, or empty.
         pub prefix: String,

@@ -1,7 +1,11 @@
 //! Makes `sites` work in a file that began with one site: the further ones are copies of the first.
 //!
-//! Deploy's releases and `--status` read the file by `second_site.py`, because they need no build. Both are tested with
-//! `tests/servers/deploy/second_sites.json`.
+//! `sites` maps the name of each further site to its DNS names. It needs *templates*: an app and a handler with `{site}` in
+//! their names, which the parser repeats for each site. In a template, `{names}` stands for the site's DNS names, and
+//! `{host}` for the first of them. This file makes the templates from the first site's app and handler.
+//!
+//! `second_site.py` does the same for deploy's releases and `--status`, which run without a build of this program. Both are
+//! tested with `tests/servers/deploy/second_sites.json`.
 
 use serde_json::{Value, json};
 
@@ -85,7 +89,8 @@ fn app_template(apps: &Value, app: &str, names: &[String]) -> Result<Value, Stri
     if !has_host(&template["version"]) {
         remove(&mut template, "version");
     }
-    // Even entries with {host} are removed. A copy of the folder without the database would look like a complete one.
+    // `copy` lists the data that a standby gets. Entries without {host} name the first site's data. Those with it are
+    // removed too, because a list that kept a folder but lost the database would look complete.
     remove(&mut template, "copy");
     Ok(template)
 }

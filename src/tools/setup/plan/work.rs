@@ -1,4 +1,9 @@
 //! The part of the plan that says what to do on one server.
+//!
+//! It compares the new files with the server's `facts`, which tell what is installed and running there. `facts.status` is
+//! `None` if no daemon answers. A *supervisor* is what starts picored and restarts it, such as systemd or cron. The `digest`
+//! is the checksum of the archive that deploy brings, and is empty for `install`. `facts.release` is the digest of the
+//! archive that is installed, and has nothing to do with [`Work::release`], which counts the releases of the sites.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -34,17 +39,18 @@ objects! {
         pub state_file: String,
         /// The apps that the server would serve for the first time.
         pub new_apps: Vec<String>,
-        /// Whether another server must first reach this server's web port. It is false if picored already runs here,
-        /// because the outside rule then watches the port.
+        /// Whether another server must first reach this server's web port. It is false if picored already runs here, because
+        /// observers then watch the port, and also if an app has `"outside": "off"`.
         pub must_answer: bool,
-        /// Whether no other server could test the web port, so that the daemon must wait for its admission. It is set
-        /// when the tests are judged.
+        /// Whether no other server could test the web port. The server then stays out of DNS until a running peer has
+        /// reached it. This is set later, when the tests are judged.
         pub awaits_admission: bool,
-        /// Set if the server's copy of the sites is to count as current. The number is that of the last release that
-        /// the survey has seen.
+        /// The number of the sites' last release, if this server has no number of its own yet. The server takes it, so that
+        /// it is not kept out of DNS as an old copy.
         pub release: Option<u64>,
         /// The shipped handlers for alerts that have yet to send a real message.
         pub untested_alerts: Vec<String>,
+        /// The handler runs that take retired addresses out of the DNS names that the new file no longer has.
         pub last_runs: Vec<LastRun>,
     }
 }
@@ -108,7 +114,8 @@ impl Work {
                 .push(if facts.program.is_empty() { "install picored" } else { "upgrade picored" }.into());
         }
 
-        // Only a digest proves that the handlers are installed too.
+        // A matching digest covers the program and the shipped handlers. Without a digest only the programs were compared,
+        // so the installer runs anyway.
         if differs || digest.is_empty() || self.supervisor == "cron" {
             let mut call =
                 if digest.is_empty() { vec!["run_installer"] } else { vec!["install_release", digest] };
@@ -160,7 +167,8 @@ pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
     let may_use_cron = !no_cron && !facts.is_package;
     match facts.offered.split_whitespace().find(|kind| may_use_cron || *kind != "cron") {
         Some(kind) => Ok(kind.into()),
-        // picored is not started then, which shows whether anything else starts it.
+        // With --no-cron and no running daemon, the set-up does not start picored. If it comes up anyway, that shows that
+        // the operator's own supervisor works.
         None if no_cron && facts.status.is_none() => Ok(String::new()),
         None if facts.is_package => Err("nothing would start picored: cron does not have the package's line".into()),
         None => Err("nothing would start picored after a crash or a reboot: cron is not running, nor is systemd, runit, \

@@ -36,6 +36,7 @@ pub struct Record {
 
 /// Fills in each record's `advice`.
 pub fn add(records: &mut [Record]) {
+    // The names whose addresses the handlers write. For a managed name that is a CNAME, it is the target.
     let updated = Vec::from_iter(records.iter().filter(|record| record.managed).map(Record::owner));
     let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&updated)));
 
@@ -109,6 +110,7 @@ impl Record {
         Some(format!("DNS_TTL gives {{name}} a TTL of {ttl} s, which slows a failover by that much."))
     }
 
+    /// The warning for a name that no handler has. If it is a CNAME of an updated name, it fails over with that one.
     fn of_unlisted_name(&self, updated: &[&str]) -> Option<String> {
         if !updated.contains(&self.owner()) {
             // A name that points elsewhere needs no failover.
