@@ -188,6 +188,7 @@ pub(crate) struct Identity {
     start: u16,
     /// The last release that this server got from `scripts/deploy`, or 0.
     release: u64,
+    /// Whether this server may be published. A new one waits until another server has reached its web port.
     admission: Admission,
 }
 
@@ -298,6 +299,7 @@ impl Agent {
     fn start(mut self, now: Instant, saved: Option<Saved>) -> Self {
         let (handlers, keys) = (self.delivery.configs().count(), self.membership.keys().keys.len());
         self.emit(event_text::started(now, &self.identity, self.apps.len(), handlers, keys));
+        // Only a restart in place saves `acts_since`. After any other start, the server may have missed a release.
         let is_in_place = saved.as_ref().is_some_and(|saved| saved.acts_since.is_some());
         if let Some(saved) = saved {
             self.restore(now, saved);

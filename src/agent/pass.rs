@@ -1,4 +1,9 @@
 //! The work around every input, and the pass that decides the sets and starts handlers.
+//!
+//! A pass has three parts. It brings this server's own facts and tags up to date, and finds whether the node may act. It
+//! then decides each app's desired set. Finally it acts: it logs, asks for probes, and starts handlers and other children.
+//! An input asks for a pass by setting `dirty`. A node has *settled* once it has finished waiting, after its start, for its
+//! peers and its first check results. Until then it knows too little to raise most alarms.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -25,7 +30,7 @@ const SMALL_MAX: usize = 64;
 /// The longest pause between two passes, unless [`STANDBY_REST_MAX`] applies.
 const REST_MAX: Duration = Duration::from_millis(200);
 /// The longest pause between two passes on a node of a large cluster that runs no job and watches no suspect. Nothing
-/// urgent depends on such a node.
+/// urgent depends on such a node. It is a standby for the runner, which has nothing to do with the standby of a primary.
 const STANDBY_REST_MAX: Duration = Duration::from_secs(2);
 
 impl Agent {

@@ -1,4 +1,8 @@
 //! Updates this server's own state after an app's decision.
+//!
+//! What this server announces depends on the rest of the site: a failing app may stay in if the others cannot do without
+//! it. So the decision is fed back to the app as its `Situation`. If that changes the app's tags, the decision must be made
+//! again.
 
 use crate::agent::OwnApp;
 use crate::agent::inputs::evidence::Evidence;

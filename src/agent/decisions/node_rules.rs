@@ -1,4 +1,10 @@
-//! Applies the safety rules that stop the whole node: settle, self-check, witness and quorum.
+//! Applies the four safety rules that decide whether this node may *act*, that is, change what is published.
+//!
+//! *Settle* waits after a start for the peers and for the first check results. The *self-check* fails while this node may
+//! itself be at fault, as after a stall or while its peers cannot reach it. *Quorum* demands more than half of the voters.
+//! Exactly half is enough if the other half's apps do not answer and, by the *witness* rule, this node's own network works.
+//!
+//! A node without a quorum may still *withdraw* its own addresses, if the setting `on_no_quorum` says so.
 
 use core::time::Duration;
 
@@ -31,7 +37,8 @@ impl Agent {
         self.rules.settle.update(now, joined, has_majority);
         let quorum = self.check_quorum(now).and_then(|()| self.check_reached());
 
-        // Once this wait is over, an app without a check result blocks only its own jobs.
+        // At first the whole node waits for a check result of each app. That ends when it has settled or the deadline has
+        // passed. From then on, an app without a result blocks only its own jobs.
         self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
         let unchecked_app = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
         let settled = self.rules.settle.check(unchecked_app.map(|own| own.name()));
@@ -67,9 +74,11 @@ impl Agent {
         self.rules.awaits_ping = self.membership.awaits_ping();
     }
 
-    /// Keeps a node that has lost the right to act from acting, for the same reason as before, until a peer pings it.
-    /// The node may have come back with another address, and would then see its peers for several probes before its
-    /// self-check fails.
+    /// Keeps a node that has lost the right to act from acting until a peer pings it. Until then, the earlier reason is
+    /// returned.
+    ///
+    /// The node may have come back with another address. It would then reach its peers although they cannot reach it, and
+    /// its self-check would take several probes to notice that.
     fn check_reached(&self) -> Result<(), Reason> {
         if self.membership.awaits_ping() { self.rules.may_act.clone() } else { Ok(()) }
     }
@@ -189,6 +198,7 @@ fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str) -> Probe 
 
     let keys = apps.iter().map(|own| ProbeKey::node(own.name(), &node.into(), Purpose::Failed));
     let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
+    // The order is `Answered`, `Pending`, `Failed`.
     results.min().unwrap_or(Probe::Failed)
 }
 
@@ -198,6 +208,8 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
     // Sort for a binary search: this runs on every change, and hundreds of members may have failed.
     let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
     by_address.sort_by_key(|member| member.addr);
+    // A failed member is replaced if a running one with another name has its gossip address, as after a rename. This finds
+    // that member, and the time since which it has been so.
     let replaced_by = |old: &Member| {
         if old.state != State::Dead {
             return None;

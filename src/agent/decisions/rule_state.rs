@@ -1,4 +1,8 @@
 //! What the node-wide safety rules remember between passes. `node_rules.rs` applies them.
+//!
+//! These rules decide whether the node may *act*, that is, change what is published. *Settle* waits after a start for the
+//! peers and the first check results. The *self-check* fails while the node may itself be at fault, as after a stall.
+//! *Quorum* demands enough voters, and in a tie also a witness that answers.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -28,10 +32,11 @@ const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 pub struct NodeRules {
     /// Whether the rules allowed this node to act in the last pass, or else the reason why not.
     pub may_act: Result<(), Reason>,
-    /// Since when this node may act; see [`World::acts_since`]. It is `None` while the node has no quorum or fails its
+    /// Since when this node may act without a real break. It is `None` while the node has no quorum or fails its
     /// self-check, and until it may act again. Merely waiting for a probe or a delay does not reset it.
     pub acts_since: Option<Instant>,
-    /// The primary that the deadtime rule assumes. See `Agent::agreed_primary`.
+    /// The primary that the deadtime rule assumes: that of the first published app that has one. `None` while a member runs
+    /// another version, which may not know about primaries.
     pub primary: Option<Rc<str>>,
     pub config: Config,
     /// The names in the setting `members`.
@@ -50,7 +55,8 @@ pub struct NodeRules {
     pub has_settled: bool,
     /// Set while the settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     pub(super) awaits_checks: bool,
-    /// What `Membership::awaits_ping` said in the last pass.
+    /// Whether, in the last pass, this node was waiting for a peer's ping. After it has lost the right to act, it needs one
+    /// to regain it.
     pub awaits_ping: bool,
     /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
     pub may_withdraw: bool,

@@ -1,4 +1,8 @@
 //! The middle of a pass: collects the input of the ranking for one app, and passes its result on.
+//!
+//! The *ranking* gives each instance its verdict and computes the desired sets. `overall` is the decision for the app as a
+//! whole, and `differing` has those of the jobs that need another. The *fence* rule decides whether this server closes its
+//! door, and supplies the substitutes and the ports for that.
 
 use std::rc::Rc;
 
@@ -52,6 +56,7 @@ impl Inputs<'_> {
                 .app
                 .has_instance()
                 .then(|| (self.identity.node.clone(), self.identity.summary(now, own).into())),
+            // `update_probes` fills in this field and `sites` later in the pass.
             verified: Vec::new(),
             cause: self.identity.cause(own, self.overrides).map(Into::into),
             sites: Vec::new(),

@@ -1,4 +1,9 @@
-//! What the daemon keeps of one app's history: the open span of each row, and the open sample.
+//! What the daemon keeps of one app's history of uptime, and which failed checks it counts as a partial failure.
+//!
+//! The history has a *row* for each of the app's servers, and one for the site. A row consists of *spans*: times in which
+//! the state stayed the same. The last one is still *open*. If the local app fails only some checks, a *sample* records the
+//! failed share of a part of its span. For example, a failed check between passing ones goes into a sample. Failed checks
+//! that take the app down do not, because the span of that outage covers them.
 
 use core::time::Duration;
 
@@ -8,7 +13,8 @@ use crate::check::App;
 use crate::history::span::State;
 use crate::time::Instant;
 
-/// The most failed time from checks in a row that is held back from the sampler while the app may still go down.
+/// Consecutive failed checks are not sampled at first, because they may turn out to be an outage. Once they stand for this
+/// much time, they are sampled anyway.
 const STREAK_MAX: Duration = Duration::from_secs(180);
 
 #[derive(Default)]
@@ -33,6 +39,7 @@ impl AppHistory {
             app.failing_since().is_some() && !app.findings().is_strained && uncounted < STREAK_MAX;
 
         match find(&self.spans, node).map(|own| own.observation.state) {
+            // `skip` discards the failures, `count` samples them, and the empty arm leaves them for a later call.
             _ if app.is_forced() => self.sampler.skip(app.failed_time()),
             Some(State::Up | State::Recovered) if awaits_verdict => {}
             Some(State::Up | State::Recovered | State::Flaky) => self.sampler.count(time, app.failed_time()),

@@ -1,5 +1,12 @@
-//! The rounds of the history. A round asks one peer for the rows that differ, and has a child process add them and
-//! this node's new spans to the file.
+//! The rounds in which the servers exchange their history of uptime.
+//!
+//! The history file has a *row* for each app on each server, made of *spans*: times with one state. In a *round*, this node
+//! sends one peer the hashes of its rows, and gets back the rows that differ. A child then adds those and this node's new
+//! spans to the file.
+//!
+//! A round also compares clocks. *Machine time* is what a server's own clock says. *Process time* is the date of the
+//! daemon's start plus the time since then, so it never jumps. *Cluster time* is the time that the servers have agreed on.
+//! A peer's rows are used only if both sides have about the same cluster time.
 
 use std::rc::Rc;
 
@@ -37,6 +44,7 @@ impl Agent {
             return self.history_received(now, None);
         }
 
+        // The peers are asked in rotation. `start` is random, so that the servers do not all begin with the same one.
         let turn = self.history.schedule.rounds_begun + usize::from(self.identity.start);
         let request = [REQUEST, &self.history.hashes].concat();
         self.membership.request_records(now, &peers[turn % peers.len()], request.as_bytes());
@@ -92,6 +100,8 @@ impl Agent {
         self.finish_frequent(now);
     }
 
+    /// Notes the peer's clock, if it has answered, and chooses the cluster time anew from the peers' clocks and this
+    /// machine's. Each clock is described by its offset from the process time, and by since when it has not been set.
     fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, PeerAnswer<'_>)>) {
         let time = i64::from(self.history.process_time(now));
 
@@ -120,6 +130,7 @@ impl Agent {
 
         let time = self.history.process_time(now);
         self.history.journal.begin_write(time, pending.spans);
+        // The write covers the open spans up to now, so only what follows remains to be written.
         for span in self.apps.iter_mut().flat_map(|own| &mut own.history.spans) {
             span.since = time;
         }

@@ -1,4 +1,7 @@
-//! The spans that have ended and are not in the file yet, as lines of text.
+//! The part of the history of uptime that waits to be written to its file, as lines of text.
+//!
+//! Each line is a *span*: a time in which an app's state on one server stayed the same. A child writes the file and may
+//! fail, so the lines are kept until it has reported success.
 
 use crate::collections::long_buffer;
 use crate::limits::HISTORY_JOURNAL_MAX;
@@ -23,6 +26,8 @@ impl Journal {
         self.waiting += lines;
     }
 
+    /// All lines that are not known to be in the file, oldest first. The text starts as an empty buffer with a large
+    /// capacity.
     pub(super) fn text(&self) -> String {
         String::from_utf8(long_buffer()).unwrap_or_default() + &self.writing + &self.waiting
     }

@@ -1,5 +1,12 @@
-//! The daemon's part of the history of uptime. `recorder` turns each pass into spans, and `exchange` gets them into the
-//! file and to the peers. `src/history/README.md` has an overview.
+//! The daemon's part of the history of uptime: its state, and the input for the children that read and write the file.
+//!
+//! The history has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are times
+//! in which the state stayed the same, such as "up from 10:00 to 10:20". A *sample* is a span with a measured share of
+//! failed requests. The daemon keeps only the spans that are still *open*, and a *journal* of the ended ones that wait to
+//! be written. In a *round* it asks one peer for the rows that differ from its own, and has a child merge all that into the
+//! file.
+//!
+//! `recorder` makes the spans, and `exchange` the rounds. `src/history/README.md` has the formats.
 
 pub(super) mod app_history;
 mod exchange;
@@ -41,20 +48,25 @@ pub enum HistoryJob {
 pub(crate) struct HistoryState {
     /// The path of the history file. Empty if this agent keeps no history.
     file: Box<str>,
+    /// The settings of the status page, which is written together with the file.
     pub page: Option<Page>,
     pub problem: Option<String>,
 
     /// The date when the process started.
     origin: Date,
+    /// The difference between this process's time and the time that the servers have agreed on.
     clock: Clock,
+    /// When the machine's clock last jumped, or else when the process started.
     pub clock_set_at: Instant,
 
     journal: Journal,
     /// Set if the machine has booted since picored last ran.
     pub has_rebooted: bool,
+    /// When the machine was back from a reboot. It is kept until a write has succeeded.
     reboot: Option<Reboot>,
     had_majority: bool,
-    /// When this node has probably lost the majority. It is kept until the witnesses have had their first probe.
+    /// When this node has probably lost the majority, by [`HistoryState::process_time`]. What it has observed since then is
+    /// less reliable. The time is kept until the witnesses have had their first probe.
     alone_since: Option<u32>,
     /// The sockets of the checks that are listening, and when each was last seen.
     listeners: Vec<(SocketAddr, Instant)>,

@@ -1,4 +1,13 @@
-//! Turns a pass's view of a site and its instances into observations.
+//! Turns what a pass has found about a site and its instances into observations for the history of uptime.
+//!
+//! An *observation* has a state such as up or down, says whether the server was in DNS, and has an *authority*. The
+//! authority decides whose observation counts when the servers merge their histories. `Majority` is the highest.
+//! `Witnessed` means that the node had no majority, but reached its witnesses and speaks about its own server. `Alone`
+//! means that it may have been cut off. A *span* is a time with one observation, and a *row* has the spans of one instance
+//! or of the site.
+//!
+//! Three states are easily confused. `Down` is an app that fails, `Failed` a server that no longer answers, and `Off` a
+//! server that does not answer during its maintenance, as in a reboot.
 
 use core::time::Duration;
 
@@ -20,9 +29,11 @@ use crate::time::Instant;
 struct ServerFacts<'a> {
     instance: &'a Instance,
     status: ServerStatus<'a>,
+    /// The verify rule's probe of the instance, if that rule probes it.
     probe: Option<&'a Verified>,
-    /// See [`Observation::published`].
+    /// The number of published servers if this one is among them, and otherwise 0. `None` if the published set is unknown.
     published: Option<u16>,
+    /// The instance's span after the previous pass.
     previous: Option<&'a OpenSpan>,
 }
 
@@ -117,6 +128,7 @@ impl Agent {
 
         // A node that still serves overrules one that is cut off and sees every server fail.
         let authority = self.authority(matches!(site, SiteState::Degraded | SiteState::Overloaded));
+        // In a site's row, `published` is no count of servers. It is 1 if DNS has no server at all, and otherwise 0.
         Observation { published: Some(has_no_server.into()), ..Observation::new(authority, state) }
     }
 
@@ -177,7 +189,8 @@ impl ServerFacts<'_> {
             Verdict::Unreachable => State::Unreachable,
             Verdict::Unchecked => State::Up,
 
-            // Only the node that runs the handler finds a suspect silent.
+            // Only the node that runs the handler finds a suspect silent. The others conclude it from the removal of its
+            // address.
             _ if contact == Contact::Suspected && was_just_removed && self.instance.is_up() => State::Failed,
             _ if contact == Contact::Suspected => previous?.state,
             Verdict::Pending if self.status.fails_to_start => State::Down,

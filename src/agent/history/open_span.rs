@@ -1,4 +1,8 @@
-//! All that the daemon keeps of a row of the history.
+//! The last entry of one row of the history of uptime, which is all that the daemon keeps of that row.
+//!
+//! A *row* is the history of one app on one server, or of a whole site. It consists of *spans*: times in which the
+//! *observation*, that is the state and the number of published servers, stayed the same. The *open* span is the one that
+//! still lasts.
 
 use std::rc::Rc;
 
@@ -19,7 +23,9 @@ pub(super) struct OpenSpan {
 }
 
 impl OpenSpan {
-    /// The span up to `to`, as a row's line. It lasts at least a second if the TTL counts from it.
+    /// The span up to `to`, as a line of the history file. If the server is published but not healthy, its address may be
+    /// removed next, and the visitors' loss is then computed from this span and the DNS TTL. Such a span is made at least a
+    /// second long.
     pub(super) fn line(&self, app: &str, to: u32) -> String {
         let observation = self.observation.rounded();
         let from = if observation.needs_ttl() { self.since.min(to.saturating_sub(1)) } else { self.since };
@@ -28,6 +34,8 @@ impl OpenSpan {
         Row { app: app.into(), node: printable(&self.node).into(), spans, ..Row::default() }.to_string()
     }
 
+    /// Whether both would be stored alike. A healthy server's count of published servers is stored rounded, so a small
+    /// change of it begins no new span.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
         self.observation.rounded() == earlier.observation.rounded()
     }

@@ -1,4 +1,12 @@
-//! Ends a span whenever its observation changes. A failure is dated back to when it probably began.
+//! Records the history of uptime after each pass.
+//!
+//! The history has a *row* for each instance and each site. A row consists of *spans*: times with one *observation*, which
+//! is a state together with its *authority*, that is, how reliable this node's view was. When the observation changes, the
+//! span ends and goes to the *journal*, where it waits for the next *round* of writing and exchanging the file. A *sample*
+//! is a part of this node's own span with a measured share of failed checks.
+//!
+//! A failure is noticed late, so it is dated back. If the checks take an app down at 10:00:09 but have failed since about
+//! 10:00:00, a further span covers those nine seconds, and overwrites the end of the span in which the app was up.
 
 use core::net::SocketAddr;
 
@@ -161,7 +169,8 @@ impl Agent {
         let earliest = self.history.process_time(now).saturating_sub(BACKDATE_MAX);
         let since = self.onset(now, own, old, new)?.max(earliest);
 
-        // Before the mark was set, visitors were handed over only if the application did not accept their requests.
+        // Until the failure was noticed, no mark told the web server to hand visitors over. In that time it did so only if
+        // the application did not accept their requests, which a check sees as a bad gateway.
         let was_stopped =
             own.app.checks().filter_map(|check| check.last()).any(|(_, last)| is_bad_gateway(last));
         let is_handed_over = new.observation.is_handed_over && was_stopped;
@@ -183,13 +192,15 @@ impl Agent {
             _ if before.state.fails() => return None,
 
             State::Failed | State::Off => return new.silent_since,
+            // The observers probe once in each interval, so the failure is taken to be one and a half intervals old.
             State::Unreachable => now - own.policy.outside?.interval * 3 / 2,
             // The samples of a flaky app already have its failed checks.
             State::Down if is_own && before.state != State::Flaky => {
                 own.app.failing_since()?.max(own.history.listened_until.unwrap_or_default())
             }
 
-            // A witness that answers the first probe confirms the time before that too.
+            // Only the authority has changed. That is dated back to the loss of the majority, because a witness that
+            // answers the first probe confirms the time before that too. A change away from `Witnessed` is not dated back.
             state if state == before.state && after.authority != before.authority => {
                 return if before.authority == Authority::Witnessed {
                     None

@@ -1,7 +1,11 @@
-//! Measures the share of requests that a local app fails while it is not plainly down.
+//! Measures the share of requests that a local app fails while it is not plainly down, for the history of uptime.
 //!
-//! A *sample* is a span with that share. Peers get it only when it is closed, because a merge keeps the greatest share
-//! that it has ever seen. Times are by the process's clock.
+//! The checks keep a total of *failed time*, to which each failed check adds the time that it stands for. A *sample* is a
+//! period with the failed time that fell into it: 6 s in a minute are 100 failed requests per thousand. It lies within one
+//! *span*, which is a time in which the app's recorded state stayed the same.
+//!
+//! The share of an open sample can still fall. Peers therefore get a sample only when it is closed, because their merge
+//! keeps the greatest share that it has ever seen. Times are Unix seconds by the process's clock.
 
 use core::time::Duration;
 
@@ -65,6 +69,7 @@ impl Sampler {
     pub(super) fn line(&self, app: &str, own: &OpenSpan, time: u32) -> Option<String> {
         let sample = self.open?;
         let to = sample.end(time);
+        // Failed milliseconds per second are thousandths. A sample without a length has no line.
         let permille = (sample.failed.as_millis() as u64).checked_div(to.checked_sub(sample.from)?.into())?;
 
         let failed_permille = permille.clamp(1, ALL_FAILED.into()) as u16;

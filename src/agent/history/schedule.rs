@@ -1,5 +1,9 @@
-//! When the next round of the history is due. Rounds follow each other quickly after a change, and are otherwise ten
-//! minutes apart.
+//! When the next round of the history of uptime is due, and when its file is written.
+//!
+//! In a *round*, this node fetches from one peer the parts of the history that differ, and writes the file if there is a
+//! reason to. After a change, such as a server that goes down, a few *quick* rounds spread the news. Otherwise rounds are
+//! ten minutes apart. The exception is a server that fails only some requests: it keeps producing *samples*, which are
+//! periods with their share of failed requests, and the rounds must fetch those.
 
 use core::time::Duration;
 
@@ -11,8 +15,8 @@ const IDLE_PAUSE: Duration = Duration::from_secs(600);
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
-/// The time after a change at which the file is written again. An earlier write may not show the change, because its
-/// span has no length yet, or a peer that learned of it later overrules it.
+/// The time after a change at which the file is written again. An earlier write may not show the change: the new state may
+/// have lasted less than a second, or a peer that learned of it later may overrule it.
 const SETTLE: Duration = Duration::from_secs(5);
 const SAMPLE_LENGTH_MIN: Duration = Duration::from_secs(10);
 
@@ -34,6 +38,7 @@ impl RoundSchedule {
     pub(super) fn handle_change(&mut self, now: Instant, members: usize, rng: &mut Rng) {
         self.changed_at = now;
         self.next_write = now;
+        // Twice the binary logarithm of the cluster size, but at most one for each peer, and at least one.
         self.quick_rounds_left = (2 * members.next_power_of_two().ilog2() as usize).min(members - 1).max(1);
 
         match self.due {
@@ -64,7 +69,8 @@ impl RoundSchedule {
         self.next_write = if now < self.changed_at + SETTLE {
             self.changed_at + SETTLE
         } else if self.expects_samples {
-            // A round asks only one peer, so there are two for each sample.
+            // A sample lasts an eighth of the time since the last change. A round asks only one peer, so the pause is half
+            // of that.
             now + (now.since(self.changed_at) / 16).max(SETTLE).max(quick_pause_max(members)).min(IDLE_PAUSE)
         } else {
             now + IDLE_PAUSE

@@ -1,7 +1,9 @@
-//! The admission rule: a new server stays out of DNS until another server has reached its web port.
+//! The admission rule: a new server stays out of DNS until another server has reached its web port. Otherwise a firewall
+//! that still blocks the port would cost visitors.
 //!
 //! If the set-up could not test the port itself, it sets `is_newcomer` in the state file. The server then announces the tag
-//! `t.new`, and counts as unreachable. Once it has answered an observer of the outside rule, it clears the flag for good.
+//! `t.new`, and counts as unreachable. Once an observer reports that its probe was answered, the server clears the flag for
+//! good. So it does if none of its apps is observed (the setting `outside`), because no such report would ever come.
 
 use std::rc::Rc;
 

@@ -1,4 +1,9 @@
 //! Applies the copy rule (`safety/copies.rs`) to this server's apps, and reports what it finds.
+//!
+//! A *copy* here is the version of a site that a server serves, not a standby's data. A server has an old copy if the site
+//! changed while it was *away*: off, suspended or cut off. Each server judges only itself, by comparing two things with the
+//! others' tags. The *release* is the number of the last deployment that it got. The *content* is a hash of what the app's
+//! `version` setting reads, with a number that rises with each change, because hashes alone do not show which is newer.
 
 use super::evidence::Evidence;
 use crate::agent::logging::event_text;
@@ -37,6 +42,8 @@ impl Agent {
 
         for index in 0..self.apps.len() {
             let own = &self.apps[index];
+            // An app uses the rule if any server announces a release, if it has a `version`, or if the rule has state to
+            // save for it.
             let is_in_use =
                 has_releases || own.app.version() != Reading::Unused || own.copy.saved(false).is_some();
             if is_in_use {
@@ -122,7 +129,8 @@ impl Agent {
 pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps: &mut [OwnApp]) {
     let mut members = membership.members();
     if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) {
-        // One of two servers has no quorum while the other reboots in its turn.
+        // A missing quorum has two harmless causes: a server has never been seen yet, or the other of two servers reboots
+        // in its turn.
         let is_cut_off = rules.votes.never_seen.is_none() && !members.any(has_turn);
         if is_cut_off {
             for own in apps {
@@ -163,6 +171,8 @@ fn has_turn(member: &Member) -> bool {
     member.tags().has(Name::Until)
 }
 
+/// Whether this node knows the member's latest tags. That is always so for one that does not run, because its tags cannot
+/// change.
 fn has_current_tags(member: &Member) -> bool {
     !member.state.is_running() || (member.heard && member.knowledge() == Knowledge::Current)
 }

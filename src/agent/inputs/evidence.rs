@@ -1,4 +1,9 @@
 //! Reads the results of pings and probes for the rules verify and deadtime. `probes` and `suspects` ask for them.
+//!
+//! The verify rule asks whether a failed member's app still answers at its public address, its *endpoint*. The deadtime
+//! rule asks whether a suspect is silent. A *watch* holds the results of the extra pings that this node sends to one
+//! suspect. The *partner* is the other voter in a cluster of two, where no majority can confirm a silence and the witnesses
+//! do so instead.
 
 use std::rc::Rc;
 
@@ -117,6 +122,8 @@ impl<'a> Evidence<'a> {
             answered_at = answered_at.max(probes.answered_at(&key));
             failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }
+        // It has failed if a failed probe began no earlier than both the last answer and the start of the watch. `None` is
+        // less than any time.
         Endpoint { answered_at, has_failed: failed >= answered_at.max(Some(watch.since)) }
     }
 

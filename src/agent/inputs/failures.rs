@@ -1,4 +1,8 @@
 //! What counts as a failure of this server when backups are ordered (`safety/ranking/steadiness.rs`).
+//!
+//! If an app limits the number of published servers, the others are *backups*, and the one that has gone longest without a
+//! failure is preferred. The servers' dates may differ, so failures are numbered instead. A failing server announces the
+//! highest possible number. When it is up again, it takes a number above those of the other servers that have recovered.
 
 use super::evidence::Evidence;
 use crate::agent::OwnApp;
@@ -30,6 +34,7 @@ pub fn update_last_failure(
     match instance.effective() {
         _ if own.policy.backup.is_none() => own.last_failure.0 = None,
         AppState::Down if !instance.forced => own.last_failure.handle_failure(),
+        // The checks pass, but other nodes find the instance silent or unreachable.
         AppState::Up if instance.fault.is_some() => own.last_failure.handle_failure(),
         AppState::Up if rules.may_act.is_ok() => own.last_failure.handle_up(&app.instances),
         _ => {}

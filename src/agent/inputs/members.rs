@@ -31,7 +31,7 @@ impl Agent {
     fn log_member_event(&mut self, now: Instant, event: &membership::Event) {
         let is_sync = matches!(event, membership::Event::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
-            // The push/pulls of a claim are not worth logging.
+            // A node that claims the turn exchanges its member list with every other server. That is not worth logging.
             _ if is_sync && self.operator.overrides.claim.is_some() => {}
             event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
@@ -67,7 +67,8 @@ impl Agent {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.dirty = true;
             }
-            // The deadtime rule counts the failed probe only if its watch begins now.
+            // A published server is suspected, so the pause between passes ends. The next pass starts the extra pings of
+            // the deadtime rule, and the ping that has just failed counts for that rule only if they start now.
             Gossip::Suspected { node, .. }
                 if self.delivery.jobs().any(|(_, job)| job.record().has_address_of(&node)) =>
             {

@@ -1,4 +1,7 @@
 //! What the outside rule remembers about one app. `observer.rs` keeps it up to date.
+//!
+//! The outside rule removes a server from DNS if its two observers cannot reach its public endpoint. An *observation* is
+//! what this node's probes have found about one server or address. Each observer announces its findings in the tag `o.APP`.
 
 use std::rc::Rc;
 

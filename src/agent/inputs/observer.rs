@@ -1,5 +1,11 @@
-//! This node's two parts in the outside rule (`safety::outside`): it observes other servers, and it tells the operator
-//! what the observers say about this one.
+//! This node's two parts in the outside rule (`safety::outside`): it observes other servers, and it tells the operator what
+//! the observers say about this one.
+//!
+//! The rule finds a server whose checks pass but which visitors cannot reach, as behind a wrong firewall. Two observers
+//! probe each server. Each keeps an *observation* of it, and announces the result as a *mark* in its tag `o.APP` (this is
+//! no mark of the hand-over). The marks of all nodes are the *reports*, from which every node derives the same `Verdict`:
+//! reachable, undecided, warn or remove. With the setting `"auto"` only the port is tested, and a port that is closed on
+//! most servers is *closed by choice*, for example because the firewall admits only a CDN.
 
 use core::net::IpAddr;
 use std::rc::Rc;

@@ -1,7 +1,10 @@
-//! Finds published addresses that this server has lost. For the gossip address, `membership/inbound.rs` does that.
+//! Finds published addresses that this server has lost, for example because its provider has assigned it another one.
 //!
-//! Any other address is lost if an interface had it, none has it now, and the app does not answer there. So an address behind
-//! NAT is never lost, nor is a floating one that another machine serves.
+//! An address is *absent* if an interface once had it and none has had it in the last two look-ups. It is then probed, and
+//! is *lost* if the app does not answer there. So an address behind NAT is never lost, because no interface ever had it.
+//! Nor is a floating address that has moved to another machine, because it still answers.
+//!
+//! The gossip address is not watched in this way. `membership/inbound.rs` judges it, and this file only takes the result.
 
 use core::net::IpAddr;
 
@@ -16,7 +19,8 @@ use crate::time::Instant;
 pub struct OwnAddresses {
     /// The published addresses that an interface of this machine has or once had.
     seen: Vec<OwnAddress>,
-    /// See [`crate::membership::Membership::abandoned_address`].
+    /// The gossip address, if this node has lost it and no peer was left running. While peers run, they probe that address
+    /// and decide about it themselves.
     lost_gossip: Option<IpAddr>,
 }
 
@@ -86,6 +90,8 @@ impl Identity {
         self.lost_by(own).is_some() && self.remaining_for(own).is_empty() && !own.app.is_forced()
     }
 
+    /// Whether this file looks after `addr` for the app: the app is served here, can be probed, and publishes `addr`, which
+    /// is not the gossip address.
     fn watches(&self, own: &OwnApp, addr: IpAddr) -> bool {
         own.app.has_instance()
             && own.policy.verify.is_some()

@@ -1,4 +1,9 @@
 //! The apps of this node's configuration, and their checks.
+//!
+//! The checks alone do not decide which state this server announces for an app. Its *standing* does, and can differ in both
+//! directions. An app whose checks pass is out if its *copy*, the version of the site that it serves, has missed a release.
+//! An app that fails some checks is *kept* in if the whole site is overloaded, because its visitors would only add to the
+//! others' load. A *review* brings the standing up to date. An app is *untried* if its checks cannot even be started.
 
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
@@ -56,6 +61,7 @@ pub struct OwnApp {
     /// The result of testing the app's DNS names, as the log last reported it.
     logged_names: names::Verdict,
     pub observer: Observer,
+    /// The number that orders this server among the backups. The lowest has gone longest without a failure.
     pub last_failure: LastFailure,
     /// The state of the copy rule, which compares this server's release and content with those of the others.
     pub copy: OwnCopy,
@@ -64,11 +70,13 @@ pub struct OwnApp {
     pub logged_copy_alarm: bool,
     pub history: AppHistory,
     pub hand_over: OwnHandOver,
+    /// Whether this server, as a read-only standby, has refused the test write.
     pub standby: OwnStandby,
     /// This server's role, if the app has a primary and read-only standbys.
     pub role: Role,
     /// The state of the data that this server copies from the primary while it is a standby.
     pub data_copy: OwnDataCopy,
+    /// The alarm that no server is the primary.
     pub vacancy: VacancyAlarm,
 }
 
@@ -141,6 +149,7 @@ impl OwnApp {
         self.state_since
     }
 
+    /// What this server announces about the app apart from its state, such as its strain.
     pub fn report(&self) -> SelfReport {
         self.standing.report(self.facts())
     }
@@ -302,6 +311,7 @@ impl Agent {
             let before = core::mem::replace(&mut own.logged_names, verdict.clone());
 
             self.delivery.handle_own_state(kind, Some(own.name()), text);
+            // A first result that is fine ends no alarm, and is not logged.
             if kind.is_alarm() || before != names::Verdict::Unknown {
                 let event = event_text::of_own_app(now, kind, own.name(), text);
                 self.emit(event);
@@ -315,7 +325,8 @@ impl Agent {
                 let mut apps = self.apps.iter_mut().chain(&mut self.removed_apps);
                 if let Some(own) = apps.find(|own| own.number == app) {
                     let outcome = match outcome {
-                        // No other node could test the app in place of the check.
+                        // The check could not be started. With `verify`, other nodes then probe the app in its place.
+                        // Without it, none can.
                         Outcome::NoResources(why) if own.policy.verify.is_none() => Outcome::NotTried(why),
                         outcome => outcome,
                     };

@@ -1,4 +1,9 @@
 //! What the tests have found about one site's hand-over and its refusal of writes on this server, and when that is an alarm.
+//!
+//! A child regularly tests the web server for two things. The first is whether it can hand the site's visitors over, and
+//! the result is the site's *protection*: off, broken, partly or on. The second concerns a read-only standby: it is sent a
+//! test write, and its refusal is the *proof* that it takes no writes. One failed test is only a *fault*. It becomes an
+//! alarm if it lasts, and the hand-over is then called *lost*.
 
 use core::time::Duration;
 
@@ -13,13 +18,13 @@ const BROKEN_MAX: Duration = Duration::from_secs(90);
 #[derive(Default)]
 pub struct OwnHandOver {
     pub protection: Protection,
-    /// Set if the last pass has marked this server as `out`.
+    /// Set if the last pass has chosen the mark `out`, with which the web server hands all visitors over.
     pub is_out: bool,
     /// The time until which visitors may still have this server's address.
     pub visited_until: Instant,
     /// Set if the app is not up on some server, which may be why a test fails.
     pub has_down_server: bool,
-    /// The fault that the hand-over has worked before, and does not work now.
+    /// Present if the hand-over has worked before, and does not work now. One that has never worked raises no alarm.
     loss: LastingFault,
 }
 
@@ -27,7 +32,7 @@ pub struct OwnHandOver {
 #[derive(Default)]
 pub struct OwnStandby {
     is_standby: bool,
-    /// The fault that this standby has not refused the test write.
+    /// Present if this standby has not refused the test write.
     no_proof: LastingFault,
 }
 
@@ -113,7 +118,8 @@ impl OwnStandby {
         }
     }
 
-    /// Whether the test write has not been refused for long enough to be an alarm.
+    /// Whether the standby has failed its tests for long enough to be an alarm. [`Self::lacks_proof`] is true from the
+    /// first failure.
     pub fn has_lost_proof(&self) -> bool {
         self.no_proof.is_alarm()
     }

@@ -1,5 +1,9 @@
 //! Chooses the endpoints to probe: witnesses, and the apps of failed members. `suspects` and `observer` add theirs, and
 //! `safety::verify` makes the probes.
+//!
+//! An *endpoint* is an app at a server's public address, and a *probe* is a repeated request to it. Each pass lists all the
+//! probes that it wants. A probe whose key and `since` stay the same keeps its results, and another `since` discards them.
+//! A probe also names some healthy peers, so that a wrong answer can be compared with theirs.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -65,6 +69,8 @@ impl Agent {
         let is_unknown = self.delivery.jobs_of(&app.name).any(|(_, job)| job.record().published.is_none());
         let sets = [own.published(&self.delivery), app.overall.desired.clone()];
         let may_be_published = |it: &Instance| is_unknown || sets.iter().flatten().any(|set| it.is_in(set));
+        // Probe an instance whose own checks cannot tell whether it serves, if it may be in DNS or is `recalled`, which
+        // means that the site needs it back. Also probe the missing half of the voters.
         let probed = app.instances.iter().filter(|it| {
             (it.may_still_serve() && (own.memory.recalled.contains(&it.node) || may_be_published(it)))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
@@ -145,12 +151,14 @@ impl ProbeBuilder<'_> {
     pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<WantedProbe> {
         let key = ProbeKey::node(&self.app.name, &instance.node, purpose);
         let probe = self.probe(key, instance.since, &mut own_addrs(self.app, instance))?;
+        // An untried instance is on a running node that cannot start its checks, so only this probe tests it.
         let is_untried = instance.untried.is_some() && instance.member.is_running();
         let is_under_load = purpose == Purpose::Failed && self.own.memory.is_overloaded;
         let every = if is_untried || is_under_load { UNTRIED_EVERY } else { probe.every };
         (!probe.targets.is_empty()).then_some(WantedProbe { every, ..probe })
     }
 
+    /// The probe of an address that a failed member seems to have left.
     fn old_address(self, instance: &Instance) -> Option<WantedProbe> {
         let old = *instance.old_address.as_deref()?;
         let key = ProbeKey::node(&self.app.name, &instance.node, Purpose::OldAddress);

@@ -1,4 +1,7 @@
 //! Whether this server's certificates would renew. The child that tests the hand-over tests the relay too.
+//!
+//! The CA may ask any published server for a challenge, so one server that does not relay it can break the renewal on all
+//! others. A server that fails the test is *excused* while it cannot do that harm, for example while it is not published.
 
 use crate::agent::inputs::own_hand_over::{AlarmChange, LastingFault};
 use crate::control::children::proof::ProofMessage;

@@ -1,6 +1,10 @@
 //! Applies `safety/role/` to this server's apps, raises its alarms, and starts the children of `tools/standby/`.
 //!
 //! A server has a *term* (`Role::term`) only while it considers itself the primary. Without one, it is a standby.
+//!
+//! There are three children. The *copy* runs on a standby and fetches the primary's data. The *look-up* asks DNS which
+//! servers it has, when the role rules need to know. The *inspection* runs on the primary and tests whether its data is
+//! still there, because after a boot the volume may be missing. A *vacancy* is a time in which no server is the primary.
 
 use core::time::Duration;
 
@@ -74,6 +78,8 @@ impl Agent {
             // Without a handler, a decision counts as published.
             let published_at = if runs.peek().is_some() { runs.max().flatten() } else { Some(now) };
 
+            // A server is called when the configuration has changed to name it as the primary, and its promotion is still
+            // to come.
             let was_called = own.role.saved.is_called;
             own.role.update(&RoleFacts {
                 now,
@@ -164,7 +170,7 @@ impl Agent {
         let started = timer.started.take().unwrap_or(now);
 
         match job {
-            // A promotion that was asked for during the run does not wait.
+            // `copy_soon` was called during this run, for a promotion. The next copy stays due at once.
             StandbyJob::Copy if timer.due_at > started => {}
             StandbyJob::Copy => timer.due_at = (started + COPY_EVERY).max(now + now.since(started)),
             StandbyJob::LookUp => timer.due_at = now + SHORT_PAUSE,

@@ -33,6 +33,7 @@ packed! {
 
 /// The servers whose set-up is not that of most others.
 pub struct SetupDifference<'a> {
+    /// The servers that differ from `usual`.
     odd: Vec<ServerSetup<'a>>,
     /// One of the servers that have the most common set-up.
     usual: ServerSetup<'a>,
@@ -58,6 +59,7 @@ pub struct SetupAlarm {
 
 impl Setup {
     pub fn new(servers: usize, hashes: [u32; 3]) -> Self {
+        // Folds a hash into 16 bits. Only 0 may become 0, because that stands for a missing part.
         let short = |hash: u32| ((hash ^ (hash >> 16)) as u16).max(u16::from(hash != 0));
         Self { servers: servers as u16, hashes: hashes.map(short) }
     }
@@ -96,7 +98,8 @@ impl<'a> SetupDifference<'a> {
             }
         }
 
-        // Boyer and Moore's vote finds a majority. Without one, it takes any set-up.
+        // Boyer and Moore's vote: `lead` rises for each server that agrees with the candidate and falls for each other one,
+        // and at 0 the candidate is replaced. A set-up that most servers have always wins. If there is none, any may.
         let (mut usual, mut lead) = (*all.first()?, 0);
         for &server in &all {
             if lead == 0 {

@@ -1,4 +1,9 @@
 //! Asks for the evidence that the deadtime rule needs: pings of suspects, and probes of their endpoints.
+//!
+//! Gossip takes a while to declare a suspect failed. To remove a dead server sooner, the node that would run the handler
+//! *watches* the suspect: it pings it, and requests each of its sites at the public address, the *endpoint*. In a cluster
+//! of two, the other voter is the *partner*. No majority can confirm its silence, so the witnesses are probed too, to show
+//! that this node's own network works.
 
 use core::time::Duration;
 

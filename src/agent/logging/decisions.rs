@@ -16,7 +16,10 @@ pub struct Logged {
     guard: Option<Reason>,
     desired: Option<Addresses>,
     site: SiteCondition,
+    /// The other servers that were logged as silent or unreachable. One stays listed while it is pinged as a suspect, so
+    /// that it is not logged twice.
     faulty: Vec<Rc<str>>,
+    /// The failed members that were logged as still answering at their public address.
     still_serving: Vec<Rc<str>>,
 }
 

@@ -10,11 +10,11 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct SiteCondition {
     pub state: SiteState,
-    /// See `AppDecision::lacks_text`.
+    /// Set if the site counts as down although servers answer, because their page lacks the text that the check expects.
     pub lacks_text: bool,
 }
 
-/// The words that follow "the site is". For `lacks_text`, see `AppDecision::lacks_text`.
+/// The words that follow "the site is".
 pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
     match state {
         SiteState::Down if lacks_text => {

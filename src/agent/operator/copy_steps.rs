@@ -1,4 +1,11 @@
 //! The request `copy`, by which `tools/standby/` learns this server's role, and reports what it has done.
+//!
+//! The daemon keeps the role and the child moves the data, so the child reports each *step*. For a copy, the primary
+//! numbers it (`Export`), and the standby reports `Begin` and then `Done`, `Lacks` or `Fail`. `Lacks` means that the copy
+//! is complete, but the server would miss something as the primary. For a promotion, the standby asks for a `Freeze` and
+//! makes a last copy. The primary then gives up its role (`Resign`) and the standby takes it (`Promote`), or `Thaw` calls
+//! it off. `Intact` and `Emptied` say whether the primary still has its data. `LostWrites` says where this server has saved
+//! writes that the primary lacks.
 
 use crate::agent::operator::Result;
 use crate::agent::{Agent, ClientId};
@@ -41,6 +48,7 @@ impl Agent {
                 let serial = role.export(&standby.name, position, unix_secs).ok_or(NO_SOURCE)?;
                 message = Exported { term: role.saved.term, serial }.to_message();
             }
+            // The freezes are numbered. If the standby's last copy is from an earlier one, it may lack writes.
             CopyStep::Resign { freeze } if role.stage == Stage::Frozen && role.freezes == freeze => {
                 role.resign(unix_secs)
             }

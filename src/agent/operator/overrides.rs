@@ -2,6 +2,10 @@
 //!
 //! An override lasts until it expires or is ended, also across restarts. Maintenance takes precedence over a forced
 //! state, and a forced state over the checks.
+//!
+//! A turn is stored as one maintenance override for each app. Three more things belong to it. The *claim* announces that
+//! this node wants the turn. The *lease* shows that the `maint run` which has it is still alive. The *reservation* keeps
+//! this server's place in DNS for the apps whose only published server it was.
 
 use core::time::Duration;
 
@@ -41,9 +45,12 @@ pub struct Override {
 /// the turn.
 #[derive(Clone, Debug)]
 pub struct Lease {
+    /// Identifies the `maint run`.
     pub run: u64,
     pub app: Option<Box<str>>,
     pub until: Instant,
+    /// `Cancel` ends the turn, because the command has not begun. `Fail` keeps the server out, because the result is
+    /// unknown. `Return` lets each app return once it is up. `Nothing` means that the work is over.
     pub lapse: Lapse,
 }
 
@@ -172,7 +179,8 @@ impl Overrides {
         earliest(ends.chain([claim, lease, reservation]))
     }
 
-    /// Returns the override that decides the state of this node's `app`.
+    /// Returns the override that decides the state of this node's `app`. A turn that was forced although the app needs this
+    /// server (`StateBefore::Needed`) does not count, so that the app goes on following its checks.
     pub fn of_own(&self, app: &str) -> Option<&Override> {
         let mut in_effect =
             self.entries.iter().filter(|entry| entry.covers_own(app) && !entry.was(StateBefore::Needed));

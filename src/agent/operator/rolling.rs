@@ -3,6 +3,10 @@
 //! The command line repeats its request until the answer is yes. When nothing is in the way, the node *claims* the turn
 //! in its tags, and then makes a push/pull with each other server. Of two nodes that claim at once, at least one therefore
 //! sees the other. The later one by name gives way, and the earlier one waits until it has (Lamport's one-bit algorithm).
+//!
+//! An *obstacle* is anything that makes the node wait: another server is *out* (failed, down or in maintenance), or too few
+//! others could serve an app. During the turn, each app has a maintenance override. `maint run` also holds a *lease*, which
+//! it keeps renewing, so that the daemon notices if that process dies.
 
 use core::time::Duration;
 
@@ -120,6 +124,8 @@ impl Agent {
         // An old copy or a strained server may be waiting for a later turn of the same release.
         out.retain(|(member, why)| !matches!(why, Out::Down(app) if may_await_repair(member, app)));
         let is_recent = |member| self.out_since(member).is_none_or(|since| now.since(since) < OUT_MAX);
+        // A server with the turn always blocks. One that is merely out blocks for a day, and only if this one is not out
+        // too.
         let blocks = |member| self.has_turn(now, member) || (!is_out && is_recent(member));
         if let Some((member, why)) = out.iter().find(|(it, _)| it.name != self.identity.node && blocks(it)) {
             return Some(out_text(member, *why));
@@ -201,6 +207,8 @@ impl Agent {
 
         let was_strained =
             self.turn_of(Some(&app.name)).is_some_and(|entry| entry.was(StateBefore::Strained));
+        // Another server counts if it can take more visitors and is not held out of DNS. If this server is under strain,
+        // another under strain will do, because the command may be the repair.
         let counts = |other: &Instance| {
             relieves(other, was_strained || own.strain().is_some())
                 && app.overall.held.iter().all(|(held, _)| held.node != other.node)

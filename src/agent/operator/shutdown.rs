@@ -1,4 +1,9 @@
 //! Stopping, restarting and leaving the cluster. Only leaving is announced to the peers.
+//!
+//! *Stopping* and *restarting* only wait for the running handlers, and the peers see a stopped node as failed. *Leaving*
+//! has two phases. The node first *withdraws*: it announces its apps as in maintenance, and waits until its addresses are
+//! out of DNS. Then it tells the cluster that it leaves, and reports to the operator any addresses that are still
+//! published.
 
 use core::net::IpAddr;
 use core::time::Duration;

@@ -1,4 +1,9 @@
 //! Renews and ends a turn. `rolling.rs` begins it, and `tools/release/machine.rs` sends the requests.
+//!
+//! During a turn, each app has a maintenance override. `maint run` holds a *lease* on the turn, and keeps renewing it. Each
+//! renewal names the *lapse*, which is what shall happen if no further one comes: `Cancel` before the command has begun,
+//! `Fail` while it runs, `Return` after it has ended, and `Nothing` once the work is over. A *reservation* keeps this
+//! server's place in DNS for the apps whose only published server it was.
 
 use core::time::Duration;
 
@@ -30,7 +35,7 @@ impl Agent {
             self.store.note_change();
         }
 
-        // The command has ended, and the server need not stay out for a whole interval.
+        // The command has ended. Run the checks soon, so that the server does not stay out until their next regular time.
         if lease.lapse == Lapse::Return {
             for (own, count) in self.apps.iter_mut().zip(0..) {
                 own.app.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
@@ -48,7 +53,8 @@ impl Agent {
         let mut is_held = false;
         for entry in overrides.of_turn(lease.app.as_deref()) {
             is_held = true;
-            // `maint run` is still at work, so a new start of the daemon was no reboot.
+            // A daemon that starts during a turn assumes a reboot, and would end the turn once the app is up. But `maint
+            // run` is still at work, so there was no reboot.
             if lease.lapse != Lapse::Nothing {
                 entry.change_stage(TurnStage::without_reboot);
             }

@@ -1,5 +1,9 @@
 //! Decides when the hand-over is tested, and when its marks are written. Child processes do both, with the code in
 //! `tools/web/hand_over/`.
+//!
+//! The marks are written whenever they change, and again after each test. A test runs every ten minutes, and more often
+//! while a site *needs watching*: it has a fault, or this server hands its visitors over right now. On a read-only standby
+//! the test also tries a write. The web server's refusal is the *proof* that the standby needs before it may be published.
 
 use core::time::Duration;
 
@@ -152,6 +156,7 @@ impl HandOver {
             own.standby.handle_test(now, has_refused);
         }
         let saved = &mut own.role.saved;
+        // One refusal gives the proof. It is taken away only when the tests have failed for long enough to be an alarm.
         saved.is_proven = has_refused || (saved.is_proven && !own.standby.has_lost_proof());
     }
 
@@ -197,6 +202,7 @@ impl HandOver {
                 own.hand_over.excuse();
             }
 
+            // How many of the takers may get the visitors: `publish_max` if that is set, and otherwise all.
             let places = own.policy.backup.as_ref().map_or(takers.len(), |backup| backup.publish_max);
             let site = SiteMarks {
                 app: own.name(),

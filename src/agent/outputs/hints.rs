@@ -1,4 +1,7 @@
 //! The tags about this node as a whole: which servers it holds out, whether its link or its disk fails, and its set-up.
+//!
+//! They are *hints*: short tags that are announced only if there is room. A server is *held out* if it is up again but the
+//! hold keeps it out of DNS. It cannot see its own absences, so it learns that from the runner's tag.
 
 use crate::agent::Agent;
 use crate::safety::ranking::tags::HeldOut;

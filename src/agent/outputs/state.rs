@@ -1,4 +1,10 @@
 //! The content of the state file, and when it is written.
+//!
+//! The file lets a new process go on where the last one has stopped. Most changes are written within five seconds, but a
+//! run and an operator's command are written at once. What is restored depends on how the last process ended. In a *restart
+//! in place*, picored executes itself again, so it knows that it was hardly away. After a *reboot*, the apps start anew
+//! too, and get their `grace`: the time that they have to come up. A file of another cluster is ignored, and one of another
+//! node is used only in part.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -68,7 +74,8 @@ objects! {
         /// end their `grace`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub started_apps: Option<Vec<Box<str>>>,
-        /// Since when each server has been out, in Unix time.
+        /// Since when each server has been failed, down or in maintenance, in Unix time. Turns wait for such a server for a
+        /// day.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub out_since: Vec<(Rc<str>, u64)>,
         /// The number of the last failure of each app that has backups.
@@ -92,10 +99,10 @@ objects! {
         /// The last release that this server got. It stays valid if the server is renamed or cloned.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub release: Option<u64>,
-        /// The state and the content of each app's copy.
+        /// For each app, which version of the site this server has, and whether that is an old copy.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub copies: Vec<(Box<str>, Box<str>)>,
-        /// See [`OwnCopy::known_lead`].
+        /// For each app, how far the other servers' releases and contents were ahead of this server's when it last served.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub leads: Vec<(Box<str>, Lead)>,
         /// Set while this server waits for its admission. See `inputs/admission.rs`.
@@ -207,6 +214,7 @@ impl Saved {
     /// their addresses along.
     pub(crate) fn is_of_another_cluster(&self, config: &membership::Config) -> bool {
         let Listed { named, unnamed } = self.membership.listed_in(config);
+        // `named` counts the saved members that the configuration lists, and `unnamed` the others.
         if unnamed == 0 {
             return false; // At most the key has changed.
         }
@@ -324,6 +332,7 @@ impl Agent {
             if let Some(copy) = copy {
                 own.copy = OwnCopy::restore(copy);
                 own.copy.known_lead = lead;
+                // The server was serving despite its old copy. It goes on doing so while it learns how the others are.
                 if own.copy.state == CopyState::StandsIn {
                     own.standing.despite_copy = Damping::resumed(now + LEARNING_TIME);
                 }

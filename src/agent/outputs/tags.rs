@@ -2,6 +2,10 @@
 //!
 //! Gossip carries at most [`META_MAX`] bytes of tags, as *metadata*. A node that has more also offers *long tags*, which hold
 //! all of them and travel by push/pull (`wire/README.md`). Its metadata then announces those, and has as much as fits.
+//!
+//! Old versions cannot read long tags. If not even the essential tags fit into the metadata, it becomes an *excerpt*, which
+//! has first what those versions need most. A *retired* member is a server that the configuration keeps in maintenance if
+//! it comes back.
 
 use core::net::IpAddr;
 
@@ -36,6 +40,7 @@ pub struct OwnTags {
     hints: Vec<Entry>,
     /// Explanations for the operator. They share the room that is left, and are cut to fit.
     causes: Vec<Entry>,
+    /// Hashes of the settings that decide what is published, by which the nodes notice that their files differ.
     fingerprint: String,
 }
 
@@ -335,7 +340,7 @@ impl OwnTags {
         encode(&tags)
     }
 
-    /// Encodes `tags`, and as much of the rest as fits into `max` bytes.
+    /// Encodes `tags`, and as many of the hints, the causes and the fingerprint as fit into `max` bytes.
     fn fit(&self, mut tags: Vec<Entry>, max: usize) -> Vec<u8> {
         while size(&tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
             tags.pop();
@@ -348,6 +353,7 @@ impl OwnTags {
         for (key, cause) in &self.causes {
             let cause = shortened(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
             if !cause.is_empty() {
+                // A hint may have announced this tag with the placeholder `?`, which the cause now replaces.
                 tags.retain(|(name, _)| name != key);
                 push_if_fits(&mut tags, (key.clone(), cause.into()), max);
             }

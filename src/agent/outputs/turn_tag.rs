@@ -1,4 +1,9 @@
 //! Announces the turn of `maint run`, so that alerts can tell it from other maintenance.
+//!
+//! A turn has one override for each app, each in its own stage: the command is working, the app is being checked
+//! afterwards, or the command has failed. If this server was an app's only published one, it also announces that it keeps
+//! that *place*. It then `Serves` until its command begins although it has left DNS, `Stays` in DNS throughout, or just
+//! `Returns` as soon as it is up.
 
 use crate::agent::OwnApp;
 use crate::agent::operator::overrides::{Override, Overrides};

@@ -31,7 +31,8 @@ pub enum Severity {
 
 /// Something that `status` reports as wrong. `{:#}` prints it without the advice of a safety rule.
 pub enum Problem<'a> {
-    /// The apps whose sites are in this state.
+    /// The apps whose sites are in this state. `lacks_text` means that servers answer, but without the text that the check
+    /// expects.
     Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
     /// The primary is out, and a standby serves in its place.
     StandIn { app: &'a str, standby: StandIn<'a> },
@@ -49,7 +50,7 @@ pub enum Problem<'a> {
     Newcomer { node: &'a str },
     /// Certificates would fail to renew on `node`, because the web server on `cause` does not relay the CA's requests.
     Renewal { node: &'a str, cause: String },
-    /// This node has never met another.
+    /// This node has never met another. `electorate` is the number of voters, and `awaited` names the missing ones.
     Alone { electorate: usize, awaited: Box<str>, port: u16 },
     /// Running servers have another key, label or cluster name. This is as severe as the worst of its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
@@ -117,11 +118,17 @@ pub enum Problem<'a> {
 
 #[derive(Clone, Copy)]
 pub enum HandlerFault {
+    /// This node no longer runs the handler until a reload.
     GaveUp,
+    /// The handler keeps failing, which is an alarm. It is still retried.
     Failing,
+    /// A run cannot be killed.
     Stuck,
+    /// The last run has failed, but that is no alarm yet.
     Failed,
+    /// The next run is delayed, although none has failed.
     Postponed,
+    /// For this long, the runner has published other addresses than this node would.
     Differs { age: Duration },
 }
 

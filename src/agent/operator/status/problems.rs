@@ -1,4 +1,8 @@
 //! Finds the problems that `status` lists, and derives its summary line and exit code from them.
+//!
+//! Each `of_…` function adds the problems of one subject. Their order matters: among the most severe problems, the first
+//! becomes the summary line. So causes come before their consequences, and what visitors notice comes first of all. A
+//! *mismatch* means that running servers have another gossip key, label or cluster name, and so only seem to be missing.
 
 use core::cmp::Reverse;
 use core::net::IpAddr;
@@ -219,6 +223,8 @@ impl<'a> View<'a> {
         let (app, vacancy) = (&*decision.name, decision.vacancy());
         for server in decision.instances.iter().filter(|server| server.member.is_running()) {
             let (node, stage) = (&*server.node, server.stage);
+            // A vacancy means that the app has no primary, which is listed below and says enough about a server that lacks
+            // the data. A barred server is one that its role keeps out of DNS.
             let is_explained = vacancy.is_some() && stage.lacks_data();
 
             if self.membership.member(node).is_some_and(|member| member.tags().has(Name::Writable(app))) {
@@ -274,6 +280,7 @@ impl<'a> View<'a> {
             }
         }
         for alike::Group { key, text: app, names: nodes } in certificates {
+            // The key is `APP UNTIL`, as built above.
             let until: u64 = key[app.len() + 1..].parse().unwrap_or_default();
             let left = Duration::from_secs(until.saturating_sub(self.wall.unix_secs(self.now)));
             problems.push(Problem::Certificate { app, nodes, left });
@@ -314,6 +321,7 @@ impl<'a> View<'a> {
         for instance in &decision.instances {
             let node = &instance.node;
             let status = decision.status(instance);
+            // The server is known not to be in the desired set.
             let is_lost = overall.desired.is_some() && !overall.desires(node);
             if matches!(status.contact, Contact::Suspected | Contact::Silent) && instance.is_up() && is_lost {
                 problems.push(Problem::Safety { app, reason: Reason::Suspected { node: node.clone() } });

@@ -1,4 +1,9 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
+//!
+//! Each address gets a text for people and flags for programs. The text begins with the server's verdict and its cause.
+//! Remarks follow: the safety rule that overrules the verdict, what the observers say, and which handlers have yet to apply
+//! the change. In the reply, `publish` says whether the address is in the desired set, and `shown` whether the handlers
+//! have published it.
 
 use super::problem::untried_text;
 use super::view::{View, hold};
@@ -69,7 +74,8 @@ impl View<'_> {
         let me = &self.identity.node;
         let is_published = match own.shared_record(&self.delivery).map(Record::addresses) {
             Some(published) => {
-                // A run may have added the successor, and failed to remove this server.
+                // A run may have added the server that replaces this one, and failed to remove this one. So a server that
+                // is no longer desired counts as published only while no desired address is.
                 let desired = app.overall.desired.as_deref().unwrap_or_default();
                 let has_successor = desired.iter().any(|it| contains(published, it.addr));
                 has_node(published, me) && (has_node(desired, me) || !has_successor)
@@ -135,6 +141,7 @@ impl View<'_> {
             remarks += self.door_text(own, app, entry);
         }
         let by_handler = self.published_by_handlers(&app.name, entry);
+        // The handlers that are not known to have brought this address into the desired state.
         let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
         let late: Vec<&str> = late.map(|(name, _)| *name).collect();
         if !late.is_empty() {
