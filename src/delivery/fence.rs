@@ -20,8 +20,8 @@ use crate::encoding::names::names;
 use crate::safety::Address;
 use crate::time::Instant;
 
-/// How long after the start of its round the handler's firewall rule expires, at most. That is long enough to survive
-/// one round without an answer.
+/// The handler closes the door with a firewall rule that expires (*lapses*) by itself, at most this long after the start of
+/// its round. So the door opens even if picored dies. The time is long enough to survive one round without an answer.
 pub const LAPSE: Duration = Duration::from_secs(9);
 /// How often a substitute is asked while the door should be closed.
 const ROUND: Duration = Duration::from_secs(3);
@@ -70,7 +70,7 @@ impl Fence {
         }
     }
 
-    /// A push/pull that this node started has succeeded.
+    /// Notes that `peer` has answered a push/pull, gossip's exchange of the whole member list. So its tags are current.
     pub fn handle_sync(&mut self, peer: SocketAddr) {
         if let Some(round) = &mut self.round {
             round.answer = Some(peer);

@@ -1,4 +1,8 @@
 //! One configured handler. It has one run at a time, and hands the work to its jobs or its queue.
+//!
+//! A *queue* holds the events that an `event` or `serf` handler has yet to deliver. A *record* says what a job has
+//! published or an `event` handler has sent, and a *replica* is this node's copy of it. Here, to *hand over* means that
+//! this node's tag asks another node to become the runner. A run is *stuck* if it has survived KILL.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -66,7 +70,9 @@ struct Blocked {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ShutdownState {
     Running,
+    /// The node leaves the cluster, so other nodes take over its jobs.
     Leaving,
+    /// The process ends, but the node is expected back.
     Stopping,
 }
 
@@ -188,6 +194,7 @@ impl Handler {
         let replaced = retired.iter().find(|old| old.config.name == self.config.name);
         let child = self.child.as_deref().or(replaced.and_then(|old| old.child.as_deref()));
         let stuck = child.is_some_and(HandlerProcess::is_stuck);
+        // A leaving node normally starts no runs. It still does if the others cannot take it out of DNS.
         let removes_itself = shutdown == ShutdownState::Leaving && self.has_dropped_site(pass.world);
         let ends = !self.starts_runs(shutdown) && !removes_itself;
         // A node that only stops will be back soon, so it stays the runner.
@@ -196,6 +203,7 @@ impl Handler {
         for (state, _) in self.tags() {
             other_runs.push(state.orphan());
         }
+        // An alert is a handler with `"quorum": "off"`, which runs on each side of a partition.
         let is_alert = self.config.place == Place::OnePerSide;
         let mut context = HandlerContext {
             config: &self.config,

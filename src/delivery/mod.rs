@@ -2,6 +2,10 @@
 //!
 //! It does not decide which addresses to publish; that comes from `safety` through [`World`]. `README.md` lists the
 //! rules by name. Each pass calls [`Delivery::read_tags`], computes the decisions, and calls [`Delivery::update`].
+//!
+//! A job's *record* holds its published set and each node's last run. The nodes fetch each other's records. `event`
+//! handlers are told of *outages*, which begin with an *alarm* and end with a *recovery*. An *audit* asks the name servers
+//! whether they really answer with the published set. A *retest* is a periodic dry run of a handler.
 
 mod event;
 pub mod fence;
@@ -62,6 +66,7 @@ pub struct Delivery {
     fetcher: Fetcher,
     /// Collects member events if there are `serf` handlers.
     members: Option<Coalescer>,
+    /// What is wrong now. Handlers with `group` and those without it have separate lists.
     outages: Audiences,
     /// Events that are not part of an outage. They wait here for the next pass.
     news: Vec<Occurrence>,
@@ -273,7 +278,8 @@ impl Delivery {
 
     /// Takes the state of something that only this node knows, such as its quorum. `why` is the cause of an alarm.
     pub fn handle_own_state(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
-        // Each further save of lost writes is news.
+        // An open alarm is sent again when its key changes. A node may save lost writes more than once, and each save
+        // should be reported. So that alarm has its text as its key.
         let key = if kind == EventKind::WritesLost { why } else { "" };
         self.outages.set_own(kind, app, why, key);
     }
@@ -361,7 +367,9 @@ impl Delivery {
         json::text_in(long_buffer(), &json::Each(records)).into_bytes()
     }
 
-    /// Whether the cluster is still before its first run. Until then no expected server loses its vote.
+    /// Whether no shared job knows its published set yet, as in a new cluster. Without shared jobs: whether any job is in
+    /// that state and was configured recently. While this holds, the caller keeps counting the expected servers as voters,
+    /// even those that do not answer.
     pub fn awaits_first_run(&self, now: Instant) -> bool {
         let mut shared = self.jobs().filter(|(config, _)| config.place.is_one()).peekable();
         match shared.peek() {

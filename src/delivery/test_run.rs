@@ -1,6 +1,9 @@
 //! `picored test-handler`: builds the run that a handler would get now, marked as a test.
 //!
 //! The handler starts no other run during a test, but the result changes no job or queue.
+//!
+//! The same kind of run serves as the periodic dry run of the setting `retest`, and as the dry run of `doctor`. The latter
+//! may have no daemon to ask, so a cluster is made up for it.
 
 use serde_json::Value;
 

@@ -1,4 +1,8 @@
-//! Handlers with `group` and those without see a turn of `maint run` differently, so each kind has its own outages.
+//! Keeps the open outages once for each *audience*, which is a kind of `event` handler.
+//!
+//! Handlers with `group` write to *people*. They should hear nothing of a turn of `maint run` that goes well. Handlers
+//! without `group` are *scripts* that act on each event, and get a turn as ordinary maintenance. So the two can disagree on
+//! what is an outage, and each needs its own list.
 
 use super::outages::{Audience, Outages};
 use crate::delivery::inputs::config::{Config, Mode};
@@ -39,6 +43,8 @@ impl Audiences {
         }
     }
 
+    /// Tells all audiences the state of something that only this node knows, such as its quorum. `why` is the cause in
+    /// words, and `key` identifies it.
     pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         for outages in self.iter_mut() {
             outages.set_own(kind, app, why, key);

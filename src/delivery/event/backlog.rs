@@ -1,7 +1,12 @@
 //! The events that a handler has not delivered yet, in order.
 //!
-//! Comparing the outages with the alert log would miss an outage that ends before its alarm is sent. So every node
-//! queues the changes that it sees, and drops them when the log shows that they were sent.
+//! An *alarm* begins an outage, and a *recovery* ends it. A later event *replaces* an earlier one about the same *subject*,
+//! such as an app on a node. The *log* has the last event that any node has sent about each subject.
+//!
+//! Comparing the open outages with the log would miss an outage that ends before its alarm is sent. So every node queues
+//! the changes that it sees, and drops them when the log shows that they were sent. Here, a *standby* is any node but the
+//! runner; it keeps its queue in case it has to take over. It only sends its *local* events, which no other node knows of,
+//! such as the loss of its quorum.
 
 use core::time::Duration;
 
@@ -21,8 +26,8 @@ use crate::time::Instant;
 const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
 /// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
 const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
-/// With `group`, a server's outage must last this long to get its own alarm, if the site's overload or missing text
-/// explains it.
+/// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
+/// `group`, a server of that site only gets its own alarm once it has been down for this long.
 const INHIBITED_FOR: Duration = Duration::from_secs(120);
 /// The events that are only sent if they close an alarm.
 const ONLY_CLOSING: &[EventKind] = &[
@@ -58,6 +63,7 @@ pub struct Queued {
     pub attempts: u32,
     /// When the outage will have lasted long enough for an alarm.
     pending_until: Instant,
+    /// The run that is under way is sending it.
     is_in_flight: bool,
 }
 
@@ -164,7 +170,10 @@ impl Backlog {
             return false;
         }
 
+        // A match in the log only counts for the first queued event of a subject. With `down, up` queued and an old `up` in
+        // the log, the new `up` is still needed.
         let is_sent = log.has_sent(event) && self.previous(position).is_none();
+        // It is also obsolete if a sent event rests on newer gossip, or if the same alarm was sent about another server.
         is_sent || log.is_ahead_of(world, event) || log.is_covered_by_peer(world, config, event)
     }
 
@@ -304,6 +313,7 @@ impl Backlog {
     }
 
     pub fn has_failed_events(&self) -> bool {
+        // An attempt that is still under way is counted already, but has not failed.
         self.queue.iter().any(|queued| queued.attempts > u32::from(queued.is_in_flight))
     }
 
@@ -379,6 +389,7 @@ impl Queued {
             return false;
         }
 
+        // `was_cut` means that the member was running all the time, while this node had no quorum.
         let was_false_alarm = match (&self.event.outage, &recovery.outage) {
             (Some(begun), Some(ended)) => {
                 self.event.is_alarm() && ended.was_cut && begun.since == ended.since

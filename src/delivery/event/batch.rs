@@ -1,4 +1,8 @@
 //! The events of one run, brought up to date with what has happened while they waited.
+//!
+//! They come from the *backlog*, the queue of unsent events. The *log* has the last event that was sent about each
+//! *subject*, such as an app on a node. An *alarm* begins an outage, and a *recovery* ends it. If a server has returned
+//! while its alarm waited, that alarm is *over*, and the message can say "was down" instead of "is down".
 
 use super::backlog::{Backlog, Due, Queued};
 use super::filter;

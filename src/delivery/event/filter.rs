@@ -1,11 +1,15 @@
 //! Which events a handler gets, by its settings `events`, `apps` and `where`.
+//!
+//! An *alarm* begins an outage, and a *recovery* closes it. A handler *wants* the events that it runs for. It *follows*
+//! more than those: both the alarms and the recoveries of each *topic* that it subscribes to. Followed events are noted in
+//! its log of sent events even if they cause no run.
 
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::Occurrence;
 
-/// The recoveries that an alert gets if its `events` list any recovery. The lists in older configurations lack these,
-/// so some alarms would never be closed.
+/// A handler with `"quorum": "off"` that lists any recovery in `events` gets these too. The lists in older configurations
+/// lack them, so some alarms would never be closed.
 const IMPLIED_RECOVERIES: [EventKind; 4] =
     [EventKind::NodeLeft, EventKind::AppRemoved, EventKind::HandlerRecovered, EventKind::WitnessRecovered];
 
@@ -45,6 +49,8 @@ fn subscribes_to(config: &Config, kind: EventKind) -> bool {
     }
 
     let is_grouped = config.group.is_some();
+    // An empty `events` means all ordinary events. Those meant for people are only added for a handler that seems to write
+    // to people: one with `group`, or with `"quorum": "off"`.
     match implied_by(kind) {
         None => config.events.is_empty(),
         Some(_) if config.events.is_empty() => is_grouped || config.place == Place::OnePerSide,

@@ -12,6 +12,10 @@
 //! | `message/` | Writes the message, with the state of DNS from `publication`. |
 //! | `sending` | Starts the run, and enters it into the log. |
 //! | `replication` | Learns what other nodes have sent. |
+//!
+//! An *alarm* begins an outage, and a *recovery* ends it. A *local* event is one that only its own node knows of, such as
+//! the loss of its quorum. An *audience* is either the handlers with `group` or those without. A *replica* is this node's
+//! copy of the *record*, which lists each node's last run.
 
 mod audiences;
 mod backlog;
@@ -76,7 +80,7 @@ pub struct EventQueue {
     ready_since: Option<Instant>,
     /// When this node last sent `site-down`.
     site_down_sent_at: Option<Instant>,
-    /// Since when the log has been ahead of what this node sees.
+    /// Since when the log has contradicted this node's view, with an alert whose sender may have had newer gossip.
     behind_since: Option<Instant>,
     /// The reminders that were due up to this Unix time are queued, here or on the runner.
     reminded_until: Option<u64>,
@@ -137,6 +141,7 @@ impl EventQueue {
     /// Whether `member` has restarted, and the alarm about its failure is still waiting. A server cannot report its own
     /// reboot, so it must not be the runner until that alarm is sent.
     fn has_unreported_restart(&self, config: &Config, member: &Member) -> bool {
+        // `returned` is the end of its last absence, and `paused` that of the last one which its process survived.
         let has_restarted = member.absences.returned > member.absences.paused;
         if !has_restarted || config.place != Place::OnePerSide {
             return false;
@@ -146,7 +151,8 @@ impl EventQueue {
         })
     }
 
-    /// Notes whether this node is the runner. A node that the safety rules block can only be that for an overdue alert.
+    /// Notes whether this node is the runner. If the safety rules block it, it normally is not. The exception is an alert
+    /// that has waited too long for them, while no other node is available.
     fn update_role(&mut self, pass: &Pass<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
         let world = pass.world;
         let is_runner = match world.allows(handler.config.place) {

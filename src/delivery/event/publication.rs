@@ -1,4 +1,8 @@
 //! What the `sync` and `picored1` handlers have confirmed, so that no message reports a change of DNS too early.
+//!
+//! Each job has a *record* of the set that its successful runs have published. This file compares that with a server's
+//! state. DNS *lags* if the server is down and still published, or up and not yet published. It is *pending* if it lags and
+//! will probably catch up soon, so that a message should wait. An *obstacle* is the reason for a lag, in words.
 
 use core::fmt;
 
@@ -165,6 +169,7 @@ impl<'a> PublishedServer<'a> {
         }
 
         let decision = &self.app.overall;
+        // The safety rules already want what the server's state calls for, so none of them is in the way.
         if decision.desires(&self.instance.node) == self.is_expected() {
             return None;
         }

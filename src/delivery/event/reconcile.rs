@@ -1,4 +1,11 @@
 //! Queues the messages that no change has triggered: missed alarms, corrections, follow-ups about DNS, and reminders.
+//!
+//! The *log* has the last alert that any node has sent about each *subject*, such as an app on a node. This file compares
+//! it with what is true now. If the log says that par1 is down and par1 is up, a *correction* is queued. A *follow-up* says
+//! that DNS has changed, after a message that said it had not yet.
+//!
+//! The log is *ahead* if its alert rests on newer gossip than this node has. That shows in the *incarnation*, a counter
+//! that each node raises with its own changes. This node is then probably the one that is wrong, so its correction waits.
 
 use core::time::Duration;
 
@@ -12,7 +19,7 @@ use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
 
 /// How long a correction waits while the log is ahead. Gossip settles a disagreement within that time. If the log still
-/// seems ahead, a node has lost its incarnation.
+/// seems ahead, a node has started to count its incarnations anew, and waiting longer would not help.
 const OVERRULE_AFTER: Duration = Duration::from_secs(120);
 
 /// How the alert log differs from the current state of a subject.
@@ -116,6 +123,7 @@ impl EventQueue {
             let age_before = last_pass.saturating_sub(outage.since);
             pass.wake_at(Some(pass.now + Duration::from_secs(interval_secs - age % interval_secs)));
 
+            // The outage's age has crossed a multiple of the interval since the last pass.
             let is_due = age / interval_secs > age_before / interval_secs;
             if is_due && self.may_repeat(config, alarm) && outages.current(pass.world, alarm).is_some() {
                 let outage = Some(Outage { is_reminder: true, ..outage.clone() });

@@ -1,6 +1,11 @@
-//! How a node learns what other nodes have sent, and what a standby keeps in case it has to take over.
+//! How a node learns what other nodes have sent, and what it keeps in case it has to take over as the runner.
 //!
-//! With `where: one`, the alert log travels like a job's record: a tag announces each run, and the peers fetch the log.
+//! The *log* has the last alert about each subject, with the number of the run that sent it. The *record* lists each node's
+//! last run, and `replica` holds this node's copy. With `where: one`, a tag announces each run, and the peers then fetch
+//! the record and the log.
+//!
+//! Here, a *standby* is any node but the runner. It queues events too, in its *backlog*. An *orphan* is a run that this
+//! node started before its restart. An *incarnation* is a counter in gossip that a node raises when its tags change.
 
 use core::time::Duration;
 
@@ -73,6 +78,7 @@ impl EventQueue {
         let peer = AlertLog::restore(alerts, runs);
         // This node's last run, as the peer knows it and as this node does.
         let (known, own) = (runs.run_of(&me), self.replica.own_run());
+        // Entries are ordered by number and then by hash, so this also finds the same number with another hash.
         let has_reused_number = own.hash.is_some() && known > own;
         let has_gone_back = known.number > own.number
             || has_reused_number

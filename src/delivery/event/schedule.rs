@@ -1,4 +1,10 @@
 //! Chooses the events for the next run, and when it may start.
+//!
+//! The events wait in the *backlog*, and those of one run are a *batch*. Without `group`, a batch is one event. With it,
+//! events are collected for that long. The message then waits some more if DNS is about to *follow*, so that it can say
+//! "par1 is down and was removed". Only `site-down` skips these waits.
+//!
+//! A *local* event is one that only this node knows of. The *log* notes what the handler has sent, on any node.
 
 use core::time::Duration;
 

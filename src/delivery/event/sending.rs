@@ -1,4 +1,12 @@
 //! One run of an `event` handler: its input, and its entries in the alert log.
+//!
+//! The *log* has the last alert about each subject, and is shared with the other nodes. A run's events, its *batch*, enter
+//! it as *unconfirmed* when the run starts, because even a run that fails may have delivered its message. A success
+//! confirms them, by giving the run a hash, and removes them from the *backlog* of unsent events. After a failure they stay
+//! queued.
+//!
+//! The *record* lists each node's last run. A *local* event is one that only this node knows of, such as the loss of its
+//! quorum.
 
 use super::batch::Batch;
 use super::message::AlertMessage;

@@ -22,6 +22,7 @@ pub struct Config {
     /// The events that a `serf` handler wants; empty means all.
     pub member_events: Vec<MemberEvent>,
     pub timeout: Duration,
+    /// How long a run waits after it has become due, so that changes close together need only one.
     pub debounce: Duration,
     /// Replaces `debounce` when a run removes an instance that is known to be broken.
     pub removal_debounce: Duration,
@@ -30,9 +31,11 @@ pub struct Config {
     pub spacing: Duration,
     /// How many runs of this program one node may have at once.
     pub parallel: u8,
+    /// How often a `sync` handler runs although nothing has changed. Zero means never.
     pub resync: Duration,
-    /// Replaces `resync` for the later half of a split cluster. Each run of one half undoes the other's, and two halves
-    /// with the default `resync` would exceed deSEC's 300 writes a day.
+    /// Replaces `resync` in one half of an evenly split cluster, usually the half without the voter whose name sorts first.
+    /// Each run of one half undoes the other's, and two halves with the default `resync` would exceed the 300 writes a day
+    /// that the provider deSEC allows.
     pub later_half_resync: Duration,
     /// How often an `event` handler is reminded of an outage that continues.
     pub remind: Option<Duration>,

@@ -1,4 +1,6 @@
 //! The events that `event` and `serf` handlers can get.
+//!
+//! Most come in pairs: an *alarm* begins an outage, and a *recovery* ends it. Their *subject* is what they are about.
 
 use crate::check::AppState;
 use crate::encoding::names::names;
@@ -74,7 +76,8 @@ names! {
     }
 }
 
-/// What an event is about.
+/// What an event is about. Every node can see the `Any` subjects of all members in gossip. An `Own` subject is only known
+/// to the node that it concerns, so only that node raises its events.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Subject {
     AnyApp,

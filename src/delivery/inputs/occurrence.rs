@@ -1,4 +1,8 @@
 //! One event for `event` handlers, and what it is about.
+//!
+//! An *outage* begins with an *alarm*, such as `app-down`, and ends with a *recovery*, such as `app-up`. Both have the same
+//! *subject*, such as `web` on par1, and the same *topic*, which is the kind of the usual alarm. An outage is *planned* if
+//! a maintenance explains it. Its *key* names its cause in a form that programs can compare.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -33,7 +37,7 @@ pub struct Occurrence {
     pub addrs: Vec<IpAddr>,
     /// The state that handlers see. It follows from the kind of event: see [`EventKind::state`].
     pub state: AppState,
-    /// The incarnation of `node`. It shows which of two nodes has the newer information.
+    /// A counter in gossip that only `node` itself raises. Of two events about it, the one with the higher value is newer.
     pub incarnation: u32,
     pub outage: Option<Outage>,
 }
@@ -194,7 +198,8 @@ impl Occurrence {
 
     /// Whether two events about one subject say the same.
     pub fn agrees_with(&self, other: &Self) -> bool {
-        // Version 0.3 has no keys.
+        // An empty key matches any other, because version 0.3 has no keys. The keys for a failed turn and for a missing
+        // text are exceptions: they must be on both events or on neither.
         self.kind == other.kind
             && (self.key() == other.key() || self.key().is_empty() || other.key().is_empty())
             && self.is_failed_turn() == other.is_failed_turn()

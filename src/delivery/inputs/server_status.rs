@@ -1,7 +1,10 @@
 //! What reports say about one server of a site. `status`, `why`, the alerts and the history all read this value.
 //!
-//! It is made after the choice, so it knows the holds. Unlike [`Instance::verdict`], which the safety rules read, it is
-//! not damped.
+//! It is made after the safety rules have chosen the desired set, so it can say that a hold keeps a server out. The rules
+//! read [`Instance::verdict`], which is slow to change so that DNS stays steady. Reports show the state as it is now.
+//!
+//! A *backup* is a healthy server that only `publish_max` keeps out of DNS. A server is *barred* if its role, as a primary
+//! or a standby, does not let it be published.
 
 use core::fmt;
 
@@ -230,6 +233,7 @@ impl AppDecision {
         }
 
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
+        // The pair is the probe's result, and whether the server's picored is running.
         match (self.has_answered(instance), instance.member.is_running()) {
             // The probe only shows that its port is open.
             (Some(true), false) if self.site == SiteState::Down && verdict == Verdict::Down => Verdict::Dead,

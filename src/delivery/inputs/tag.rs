@@ -1,4 +1,8 @@
 //! A handler's gossip tag, `h.HANDLER.APP = STATE:NUMBER:HASH`, and the election of the runner from these tags.
+//!
+//! For example, `h.dns.web = i:7:1a2b3c4d` says that the node is idle, that its last run of `dns` for `web` had the number
+//! 7, and that this run published the set with that hash. Runs are numbered across the cluster, so the greatest number
+//! shows who ran last. All nodes compute the runner from the same tags, so the election needs no messages.
 
 use core::fmt;
 use core::net::IpAddr;
@@ -25,6 +29,7 @@ names! {
         Running = "r",
         /// It failed several times in a row, or has packet loss, so other nodes go first.
         Paused = "f",
+        /// It cannot be the runner, for example because the safety rules block it.
         #[default]
         Unable = "n",
     }

@@ -27,7 +27,8 @@ pub struct World<'a> {
     pub acts_since: Option<Instant>,
     /// Exactly half of the voters are alive.
     pub is_half: bool,
-    /// Exactly half of the voters are alive, and the voter whose name sorts first is in the other half.
+    /// Exactly half of the voters are alive, and the voter whose name sorts first is in the other half. This breaks the tie
+    /// between two halves: the later one repeats its runs less often.
     pub is_later_half: bool,
     /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
     pub peers_withdraw: bool,
@@ -64,6 +65,7 @@ pub struct AppDecision {
     pub published: Option<Addresses>,
     /// The explanation of a node's check result. It is only known for this node.
     pub why: Option<(Rc<str>, Box<str>)>,
+    /// The probes of failed members' public addresses, with their times. A run waits until they are fresh.
     pub verified: Vec<Verified>,
     /// Why this node's instance is down or in maintenance.
     pub cause: Option<String>,

@@ -1,7 +1,12 @@
 //! The Audit rule: after a successful run, the name servers are asked whether visitors get what it has published.
 //!
-//! A child asks them (`tools/workers/audit.rs`). This file decides when, and when their difference is a fault.
-//! The child also looks for *unmanaged* records, which get no failover. They are a fault at once.
+//! A handler may succeed without effect, for example after the domain has moved to another provider. This file decides when
+//! a child process asks the name servers. A difference is normal at first, and becomes a *fault*, which raises an alarm, if
+//! it lasts. A *look* is a question that follows no run: in a partition, a primary checks that way whether its address is
+//! still in DNS.
+//!
+//! The child also looks for *unmanaged* DNS records, which no handler updates and so get no failover. They are reported at
+//! once.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -23,7 +28,7 @@ const RUNS_MAX: u32 = 8;
 /// One job's state for the Audit rule.
 #[derive(Default)]
 pub struct Audit {
-    /// The run that the last question was about.
+    /// The number of the successful run that the last question was about.
     generation: u32,
     /// The hash of the published set that the last question was about.
     set: u32,
@@ -87,6 +92,7 @@ impl Audit {
         }
         let published = record.published.as_ref()?;
         self.is_only_look = record.generation == self.generation;
+        // While a run is under way or has failed, it is not known what DNS should have.
         if !record.certain || (self.is_only_look && !is_check_due) {
             return None;
         }

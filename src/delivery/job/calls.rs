@@ -1,4 +1,7 @@
 //! Mode `picored1` makes a change one address at a time. Each call is a run.
+//!
+//! A *round* tries each outstanding call once. If the call for one address fails, the other addresses still get theirs. The
+//! failed calls are repeated in the next round, after a backoff.
 
 use core::net::IpAddr;
 
@@ -14,6 +17,7 @@ use crate::safety::addresses::{Address, contains, union};
 #[derive(Clone)]
 pub struct AddressCall {
     pub address: Address,
+    /// Whether the call adds the address. Otherwise it removes it.
     up: bool,
 }
 
@@ -31,7 +35,8 @@ impl Calls {
     pub fn repeat_all(&mut self, me: &str, place: Place, app: &AppDecision, desired: &[Address]) {
         let known = app.addresses(&|instance| match place {
             Place::One | Place::OnePerSide => true,
-            // This node never tested such a server unless it had called it up.
+            // A failed member that may still serve is only probed if this node has published it. Without a probe, there is
+            // no ground for a call that takes it down.
             Place::All => !instance.may_still_serve(),
             Place::SelfOnly => *instance.node == *me,
         });

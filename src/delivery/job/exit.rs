@@ -1,4 +1,9 @@
 //! What a job does when its run has ended.
+//!
+//! A success goes into the job's *record*, its note of what is published. A failure is retried after a backoff. A `sync`
+//! run may instead ask to be *postponed*, for example at a rate limit, and then does not count as failed.
+//!
+//! A `picored1` handler makes one run, a *call*, for each address. A *round* tries each outstanding call once.
 
 use super::{CurrentRun, Job};
 use crate::delivery::inputs::config::{Config, Mode};
@@ -47,6 +52,8 @@ impl Job {
     /// Keeps the last line that the run has printed, for `status`, the alerts and the peers.
     fn keep_last_line(&mut self, current: &CurrentRun, succeeded: bool) {
         let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
+        // `changed` is the output of the last run that changed something. A routine run that prints "unchanged" does not
+        // replace it.
         let changed = if succeeded && (current.has_change || self.said.is_none()) {
             text.as_str().into()
         } else {
@@ -72,7 +79,8 @@ impl Job {
 
     fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         self.state.fail(now, config, result, out);
-        // A paused node only runs again if no other node could do it either.
+        // After `FAILURES_MAX` failures this node lets the others go first. If it has run and failed once more, no other
+        // node has done the work either, so the operator is told.
         if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
             out.report(config, Some(&self.app), ReportKind::Failing);
         }

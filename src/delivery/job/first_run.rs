@@ -1,5 +1,8 @@
 //! The First run rule: while the published set is unknown, a run waits until it cannot remove a server just because
 //! this node has not heard of it yet.
+//!
+//! For example, three servers are in DNS, and picored starts on the first. A run at that moment would publish only that
+//! one. Each function returns what there is to wait for, or `None` if the run may start.
 
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::tag;
@@ -37,6 +40,8 @@ fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRu
 /// intended, unless the member has an app that is unknown here: it may be the same app under another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
     let mut running = world.others().filter(|member| member.state.is_running());
+    // The member lacks `app`, and has the handler for another app. Once the job is no longer new, only an app that this
+    // node's handler lacks counts.
     let member = running.find(|member| {
         apps_of(member, config).all(|other| other != app)
             && apps_of(member, config).any(|other| is_new || !config.has_app(other))

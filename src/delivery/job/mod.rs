@@ -1,4 +1,9 @@
 //! A job is one app of one `sync` or `picored1` handler. It decides whether a run is due and when it may start.
+//!
+//! The job's *record* holds the published set and each node's last run; `replica` is this node's copy of it. An address is
+//! *doubtful* if a failed or overlapping run may have changed it, and a record is *certain* if no such run needs repair. A
+//! *resync* repeats an unchanged set. `update` asks in turn: what would a run do (`plan`), is one needed (`due`), may this
+//! node make it (`blocked`), and must it wait (`delay`)?
 
 pub mod audit;
 mod calls;
@@ -55,6 +60,7 @@ pub struct Job {
     settings_hash: u32,
     /// When the next run became due. The debounce counts from then.
     due_since: Option<Instant>,
+    /// Set while this node, as the next in line, waits for the runner to start a run that is due.
     overdue: Option<Overdue>,
     current: Option<Box<CurrentRun>>,
     manual: Option<ManualSync>,
@@ -348,6 +354,7 @@ impl Job {
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
         let is_stale = publishes_all && self.is_resync_due(pass, config, app, plan);
         let record = self.record();
+        // Reasons to run although no address changes.
         let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
         if plan.change.is_empty() && !repeats {
             return None;

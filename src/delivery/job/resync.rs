@@ -1,14 +1,13 @@
-//! The Resync rule: when a `sync` handler runs although the record says that all is well.
+//! The Resync rule: when a `sync` handler runs although its *record*, this node's note of the published set, is up to date.
 //!
-//! The record is only what this node believes is published. A missing member may have written since, from the other
-//! side of a partition or while this node was off. So the runs are frequent for a while after a member went missing, or
-//! after this node got the right to act. Once all members are back, their records show what they wrote.
+//! Normally it runs every `resync`. But a missing member may have written to DNS, from the other side of a partition or
+//! while this node was off. So after a member goes missing, or this node gets the right to act while one is missing, there
+//! are *frequent* runs (*repairs*): one a minute for 15 minutes. Then the pauses double. The same schedule follows the
+//! removal of a server, because a push of the whole zone would bring it back.
 //!
-//! The same schedule follows the removal of a server, because a push of the whole zone would bring it back.
-//!
-//! In a partition, the standby keeps publishing itself, because the primary may be dead. So the primary watches DNS,
-//! and takes its name back at once. It then rests until its next scheduled run, in case both sides think they have the
-//! primary.
+//! If a partition splits the voters in halves, the standby publishes itself, because the primary may be dead. The primary
+//! is then *displaced*. So it watches DNS, and takes its name back at once. It then pauses the watch, so that two sides
+//! that both think they have the primary do not overwrite each other every few seconds.
 
 use core::time::Duration;
 
@@ -36,7 +35,8 @@ const WATCH_REST: Duration = Duration::from_secs(10 * 60);
 #[derive(Default)]
 pub struct Resync {
     dns_watch: DnsWatch,
-    /// The name servers' last answer lacked the published set. A repeat of it starts no run, because they may just lag.
+    /// The name servers' last answer had none of the published addresses. A second such answer in a row starts no further
+    /// run, because the name servers may just be slow to show the first one.
     was_displaced: bool,
     /// The next resync, while a server is missing or out.
     planned: Option<PlannedResync>,
@@ -129,11 +129,14 @@ impl Resync {
     ) -> Option<Instant> {
         // An earlier plan only holds while the record has not changed.
         let planned = self.planned.take().filter(|planned| planned.after == last).map(|planned| planned.at);
-        // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
+        // With `withdraw_self`, a member that is cut off removes its own addresses. If it has failed since our last run and
+        // we still desire it, an early run would put them back. So the normal interval applies.
         let may_undo_withdrawal =
             world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
         let doubted = doubted_since(world, key);
-        // The run that made the removal counts as the first of the frequent runs.
+        // The frequent runs count from the later of two causes: a missing member, or a removal. The removal's own run
+        // counts as the first of them. Adding half a pause here, and another half in `scheduled`, puts the next a whole
+        // pause after it.
         let since = match doubted.max(self.removed_at.map(|at| at + PAUSE / 2)) {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
@@ -142,7 +145,8 @@ impl Resync {
         let longest = if is_later_half { config.later_half_resync } else { config.resync };
         // A node that has just got the right to act runs at once, if another node may have written before that.
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
-        // A further loss restarts the schedule, but must not postpone its next run.
+        // If another member fails, `since` moves and the schedule begins again. The run that was already planned stays, so
+        // that a series of failures cannot keep postponing it.
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;
         self.planned =
             Some(PlannedResync { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
@@ -185,6 +189,7 @@ fn failed<'a>(world: &World<'a>, key: &str) -> impl Iterator<Item = &'a Member> 
 /// The first run after `last` in the schedule that began at `since`. The two halves of a split keep half a pause apart,
 /// because runs that overlap could delete each other's DNS records.
 fn scheduled(since: Instant, last: Instant, longest: Duration, is_later_half: bool) -> Instant {
+    // Step through the schedule until it is past the last run. Once the pause has grown to `longest`, that is the interval.
     let mut at = since + if is_later_half { PAUSE } else { PAUSE / 2 };
     let mut pause = PAUSE;
     while at < last + GAP_MIN && pause < longest {

@@ -1,6 +1,9 @@
 //! The last step before a run: fresh probes of the failed members that it might remove.
 //!
 //! This file only waits. `safety::verify` makes the probes, and `safety::ranking::choice` acts on their results.
+//!
+//! A member whose picored has failed may still serve visitors, and then stays in DNS. So a run first requests a *round*:
+//! one new probe of the public address of each such member. It starts when all of them have a result.
 
 use core::time::Duration;
 
@@ -46,8 +49,9 @@ impl ProbeWait {
         desired: &[Address],
     ) -> Option<Waiting> {
         let now = pass.now;
+        // Only servers that are in DNS, or are about to be, matter. If the published set is unknown, any may be.
         let is_affected = |it: &&Instance| published.is_none_or(|set| it.is_in(set)) || it.is_in(desired);
-        // The deadtime rule has just probed a silent member.
+        // Silent members are left out, because the deadtime rule has just probed them.
         let failed = app.instances.iter().filter(|it| it.may_still_serve() && !it.is_silent());
         let failed = failed.filter(is_affected);
         let probes: Vec<&Verified> = failed

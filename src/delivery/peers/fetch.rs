@@ -1,7 +1,11 @@
 //! The Fetch rule: which peer this node asks for its records, and when.
 //!
-//! The request is empty. The answer is a JSON list of [`SharedRecord`], one for each of the peer's `where: one` jobs
-//! and `event` handlers. One request is open at a time.
+//! A *record* says what a handler has published or sent, and lists each node's last run. A peer is asked when it first
+//! appears, and when a tag shows a *missing* run, one that this node's record lacks. The search for such a run ends at its
+//! `lost_at`.
+//!
+//! The request is empty. The answer is a JSON list of [`SharedRecord`], one for each of the peer's `where: one` jobs and
+//! `event` handlers. One request is open at a time.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -29,10 +33,11 @@ objects! {
     #[derive(Serialize)]
     pub struct SharedRecord requires handler, kind, app, record {
         pub handler: Box<str>,
-        /// See [`crate::delivery::Config::kind`].
+        /// The handler's mode and `where`, such as `sync one`. A record of another kind is ignored.
         pub kind: Box<str>,
         pub app: Box<str>,
         pub record: Record,
+        /// The last line that the job's newest run has printed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub said: Option<Said>,
         /// The alert log of an `event` handler. The record of such a handler has an empty `app`.
@@ -53,6 +58,7 @@ pub struct Fetcher {
 enum FetchState {
     New,
     Answered,
+    /// The request has failed. This has nothing to do with a silent member.
     Silent { retry_at: Instant },
 }
 
@@ -130,6 +136,7 @@ fn can_answer(member: &Member, keys: &[&str]) -> bool {
     if !member.state.is_running() || !member.heard {
         return false;
     }
+    // If only some of the member's tags are known, the job may be among the others.
     let may_have_job = keys
         .iter()
         .any(|key| member.knowledge() == Knowledge::Partial || member.tags().has(Name::Handler(key)));

@@ -1,4 +1,7 @@
 //! The Patience rule: no run of a handler starts while another node's tag announces one.
+//!
+//! Two runs at once could undo each other's changes. So this file lists the runs that the peers' tags show as `Running`,
+//! each with the time at which this node stops waiting for it. A run for any of the handler's apps delays all of its jobs.
 
 use std::rc::Rc;
 
@@ -19,7 +22,9 @@ pub struct PeerRuns(Vec<PeerRun>);
 
 struct PeerRun {
     node: Rc<str>,
+    /// Which of the node's tags shows the run: `HANDLER.APP`, or `HANDLER` for an `event` handler.
     key: Box<str>,
+    /// The run's number in that tag. Each new run has a greater one.
     number: u32,
     until: Instant,
 }
@@ -29,9 +34,12 @@ impl PeerRuns {
         self.0.retain(|run| {
             let expired = pass.has_reached(run.until);
             match pass.world.member(&run.node).and_then(|member| Tag::of(member, &run.key)) {
-                // An expired run stays while its tag does, or it would be taken for a new one.
+                // The tag still shows a run. If it is the same one, keep the entry even after it has expired. Without the
+                // entry, the loop below would take the tag for a new run, and the wait would begin again.
                 Some(tag) if tag.state == Availability::Running => tag.number == run.number,
+                // The node says that this run, or a later one, has ended.
                 Some(tag) if tag.number >= run.number => false,
+                // The tag is gone or is older than the run, so only the time limit ends the wait.
                 _ => !expired,
             }
         });

@@ -1,8 +1,13 @@
-//! The last alert that an `event` handler has sent about each subject. This is the content of the handler's record, as
-//! the published set is that of a job's.
+//! The last alert that an `event` handler has sent about each *subject*, such as a node or an app on a node.
 //!
-//! Alertmanager's notification log keeps the entry with the later date. Our nodes' dates may be wrong, so the record's
-//! list of runs decides. If two runs did not know of each other, both alerts stay until a later one replaces them.
+//! An *alert* is an *alarm*, which begins an outage, or a *recovery*, which ends it. It is *confirmed* once its run has
+//! succeeded. The nodes merge their logs, so that a new runner knows what the recipients were told.
+//!
+//! Dates may be wrong, so they do not decide which alert is later. Each log comes with a [`Record`], the list of each
+//! node's last run. An alert replaces only those of the runs that its sender knew of. If two runs did not know of each
+//! other, as in a partition, both alerts stay until a later one replaces them.
+//!
+//! An *incarnation* is a counter in gossip that a node raises when it announces a change or refutes its failure.
 
 use std::rc::Rc;
 
@@ -66,10 +71,9 @@ impl AlertLog {
         self.insert(alert);
     }
 
-    /// Keeps the alerts of both logs, except those that one of them has superseded.
-    ///
-    /// Only this node, `me`, ends the alarms about its own state. If it has lost its state file, it has used the numbers of
-    /// its runs again, and the peer's recovery may be the older one.
+    /// Keeps the alerts of both logs, except those that one of them has superseded. The alarms of this node, `me`, about
+    /// its own state are always kept. After losing its state file it uses its run numbers again, so an old recovery in the
+    /// peer's log could look later than a new alarm.
     pub fn merge(&mut self, me: &str, own_runs: &Record, peer: Self, peer_runs: &Record) {
         let mut new_alerts = peer.alerts.clone();
         new_alerts.retain(|alert| !self.alerts.contains(alert) && !self.has_superseded(alert, own_runs));

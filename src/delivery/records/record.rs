@@ -1,6 +1,11 @@
 //! The record: what one handler has published for one app. Every node with the handler holds a copy.
 //!
-//! This file is pure data: how a run changes the record, and the Merge rule. `replica.rs` keeps a node's copy up to date.
+//! A run takes the next number. The addresses that it changes are *doubtful* until it succeeds: they may or may not be in
+//! DNS. A record *knows* a run if it lists that run, or a later one of the same node.
+//!
+//! Copies are merged by the runs that they know. If one has `a: 5, b: 6` and the other `a: 5, b: 4`, the first wins. With
+//! `a: 7, b: 4` instead, each lacks a run of the other, as after a partition. Either may have written last, so the
+//! addresses on which they differ become doubtful, and the next run repairs them.
 
 use std::rc::Rc;
 
@@ -121,6 +126,7 @@ impl Record {
 
     /// Whether this record is newer than `other`, and can replace it without losing anything.
     fn supersedes(&self, other: &Self) -> bool {
+        // Of two records with the same runs, a certain one wins over one that is not.
         let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
         let loses_the_set = self.published.is_none() && other.published.is_some();
         self.knows_all(other) && knows_more && !loses_the_set

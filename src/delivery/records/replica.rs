@@ -1,6 +1,11 @@
-//! One node's copy of a record, and the runs that it is still missing.
+//! One node's copy (*replica*) of a *record*, which holds a job's published set and the last run of each node.
 //!
-//! Tags announce runs, and `fetch.rs` then asks a peer for its record. The Lost run and Forgotten run rules are here.
+//! A peer's tag shows only the number of its last run and a hash of the set. If the record lacks that run, the run is
+//! *missing*, and the peers are asked for their records. If none supplies it in time, the run is *lost*. This node then
+//! tries to recognize the set by its hash. Failing that, it marks the addresses as *doubtful*, so that the next run writes
+//! them all again.
+//!
+//! A run is *forgotten* if it is this node's own, and only a peer's record has it.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -51,7 +56,7 @@ impl Replica {
         Tag { state, number: run.number, hash }
     }
 
-    /// Whether to believe a run number from a peer.
+    /// Whether to believe a run number from a peer. Numbers only rise, so one absurdly high number could use them all up.
     pub fn is_plausible(&self, number: u32) -> bool {
         number.saturating_sub(self.record.greatest_number()) <= RUN_NUMBER_JUMP_MAX
     }
@@ -70,7 +75,8 @@ impl Replica {
         let overlapped = !merged.certain && !other.knows_all(&self.record);
         let unknown = other.runs.iter().find(|(node, run)| run.number > self.record.run_of(node).number);
         let with = if overlapped { unknown.map(|(node, _)| node.clone()) } else { None };
-        // The Forgotten run rule: this node lost its state file, so it may have made later runs that nobody saw.
+        // The Forgotten run rule: this node has lost its state file, so it may have made later runs that nobody saw. Enter
+        // a run that never ends and touches every published address. That makes them all doubtful.
         if merged.run_of(&self.me).number > self.own_run().number {
             merged.begin(&self.me, &Change::between(&[], merged.addresses()));
         }
@@ -110,7 +116,8 @@ impl Replica {
     pub fn reconstruct(&self, recognized: Option<Addresses>, known: &[Address]) -> Record {
         let number = self.newest_missing().map_or(0, |(_, missing)| missing.run.number);
         let mut record = self.record.clone();
-        // A run cannot have known runs with the same or a greater number.
+        // Build the record as the lost run's node had it. That node cannot have known of runs with the same or a greater
+        // number. If this node has such runs, the merge that follows sees an overlap.
         record.runs.retain(|_, run| run.number < number);
         self.missing.iter().for_each(|(node, missing)| record.add_run(node, missing.run));
         if recognized.is_none() {

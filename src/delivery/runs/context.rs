@@ -1,4 +1,7 @@
 //! What a job or a queue is given when it is updated.
+//!
+//! A *queue* is the counterpart of a job in an `event` or `serf` handler: the events that it has yet to deliver. Neither
+//! sets timers. In each pass they name the times that they wait for, and the earliest becomes the time of the next pass.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -25,6 +28,7 @@ pub struct Outbox {
     pub deadline: Option<Instant>,
     pub rng: Rng,
     pub next_id: RunId,
+    /// Limits how many runs are under way, and how often they start.
     pub pace: Pace,
 }
 

@@ -1,4 +1,9 @@
 //! The Pace rule: many handlers share one machine's memory, and those with the same program share a provider.
+//!
+//! So two limits apply to the handlers that publish addresses. The first is on how many runs are under way at once. The
+//! second is on how often shared `sync` handlers start, and keeps them within the provider's rate limit: a few runs may
+//! start together (a *burst*), and further ones follow `spacing` apart. *Routine* runs, which are resyncs and dry runs,
+//! change nothing and are spaced more widely.
 
 use core::time::Duration;
 
@@ -42,6 +47,7 @@ struct ProgramPace {
 struct Bucket {
     /// How full the bucket is, in thousandths of a run.
     level: u32,
+    /// When `level` was computed.
     at: Instant,
 }
 
@@ -49,6 +55,8 @@ impl Bucket {
     /// Adds a run to a bucket that holds `burst` runs, and leaks one every `cost`. If it is full, the error says when
     /// there will be room.
     fn take(&mut self, now: Instant, cost: Duration, burst: u32) -> Result<(), Instant> {
+        // There is room for one more run once the level has sunk to `burst - 1` runs. Each run above that takes `cost` to
+        // leak.
         let free_at = self.at + cost * self.level.saturating_sub(1_000 * (burst - 1)) / 1_000;
         if now < free_at {
             return Err(free_at);
@@ -89,7 +97,8 @@ impl Pace {
         let running: usize =
             self.0.iter().map(|program| program.load.running.min(RUNS_PER_PROGRAM_MAX)).sum();
         let ProgramPace { changes, resyncs, retests, load, .. } = self.program(config);
-        // Half of the places stay free for changes.
+        // Any run but a change sees the running ones counted twice. So it only starts while less than half of the limit is
+        // used, and the rest stays free for changes.
         let weight = if purpose == Purpose::Change { 1 } else { 2 };
         if running * weight >= RUNS_MAX || load.running * weight >= config.parallel.into() {
             return Err(None);
@@ -97,6 +106,7 @@ impl Pace {
         // A node that runs a third of the jobs gets a third of the rate.
         let spacing = config.spacing * load.jobs as u32 / load.own_jobs.max(1) as u32;
 
+        // Repairs use the bucket of the changes, but may only fill half of it.
         let (bucket, cost, burst) = match purpose {
             Purpose::Change => (changes, spacing, RUNS_PER_PROGRAM_MAX as u32),
             Purpose::Repair => (changes, spacing, RUNS_PER_PROGRAM_MAX as u32 / 2),

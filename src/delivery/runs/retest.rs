@@ -1,4 +1,8 @@
 //! The setting `retest`: every node makes dry runs of the handler, so that a wrong key shows before the failover.
+//!
+//! A *round* is one dry run for each of the handler's apps. A failed dry run is first repeated after a pause or two. Only
+//! if those fail as well does the failure *count*, which raises an alarm. The alarm ends when a whole round passes. A dry
+//! run that asks to be repeated later, as at a rate limit, is *postponed* and has not failed.
 
 use core::time::Duration;
 
@@ -41,7 +45,7 @@ pub struct Retest {
     started_unix: u64,
     /// How many dry runs in a row have failed with the current settings.
     failures: usize,
-    /// A hash of the last failure's message. See [`gist`].
+    /// A hash of the last failure's message, to tell whether the next failure has the same cause.
     cause: u32,
     postponed: Option<Box<PostponedDryRun>>,
     pub last: SavedRetest,

@@ -1,4 +1,9 @@
 //! The Retry rule: after a failed run this node backs off, then lets other nodes go first, or gives up.
+//!
+//! The *backoff* is the wait before the next attempt. After several failures in a row the node is also *paused*: it only
+//! runs if no other node can. It *gives up*, until a reload, if the exit code says that the handler cannot work here.
+//!
+//! A run may also ask to be *postponed*, for example at a provider's rate limit. For a limited time that is no failure.
 
 use core::time::Duration;
 
@@ -84,6 +89,7 @@ impl RetryState {
             self.retry_at = None;
             return;
         }
+        // 5 s, 10 s, 20 s and so on. Six doublings already exceed the maximum.
         let backoff = (BACKOFF_FIRST * (1 << (self.failures - 1).min(6))).min(BACKOFF_MAX);
         self.retry_at = Some(now + rng.jitter(backoff, BACKOFF_JITTER_PERCENT));
         if self.failures >= FAILURES_MAX {
@@ -106,8 +112,8 @@ impl RetryState {
         self.retry_at = self.retry_at.max(Some(now + wait.min(POSTPONED_MAX)));
     }
 
-    /// Ends the postponement of other work, because the next run removes an address. The handler may keep part of its
-    /// provider's rate limit for removals.
+    /// Called when the next run would remove an address. If a run without a removal was postponed, its wait is cancelled.
+    /// The handler may have kept part of its provider's rate limit for removals, so this run may well succeed.
     pub fn handle_removal(&mut self) {
         if self.postponed.is_some_and(|postponed| !postponed.removes) {
             self.postponed = None;

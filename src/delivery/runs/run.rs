@@ -73,7 +73,9 @@ pub struct RunInput<'a> {
     pub world: &'a World<'a>,
     /// The app that the run is about. `None` for node events.
     pub app: Option<&'a AppDecision>,
+    /// The value of `PICORED_REASON`, such as `change` or `retry`.
     pub reason: &'static str,
+    /// The run's number. It rises with each run.
     pub generation: u32,
     pub attempt: u32,
     /// The set to publish, sorted by address.

@@ -1,4 +1,8 @@
 //! What all handler modes keep about their runs: the last run, failures, and what the next run is waiting for.
+//!
+//! Each job has one such state, and so has each handler of another mode. Its `availability` goes into this node's tag, from
+//! which all nodes elect the runner. An *orphan* is a run that picored started before its restart. This process cannot
+//! watch it, so it treats the orphan as running until its timeout must have passed.
 
 use core::time::Duration;
 
@@ -14,7 +18,7 @@ use crate::time::Instant;
 
 #[derive(Default)]
 pub struct RunState {
-    /// See [`tag::key`].
+    /// What follows `h.` in the name of the tag: `HANDLER.APP` for a job, and otherwise `HANDLER`.
     pub key: Box<str>,
     /// The app that the log names: a job's own, or that of the current run.
     pub app: Option<Box<str>>,
@@ -90,6 +94,7 @@ impl RunState {
     pub fn backoff(&self) -> Option<Waiting> {
         let until = self.retry.retry_at?;
         Some(match self.last.as_deref() {
+            // A retry without a counted failure means that the run itself has asked for the wait.
             Some(last) if self.retry.failures == 0 => {
                 Waiting::Postponed { until, why: last.last_line().into() }
             }

@@ -1,4 +1,8 @@
 //! The handlers' part of the state file.
+//!
+//! A job saves its *record*: the published set and each node's last run. An `event` handler saves its *queue*: the events
+//! that it has yet to send, and its log of those that were sent. The open outages are saved too, so that a restart does not
+//! report them as new.
 
 pub mod format1;
 
@@ -27,7 +31,7 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct SavedHandler requires name {
         pub name: Box<str>,
-        /// See [`super::Config::kind`]. Empty matches any kind.
+        /// The handler's mode and `where`, such as `sync one`. Empty matches any kind.
         pub kind: Box<str>,
         pub jobs: Vec<SavedJob>,
         pub queue: Option<SavedQueue>,
@@ -41,11 +45,11 @@ objects! {
         pub record: Record,
         /// When the current run started, in seconds since 1970.
         pub running_since: Option<u64>,
-        /// See [`super::Config::settings_hash`].
+        /// A hash of the program, its arguments and `env`, as they were when the set was published.
         pub settings: Option<u32>,
         /// `picored1` calls that are still to be repeated.
         pub repeat: Vec<Address>,
-        /// The fault that the Audit rule has found.
+        /// What the name servers answer, if that has differed from the published set for too long.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub dns_differs: Option<Box<str>>,
         /// The records without failover that the Audit rule has found.

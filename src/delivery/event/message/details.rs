@@ -1,4 +1,8 @@
 //! The lines below the sentences: each outage's times and whole cause, the DNS handlers' output, and what is published.
+//!
+//! An item is *firing* if it is an alarm whose outage still lasts. `shown` are the items that have a sentence in the
+//! message. With many apps, lines that say the same are collected in `groups`, and each group is printed once with the
+//! names of its apps.
 
 use core::net::IpAddr;
 use core::time::Duration;

@@ -1,6 +1,10 @@
 //! The variables that only `event` handlers get. With `group`, they include a finished message: a summary for the
 //! subject line, and a text. The text has the headlines about `sites`, the `sentences` about servers, the `details`,
 //! and the `next_steps`.
+//!
+//! A message reports a *batch* of events. An *alarm* begins an outage, and is *firing* while that lasts; a *recovery* ends
+//! it. An event's *subject* is what it is about, such as an app on a node; the mail's subject is always called the subject
+//! line. `log` has what earlier messages have said, and `publication` tells what is in DNS.
 
 mod details;
 mod next_steps;
@@ -52,7 +56,8 @@ enum SiteNaming {
     ShortDomain,
 }
 
-/// How much a sentence says. The summary takes the first that fits.
+/// How much a sentence says, from most to least. The summary takes the first that fits. `All` has the cause and the effect
+/// on the site, such as how many servers are left. `Cause` leaves out that effect, and `Fact` also the cause.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Detail {
     All,
@@ -145,6 +150,8 @@ impl<'a> AlertMessage<'a> {
         lines.join("\n")
     }
 
+    /// The first field of a line in `PICORED_SUBJECTS`. `closed` ends an incident. `over` is an outage that had ended
+    /// before the recipients heard of it.
     fn incident_state(&self, item: &Item) -> &'static str {
         let event = &item.event;
         if event.is_planned() {

@@ -1,4 +1,8 @@
 //! What the recipient of a message should do next.
+//!
+//! `latest` has the message's last event about each subject. One is *firing* if it is an alarm whose outage still lasts,
+//! and *planned* if a maintenance explains it. DNS has *followed* an event once the failed server is out, or the recovered
+//! one is in.
 
 use super::AlertMessage;
 use crate::delivery::inputs::event_kind::EventKind;

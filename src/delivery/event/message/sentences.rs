@@ -1,4 +1,9 @@
 //! The sentences about servers, such as `web: par1 is down (HTTP 502) and was removed; 2 of 3 servers serve`.
+//!
+//! A sentence has the server's state, and then what has become of its addresses. DNS *lags* if it does not match that state
+//! yet, and the *obstacle* is the reason. A server is *expected* in DNS if its node runs and its app may be up. It *still
+//! serves* if only its picored has failed. The *pool* counts the site's servers. `detail` shortens a sentence for the
+//! subject line.
 
 use super::{AlertMessage, Detail, SiteNaming};
 use crate::check::cause::Cause;
@@ -37,6 +42,7 @@ impl AlertMessage<'_> {
     fn add_sentences(&self, groups: &mut Vec<alike::Group>, item: &Item, detail: Detail) {
         let event = &item.event;
 
+        // The other server was running all the time, and this node could not reach it.
         if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
             let after = duration_phrase("after", self.outage_secs(event));
             let text = format!("{} can reach {} again{after}", self.world.node, event.node);
@@ -326,6 +332,7 @@ pub(super) fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
 
 /// A length of time as one would say it.
 fn spoken(secs: u64) -> String {
+    // Hours and days are rounded to the nearest, by adding half a unit.
     match secs {
         0..120 => format!("{secs} s"),
         120..7_200 => format!("{} min", secs / 60),

@@ -1,6 +1,9 @@
 //! The sentences about whole sites, such as `SITE DOWN: no server serves web (HTTP 502)`.
 //!
 //! Each begins with the state, so that a subject line keeps it however long the names are.
+//!
+//! Such a sentence is a *headline*, and comes before those about single servers. Sites with the same news share one. The
+//! *text* is what a check expects to find in the page.
 
 use super::sentences::{duration_phrase, short_cause};
 use super::{AlertMessage, Detail};
@@ -146,6 +149,7 @@ impl Headline<'_> {
             count => format!("{count} sites {state}"),
         };
 
+        // The three most urgent kinds of news are in capitals.
         if self.news <= News::LacksText { label.to_ascii_uppercase() } else { label }
     }
 

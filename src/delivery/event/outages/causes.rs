@@ -1,4 +1,7 @@
 //! Why an alarm fires: a text for people, and a key for the alarms whose cause can change while they last.
+//!
+//! An open alarm is sent again when its key changes, but not when only its text does. For example, the key of failing
+//! handlers lists their names. A second handler that fails is then news, and a new error message of the first is not.
 
 use core::time::Duration;
 
@@ -15,7 +18,7 @@ use crate::view;
 /// The causes of one alarm.
 #[derive(Default)]
 pub struct Causes {
-    /// Identifies the causes, whatever their wording. See `Outage::key`.
+    /// Identifies the causes, whatever their wording. It is empty for an alarm that a new cause does not repeat.
     pub key: String,
     texts: Vec<String>,
 }
@@ -32,6 +35,7 @@ impl Causes {
         Self { key: String::new(), texts: vec![text.into()] }
     }
 
+    /// Marks the outage as the result of a turn that has failed or is overdue.
     pub(super) fn after_turn(self) -> Self {
         Self { key: FAILED_TURN.into(), ..self }
     }

@@ -1,4 +1,8 @@
 //! Finds the maintenance that explains an outage. The result is the cause of the planned alarm.
+//!
+//! An outage is *planned* if the operator has announced it. That is done either on the server itself, whose tag for the app
+//! then says `maint`, or on another node, which is called a *withdrawal*. A failed member can no longer change its tags, so
+//! a maintenance in them only counts until its announced end. In place of an app, `*` means all apps.
 
 use core::cell::OnceCell;
 use core::time::Duration;

@@ -1,5 +1,12 @@
 //! What is wrong now, as this node sees it. Each pass compares the cluster with the open outages, and the differences
 //! are the events.
+//!
+//! An outage has a *subject*, such as a node, an app on a node, or a site. It opens with an *alarm*, such as `app-down`,
+//! and closes with a *recovery*, such as `app-up`. A *topic* is the usual alarm of a subject, and stands for all of its
+//! events. Most subjects are read from the members' tags. The *local* ones, which only this node knows, are given to
+//! `set_own`.
+//!
+//! An outage is *planned* if a maintenance explains it. Its *key* identifies its cause, and a new key repeats the alarm.
 
 mod causes;
 mod maintenance;
@@ -354,7 +361,8 @@ impl OpenOutage {
 
     /// Copies this outage's start and original cause to its next alarm.
     fn carry_over_to(&self, alarm: &mut Occurrence) {
-        // Visitors may have been served until now.
+        // So far the servers have answered, only without the text that the check expects, so visitors may have been served.
+        // The new alarm therefore keeps its own start.
         if self.alarm.is_missing_text() && !alarm.is_missing_text() {
             return;
         }
@@ -362,6 +370,8 @@ impl OpenOutage {
         let is_planned = alarm.is_planned();
         let (Some(old), Some(new)) = (&self.alarm.outage, &mut alarm.outage) else { return };
 
+        // A real failure keeps its start, and its cause is remembered during a maintenance. Without one, the outage was
+        // planned so far, and a node that still counts as failed has overstayed its maintenance.
         if let Some(fault) = self.alarm.fault() {
             new.since = old.since;
             if is_planned {

@@ -1,4 +1,6 @@
 //! The outages of whole sites. `safety::ranking::site` judges a site; this file only turns its state into events.
+//!
+//! A site has at most one open *alarm*, `site-down` or `site-overloaded`, and `site-recovered` ends it.
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
@@ -19,6 +21,8 @@ impl Outages {
             _ => return None,
         };
 
+        // The servers may answer, but without the text that the check expects. That gets its own key, so that the alarm is
+        // sent again if they stop answering altogether.
         let key = if app.lacks_text() { MISSING_TEXT } else { "" };
         let outage =
             Outage { why: one_line(&why), key: key.into(), since: world.unix_now, ..Outage::default() };

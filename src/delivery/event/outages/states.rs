@@ -1,5 +1,9 @@
 //! Reads the state of a subject from the members' tags. A state is the kind of event that would announce it, or `None`
 //! if this node cannot tell.
+//!
+//! A *subject* is what an alarm is about, such as a node or an app on a node. For `web` on par1, the state is `AppUp`,
+//! `AppDown` or `AppMaint`. `None` neither begins nor ends an outage. It is also the answer while a server's turn goes
+//! well.
 
 use super::Outages;
 use super::causes::with_certificate;
@@ -20,7 +24,9 @@ impl Outages {
         }
 
         let Some(member) = world.member(&subject.node) else {
-            // This node may just not have heard of it yet. With the incarnation 0, any alert in the log is ahead.
+            // An unknown member counts as having left, but this node may just not have heard of it yet. So the event gets
+            // the incarnation 0, the oldest version of a member's gossip. An alert that was already sent about it then
+            // counts as newer, and is not corrected at once.
             return Some(Occurrence::about(
                 EventKind::NodeLeft,
                 subject.node.clone(),
@@ -37,7 +43,7 @@ impl Outages {
         Some(Occurrence::new(kind, member, app))
     }
 
-    /// The state of one subject of `member`. `topic` is the subject's usual alarm: see [`EventKind::topic`].
+    /// The state of one subject of `member`. `topic` names the subject by its usual alarm, such as `AppDown`.
     pub(super) fn state_of(
         &self,
         world: &World<'_>,
@@ -63,6 +69,7 @@ impl Outages {
         }
 
         match topic {
+            // Another server is rebooting in its turn, and the quorum is expected back with it.
             EventKind::NoQuorum if self.quorum_due.is_some() => None,
             // The turn has failed or is overdue.
             EventKind::AppDown if progress.is_some() => Some(EventKind::AppDown),
