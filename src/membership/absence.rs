@@ -1,4 +1,9 @@
 //! What a member's recent absences say about it. The hold rule and the deadtime rule use this.
+//!
+//! An *absence* is a time of over 4 s in which the member did not answer. It is an *outage* if it lasted over 10 s, or the
+//! member was declared failed. It is a *pause* if the same process came back, as after a frozen virtual machine. One
+//! absence can be both. After an outage, a member waits longer to be published if it flaps. After a pause, it is not
+//! removed early.
 
 use core::time::Duration;
 

@@ -1,5 +1,10 @@
 //! Enquiries: pings outside the probe order that check a doubtful claim. They find out whether a failed member is back,
 //! which of two addresses owns a name, and whether this node still has its address. memberlist has no equivalent.
+//!
+//! The *claim* is an alive message that is not believed yet. For example, a server announces the name par1 from a new
+//! address while par1 is still listed as running. This node then *challenges* the old address with pings, and gives the
+//! name away only if nothing answers there. A *refutation* is the alive message with which a member denies that it is
+//! suspect or dead. A *push/pull* is an exchange of member lists (*tables*) over TCP.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -49,6 +54,8 @@ impl Enquiry {
         *self.node == *node && matches!(self.purpose, EnquiryPurpose::Challenge { .. })
     }
 
+    /// Whether a ping of the challenge has timed out. `pings_left` begins at `CHALLENGE_PINGS - 1`, and drops with each
+    /// timeout.
     fn has_unanswered_challenge(&self, node: &str) -> bool {
         *self.node == *node
             && matches!(self.purpose, EnquiryPurpose::Challenge { pings_left, .. } if pings_left < CHALLENGE_PINGS - 1)
@@ -110,8 +117,8 @@ impl Membership {
         }
     }
 
-    /// Pings this node at the address that it has abandoned. Without peers, only this ping can show that the address is
-    /// back. Behind some routers it is never answered.
+    /// Pings this node at its advertised address, if the peers could not reach it there and have gone since. Without peers,
+    /// only this ping can show that the address is back. Behind some routers it is never answered.
     pub(super) fn ping_lost_address(&mut self, now: Instant) {
         if let Some(addr) = self.abandoned_address() {
             self.inbound.has_abandoned = true;

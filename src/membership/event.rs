@@ -1,4 +1,8 @@
 //! The values that membership exchanges with its caller: events, actions and their results.
+//!
+//! A *push/pull* is an exchange of member lists (*tables*) over TCP. A member *refutes* a suspicion by announcing that it
+//! is alive, with a higher *incarnation* number. A *relay* is a member that pings another one for us. *Records* say what a
+//! node's jobs have published.
 
 use core::net::SocketAddr;
 use core::time::Duration;

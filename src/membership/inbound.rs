@@ -1,11 +1,15 @@
 //! A node that reaches its peers while they cannot reach it, as after a change of its address.
 //!
-//! Such a node refutes every accusation, so with memberlist's rules it would fail and return forever. Here the peers
-//! believe a refutation from an unknown source only once the member answers at its address. The node itself notices that
-//! it is accused again and again, but never pinged.
+//! The peers *accuse* such a node of being suspect or dead, and it *refutes* that with a new alive message. With
+//! memberlist's rules it would fail and return forever. Here the peers believe a refutation from an unknown source only
+//! once the member answers at its address. The node itself notices that it is accused again and again, but never pinged.
 //!
-//! A firewall looks the same, so the node treats its address as lost until it has evidence against that: an ack that was
-//! sent to that address, or the answer to a ping of its own.
+//! The node has three words for its advertised address. A ping from a peer ends all of them.
+//!
+//! - *Unreachable*: peers run, and cannot reach it there. The cause may be a firewall or a changed address.
+//! - *Lost*: peers could not reach it there, and nothing shows that the address still leads here. An ack that was sent to
+//!   that address would show it, and so would the answer to a ping to itself. This outlasts the peers and a restart.
+//! - *Abandoned*: it is lost, and at some time since, no peer was running to test it.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -80,8 +84,9 @@ impl Membership {
         if is_unreached && !has_address { Some(self.config.advertise) } else { None }
     }
 
-    /// The lost address, from the moment when no peer runs. Until then the peers probe the address, and decide about it. It
-    /// stays abandoned when a peer returns, because a restarted peer has forgotten what it had found.
+    /// The lost address, if this node has to judge it alone. While peers run, they probe the address and decide about it,
+    /// so it is abandoned only once no peer runs. It stays abandoned when a peer returns, because a restarted peer has
+    /// forgotten what it had found.
     pub fn abandoned_address(&self) -> Option<SocketAddr> {
         let addr = self.lost_address()?;
         if self.inbound.has_abandoned || !self.has_running_peers() { Some(addr) } else { None }
@@ -92,7 +97,8 @@ impl Membership {
         self.inbound.has_address |= self.abandoned_address().is_some();
     }
 
-    /// The payload for an ack to `asker`. Serf logs an error for any that is not a coordinate.
+    /// The payload for an ack to `asker`. It tells a suspect or failed picored whether the ack went to its advertised
+    /// address. A Serf agent gets none, because it logs an error for any payload that is not a network coordinate.
     pub(super) fn ack_payload(&self, asker: &str, to: SocketAddr) -> &'static [u8] {
         match self.table.get(asker).filter(|member| is_silent(member) && member.tags().has(Name::Version)) {
             Some(member) if member.addr.ip().to_canonical() == to.ip().to_canonical() => AT_ITS_ADDRESS,
@@ -149,7 +155,8 @@ impl Membership {
         if !has_same_address || alive.incarnation <= member.incarnation {
             return false;
         }
-        // A router may go on giving the old source address to datagrams, while connections get the new one.
+        // A refutation from a known source is believed at once, unless the member has been seen at another address. After a
+        // change, a router may go on giving the old source address to datagrams, while connections get the new one.
         if member.seen_at.is_none() && self.is_known_source(from.ip()) {
             return false;
         }
@@ -167,6 +174,7 @@ impl Membership {
                 continue;
             }
 
+            // The merge skips entries in this state.
             node.state = WireState::Unknown;
             if let Some(member) = self.table.get(node.name)
                 && self.streams.has_spare()
@@ -184,6 +192,7 @@ impl Membership {
     }
 }
 
+/// Whether the member has stopped answering pings. This is weaker than the deadtime rule's *silent*.
 fn is_silent(member: &Member) -> bool {
     matches!(member.state, State::Suspect | State::Dead)
 }

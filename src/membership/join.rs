@@ -2,6 +2,9 @@
 //!
 //! An attempt looks up the target's name, then runs a push/pull with each of its addresses in turn. `target.rs` holds the
 //! state of one target. `picored join` is in `operator.rs`.
+//!
+//! A *target* is an entry of the setting `join`: an address or a host name. All servers may have the same list, so a target
+//! may turn out to be this node. A *push/pull* is an exchange of member lists over TCP.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -257,6 +260,8 @@ impl Membership {
         if let Some(node) = table.nodes.iter().find(|node| is_there(node) && is_taken(node.name)) {
             return Some(if *node.name == *self.config.node { SAME_NAME } else { NAME_TAKEN });
         }
+        // If the reply lists only our name, we have reached this node or a namesake. Only an operator's join reports that
+        // here.
         let mut others = table.nodes.iter().filter(|node| *node.name != *self.config.node).peekable();
         if others.peek().is_none() {
             let SyncCause::Operator(_) = cause else { return None };

@@ -1,6 +1,10 @@
-//! What the probes show about the path to one member: whether it loses packets, and whether UDP is blocked.
+//! What the probes show about the *link*, the path from this node to one member: whether it loses packets, and whether UDP
+//! is blocked.
 //!
-//! A *gap* is a run of direct pings without an ack. An outage leaves one gap, and packet loss leaves many short ones.
+//! A *gap* is a run of direct pings without an ack. An outage leaves one long gap, and packet loss leaves many short ones.
+//! The latest gap is *open* until an ack ends it. A *detour* is an answer that came only through another member or by TCP.
+//!
+//! The history is a row of bits, with the latest probe on the right. `0110010` has three lost pings in two gaps.
 
 /// The length of a gap, in probes, from which it is an outage. At 30 % packet loss in both directions, one gap in a hundred
 /// is that long.
@@ -85,6 +89,8 @@ impl Link {
     /// The losses among the latest `probes`, which must be fewer than 64.
     pub(super) fn losses(&self, probes: u32) -> Losses {
         let open = self.gap.min(OUTAGE_PINGS);
+        // Add the open gap to the history, and keep the latest `probes` bits. A gap starts at each 1 whose older neighbour
+        // is 0.
         let lost = append(self.lost, open, open) & ones(probes);
         let gap_starts = lost & !(lost >> 1);
 
@@ -104,6 +110,7 @@ impl Link {
             self.gap_detours = self.gap_detours.saturating_add(1);
         }
 
+        // Packet loss causes detours too. So a link with recent losses needs more of them before UDP counts as blocked.
         let needed = if self.lost & ones(LATELY) == 0 { OUTAGE_FROM } else { BLOCKED_DESPITE_LOSS_FROM };
         self.is_udp_blocked |= self.gap_detours >= needed;
     }
@@ -111,6 +118,7 @@ impl Link {
     /// Records the open gap, if any, and the ack that ends it.
     fn close_gap(&mut self) {
         let pings = if self.gap < OUTAGE_FROM { self.gap } else { OUTAGE_PINGS };
+        // The shift appends the 0 that stands for the ack.
         self.lost = append(self.lost, pings, pings) << 1;
         self.detours = append(self.detours, pings, self.gap_detours) << 1;
         self.gap = 0;

@@ -2,6 +2,10 @@
 //!
 //! The metadata then has their hash in `t.long`. This file keeps one member's copy, and `sync.rs` exchanges them. Until
 //! new long tags arrive, the old ones count, as if the gossip were late. If they stay away, the member's apps are unknown.
+//!
+//! So after a change the tags are *awaited* for 3 s, then *missing*, and 20 s later *overdue*. `announced.is_needed` says
+//! whether the metadata leaves out tags that decide what is published. If it leaves out only explanations, nothing becomes
+//! unknown.
 
 use core::time::Duration;
 
@@ -71,12 +75,14 @@ impl LongTags {
         let arrival = Arrival::Awaited { until: now + PATIENCE };
         let mut long =
             Self { packed: Packed::new(&mut old.all()), announced, arrival, ask_at: now, requests: 0 };
+        // A further change does not restart the wait. Otherwise tags that keep changing would never count as missing.
         if is_same_process
             && let Some(before) = before
             && !before.has_arrived()
         {
             long.arrival = before.arrival;
         }
+        // The old tags may be exactly the announced ones, as when they come from the state file.
         let is_known = long.accept(&long.packed.encode());
         if !is_known && (!is_same_process || long.is_missing()) {
             long.fall_back(now, meta);

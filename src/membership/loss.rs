@@ -2,6 +2,9 @@
 //!
 //! A lossy link does not show which end is at fault. So each node judges only itself, by whether most of its links are
 //! lossy, and announces that in the tag `t.loss`. The others then leave their links to it out of their own judgement.
+//!
+//! A *link* is the path to one member. A *gap* is a run of pings on it that got no direct ack. A *detour* is an answer that
+//! came only through another member or by TCP, which proves that the member was running and a packet was dropped.
 
 use std::rc::Rc;
 
@@ -124,11 +127,13 @@ impl Membership {
 
     fn note_lost_ping(&mut self, node: &str) {
         let peers: Vec<&Member> = self.running_peers().filter(|peer| has_no_known_fault(peer)).collect();
-        // If all peers have the alarm too, their losses must keep this one open.
+        // Ignore a loss on the link to a peer with a known fault. But if all peers have one, their losses do count.
+        // Otherwise nothing would keep this node's alarm on.
         if !peers.is_empty() && !peers.iter().any(|peer| *peer.name == *node) {
             return;
         }
 
+        // No new alarm begins. The lost ping only delays the end of one that is on.
         if self.loss.is_heavy() || !is_loss_heavy(&peers) {
             self.loss.calm_rounds = self.loss.calm_rounds.saturating_sub(ROUNDS_PER_LOSS);
             return;
@@ -156,11 +161,13 @@ fn is_loss_heavy(peers: &[&Member]) -> bool {
         total.pings += losses.pings;
         total.detours += losses.detours;
         total.gaps += losses.gaps;
+        // A link is lossy if it has lost a fifth of its pings, in at least two gaps.
         if losses.gaps >= 2 && losses.pings >= probes_per_link.div_ceil(5) {
             lossy_links += 1;
         }
     }
 
+    // Most links are lossy, over a quarter of all pings are lost, and outages or stalls do not explain that.
     lossy_links > links / 2
         && total.pings > links * probes_per_link / 4
         && total.gaps >= GAPS_MIN

@@ -1,4 +1,11 @@
 //! The member table and its entries. A member's name is its identity.
+//!
+//! - The *incarnation* orders the messages about a member. The member raises it when its tags change, and to refute an
+//!   *accusation* (a `Claim`) that it is suspect or dead.
+//! - The *metadata* (`meta`) is the encoded tags that gossip carries. If they need over 512 bytes, it only announces *long
+//!   tags*, which are fetched separately.
+//! - An *intent* is Serf's announcement that a member joins or leaves. A *goodbye* is a member's dead message about itself.
+//! - A *push/pull* is an exchange of whole tables over TCP.
 
 use core::cell::Cell;
 use core::net::{IpAddr, SocketAddr};
@@ -64,12 +71,13 @@ pub struct Member {
     pub(super) source: MemberSource,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
-    /// See [`Member::tags`].
+    /// The tags as gossip has brought them. Read them with [`Member::tags`], which knows about long tags.
     pub meta: Meta,
     /// The member's long tags, while `meta` announces some.
     pub(super) long_tags: Option<Box<LongTags>>,
     /// The member's protocol versions; see [`crate::wire::Vsn`].
     pub vsn: [u8; 6],
+    /// The packet loss that this node's probes have found on the way to the member.
     pub link: Link,
     pub(super) previous_owner: Option<Box<PreviousOwner>>,
     /// The running suspicion, while the member is suspect.

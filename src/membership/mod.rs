@@ -81,6 +81,7 @@ pub struct Membership {
     rng: Rng,
     table: MemberTable,
     retention: retention::Retention,
+    /// The age of the state file that this process started with, if it is recent.
     file: Option<saved::RestoredFile>,
 
     prober: probe::Prober,
@@ -88,6 +89,7 @@ pub struct Membership {
     inbound: inbound::Inbound,
     enquiries: Vec<enquiry::Enquiry>,
     watches: Vec<Watch>,
+    /// Detects another server with this node's name.
     own_name: enquiry::OwnName,
     sync: sync::SyncSchedule,
     joins: join::Joins,
@@ -378,7 +380,8 @@ impl Membership {
         [1, 5, 2, min, max, current]
     }
 
-    /// The cluster size for memberlist's formulas. It excludes members that have been gone for long.
+    /// The cluster size from which timeouts and the number of retransmissions are computed. Like memberlist, it excludes
+    /// members that have been gone for long.
     fn estimated_members(&self, now: Instant) -> usize {
         self.table.count_current(now, self.config.timing.gossip_to_the_dead)
     }

@@ -1,5 +1,9 @@
 //! The pings and joins that an operator requests. These pings affect neither failure detection nor the health
 //! score.
+//!
+//! `picored ping` tries three ways at once: UDP, TCP, and *relays*, which are other members that ping for us. A relay that
+//! gets no answer sends a *nack*. `picored join` exchanges member lists (a *push/pull*) with each address of its target. A
+//! *try* is a request of either kind, and takes one of a few *slots*.
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::VecDeque;

@@ -1,5 +1,13 @@
 //! Failure detection with direct, indirect and TCP pings (SWIM, and Lifeguard's LHA-Probe). This file also answers
 //! and relays other members' pings.
+//!
+//! Each *round* probes one member. If the direct ping gets no ack in time, this node tries TCP, and asks a few other
+//! members, the *relays*, to ping for it. A relay that gets no ack either replies with a *nack*. If nothing reaches the
+//! member, it is suspected. It can *refute* that by raising its *incarnation*, the counter that orders the messages about
+//! it.
+//!
+//! Missing nacks suggest that the fault is at this node. They raise its health score (`awareness`), which makes it wait
+//! longer for acks. A member is *challenged* while another address claims its name.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -101,7 +109,7 @@ pub struct Evidence {
     pub rounds: u64,
     /// Another server that the cluster knows under this node's name.
     pub namesake: Option<SocketAddr>,
-    /// See [`Membership::unreachable_at`].
+    /// This node's advertised address, while it reaches its peers but they cannot reach it there.
     pub unreachable_at: Option<SocketAddr>,
 }
 
@@ -231,6 +239,7 @@ impl Membership {
         let seq = self.prober.next_seq();
         probe.relayed_seq = Some(seq);
         let member = self.table.get(&probe.node)?;
+        // `vsn[1]` is the highest protocol version that the member understands (PMax).
         let (target, speaks_tcp) = (member.wire_addr(), member.vsn[1] >= TCP_PING_FROM);
         for PickedRelay { addr: to, sends_nacks: nack, .. } in self.pick_relays(&probe.node) {
             self.send(to, Outgoing::IndirectPing { node: probe.node.clone(), target, seq, nack });
@@ -264,6 +273,7 @@ impl Membership {
             return;
         }
         self.note_reply(&probe.node, ProbeReply::Nothing);
+        // Each missing nack worsens this node's health score. If no relay could send one, the failed probe counts as one.
         let missing = probe.nacks_wanted as i32 - probe.nacks as i32;
         self.prober.awareness.apply(if probe.nacks_wanted == 0 { 1 } else { missing.max(0) });
         let from = self.config.node.clone();

@@ -1,5 +1,9 @@
 //! Serf's user events and queries. Each is forwarded once. picored acknowledges queries, and answers those about
 //! keys and name conflicts. `src/wire/README.md` lists the differences from a Serf agent.
+//!
+//! Both are messages that Serf agents gossip to the whole cluster, and a query asks each member for a direct answer. Each
+//! has a *Lamport time* (`ltime`), a counter that every node keeps above all values that it has seen. The time and an id
+//! identify a message, so that a duplicate is not forwarded again.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -84,7 +88,8 @@ impl Channel {
         }
         let Err(at) = self.newest.binary_search(&(ltime, id)) else { return false };
         self.newest.insert(at, (ltime, id));
-        // Raise the floor when evicting, or a flood of messages would circulate forever.
+        // The list is full, so its oldest entry goes. From now on, all messages that old are ignored. Otherwise the dropped
+        // one would look new again, and a flood of messages would circulate forever.
         if self.newest.len() > limits::SERF_SEEN_MAX {
             (self.floor, _) = self.newest.remove(0);
         }

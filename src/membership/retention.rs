@@ -1,4 +1,8 @@
 //! Which departed members must be kept, and which were forgotten recently.
+//!
+//! A member that has failed or left is *forgotten*, which removes it from the member list, after `forget_after` or by
+//! `picored forget`. That does not happen by itself while its address is published, because whoever removes the address
+//! must know whose it was.
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -1,5 +1,13 @@
 //! How alive, suspect and dead messages change the member table (memberlist's state.go), and when members are
 //! forgotten.
+//!
+//! Each message names an *incarnation*, a counter that only the member itself raises. A suspect or dead message is a
+//! *claim*, or accusation. The accused *refutes* it with an alive message of a higher incarnation. For example, "par1 is
+//! suspect at 5" overrides "par1 is alive at 5", and is overridden by "par1 is alive at 6".
+//!
+//! A member that leaves on purpose first gossips Serf's *leave intent*, and then its *goodbye*, a dead message about
+//! itself. A *forgotten* member is removed from the table, and a *tombstone* keeps stale gossip from bringing it back. A
+//! member is not *heard* while only the state file says that it runs. A *push/pull* is an exchange of tables over TCP.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -49,7 +57,9 @@ impl Membership {
             }
             return;
         };
-        // Serf may encode an IPv4 address in 16 bytes. A picored that replaced the agent encodes the same address in 4.
+        // Serf may encode an IPv4 address in 16 bytes, and a picored that replaced the agent encodes it in 4. `addr`
+        // compares the encoding, as memberlist does, and `to` only the address. The two forms count as one address for this
+        // node itself, and for all members if `reclaim_after` is zero.
         let has_same_address = (about_me || self.config.timing.reclaim_after.is_zero()) && known.addr == to;
         let takeover = !has_same_address && known.wire_addr() != addr;
         if takeover && !self.may_take_over(now, known) {
@@ -375,8 +385,8 @@ impl Membership {
         }
     }
 
-    /// Reports that another address claims a name that is in use. Challenges the old address, unless the name is
-    /// ours or `reclaim_after` is set.
+    /// Reports that another address claims a name that is in use. Unless the name is ours or `reclaim_after` is set, this
+    /// also pings the old address, which loses the name if it does not answer.
     fn conflict(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) {
         self.events.push_back(Event::Conflict { node: alive.node.into(), addr });
         if *alive.node == *self.config.node {

@@ -1,4 +1,10 @@
 //! Membership's part of the state file, and members that are known only from that file or from a peer's table.
+//!
+//! A restored member is *unheard* until it answers or is reported alive, because the file may be old. Such second-hand
+//! members are *passed on* to peers only with care, or a member that the cluster has forgotten would come back.
+//!
+//! A *tombstone* remembers a forgotten member for a day, so that stale gossip about it is ignored. An *incarnation* is a
+//! member's counter that orders the messages about it. A *push/pull* is an exchange of member lists (*tables*) over TCP.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -31,7 +37,8 @@ objects! {
         at: u64,
         members: Vec<SavedMember>,
         forgotten: Vec<Forgotten>,
-        /// See [`Membership::lost_address`].
+        /// This node's advertised address, if the peers could not reach it there, and it may belong to somebody else by
+        /// now.
         #[serde(skip_serializing_if = "Option::is_none")]
         lost_address: Option<SocketAddr>,
     }
@@ -42,20 +49,24 @@ objects! {
 struct SavedMember {
     name: Box<str>,
     addr: SocketAddr,
+    /// The member sends its IPv4 address in the 16-byte form.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     mapped: bool,
     incarnation: u32,
     state: SavedState,
+    /// The member has itself announced that it leaves.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     said_goodbye: bool,
     /// The member is not running, and this node knows it only from a peer or from an earlier state file.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     hearsay: bool,
-    /// It was restored as running and failed without being heard; see [`Membership::is_passed_on`].
+    /// The member was restored as running, and has failed without being heard. It is passed on only while the file that
+    /// listed it as running is less than a day old.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     of_file: bool,
     /// Unix time.
     since: u64,
+    /// When the member last came back from an absence, in Unix time.
     #[serde(skip_serializing_if = "Option::is_none")]
     returned: Option<u64>,
     /// The other fields of [`Absences`], if any is set: `paused`, `recovered` and `flaps`.
@@ -65,6 +76,7 @@ struct SavedMember {
     tags: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     long_tags: Option<String>,
+    /// The member's protocol versions.
     vsn: [u8; 6],
 }
 
@@ -120,7 +132,8 @@ impl Serialize for Saving<'_> {
         let others = || membership.members().filter(|m| m.name != membership.config.node);
         let member = |m| SavedMember::new(m, date, membership.is_of_file(now, m));
         let tombstones = &membership.retention.tombstones;
-        // Keep the previous file's timestamp while some entries still rest on that file.
+        // While some members are known only from the previous file, keep that file's timestamp. Otherwise each restart
+        // would extend the time for which they are passed on.
         let former = if others().any(|m| membership.is_of_file(now, m)) { membership.file } else { None };
         let mut saved = serializer.serialize_struct("Saved", 5)?;
         saved.serialize_field("incarnation", &membership.me().incarnation)?;

@@ -1,5 +1,10 @@
 //! The Serf layer: join and leave intents, Serf's part of a push/pull, and leaving gracefully. Events and queries
 //! are in `queries.rs`.
+//!
+//! Serf is the protocol on top of memberlist's gossip, and its messages travel as memberlist's *user messages*. An *intent*
+//! announces that a member joins or leaves on purpose, so that its disappearance is not taken for a failure. Intents are
+//! ordered by their *Lamport time* (`ltime`), a counter that each node keeps above every value that it has seen. A
+//! *push/pull*, the exchange of member lists over TCP, also carries the time of each member's last intent.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -200,6 +205,7 @@ impl Membership {
             Err(error) => return self.counters.count_bad(error),
         };
         if state.ltime > 0 && self.counters.check_lamport_time(state.ltime) {
+            // The peer's clock is the next time that it would use, so the last used one is one less.
             self.serf.witness(state.ltime - 1);
         }
         if self.counters.check_lamport_time(state.event_ltime) {
@@ -212,6 +218,7 @@ impl Membership {
         left_members.sort_unstable();
         for (node, ltime) in state.status_ltimes {
             let left = left_members.binary_search(&node).is_ok();
+            // As in Serf, a member that is listed as left counts as a leave intent just after the listed time.
             let ltime = if left { ltime.saturating_add(1) } else { ltime };
             if !self.counters.check_lamport_time(ltime) {
                 continue;

@@ -1,4 +1,8 @@
 //! TCP streams. Each carries one request and at most one reply: a push/pull, a ping, a user message or records.
+//!
+//! In a *push/pull*, two nodes exchange their member lists, the *tables*. A *user message* belongs to Serf, the layer above
+//! memberlist. *Records* say what a node's jobs have published, and are opaque bytes here. The *envelope* is the label and
+//! the keys with which messages are wrapped. A parameter `at` is an index into the open streams.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -235,6 +239,8 @@ impl Membership {
     /// count, because it probably began when the peer was unreachable.
     pub(super) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
         let tcp_timeout = self.config.timing.tcp_timeout;
+        // The stream has not connected yet, and was opened at least `RETRY_MIN` ago. Its deadline is `tcp_timeout` after
+        // that.
         let hangs = |s: &Stream| s.request.is_some() && s.deadline + RETRY_MIN <= now + tcp_timeout;
         let busy =
             |s: &Stream| s.peer == to && matches!(s.purpose, StreamPurpose::PushPull { .. }) && !hangs(s);
@@ -247,6 +253,8 @@ impl Membership {
     pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: SyncCause) -> bool {
         // Encoding a large table for each dead server would be most of a node's work, so that waits for the connection.
         let is_large = self.members().len() > limits::STREAMS_MAX;
+        // A large table is encoded only once the connection stands, which the empty request asks for. Encoding it for each
+        // attempt to reach a dead server would be most of a node's work.
         let request = if is_large { Vec::new() } else { self.encode_table(now, Exchange::Request(cause)) };
         let deadline = now + self.config.timing.tcp_timeout;
         self.open_stream(to, StreamPurpose::PushPull { cause }, request, deadline)
@@ -409,6 +417,7 @@ impl Membership {
     }
 
     fn stream_failed(&mut self, now: Instant, at: usize, reason: &str) {
+        // A peer that fails after it has got the request is reachable, and has probably refused it.
         let was_sent = self.streams.open[at].request.is_none();
         let error = if was_sent { JoinError::refusal(reason) } else { JoinError::new(reason) };
         self.end_stream(now, at, error, reason);

@@ -1,4 +1,8 @@
-//! The time a suspect has to refute. It shrinks as other members confirm the suspicion (Lifeguard's LHA-Suspicion).
+//! The time that a suspect has to *refute*, which is to announce that it is alive, before it is declared failed.
+//!
+//! The time begins at a maximum, and shrinks as other members confirm the suspicion (Lifeguard's LHA-Suspicion). `mult` is
+//! the setting `suspicion_mult`. With a `mult` of 4, a probe interval of 1 s and four to ten members, it is 24 s at first,
+//! about 11 s after one confirmation, and 4 s after two.
 
 use core::time::Duration;
 
@@ -25,7 +29,7 @@ impl Suspicion {
     pub fn new(now: Instant, from: &str, members: usize, mult: u32, probe_interval: Duration) -> Self {
         let min = timeout_min(mult, members, probe_interval);
         let mut wanted = mult.saturating_sub(2);
-        // The cluster is too small to supply that many confirmations.
+        // Neither the suspect nor the first accuser can confirm. If the others are too few, no confirmation is awaited.
         if members.saturating_sub(2) < wanted as usize {
             wanted = 0;
         }

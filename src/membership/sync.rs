@@ -1,4 +1,11 @@
 //! Push/pull: when to exchange member tables, what to send, and how to merge the peer's table.
+//!
+//! Gossip may lose messages. So two nodes regularly send each other their whole member list, the *table*, over TCP. That is
+//! a *push/pull*, and a join is one too. Of two entries for one member, the higher *incarnation* is the newer. A member
+//! raises that counter when its tags change, and to *refute* the claim that it is suspect or dead.
+//!
+//! *Long tags* exceed the 512 bytes that gossip carries, and travel only in push/pulls. An entry's field for them has the
+//! tags, or is empty to say "I lack them", or is absent.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -60,8 +67,8 @@ impl Membership {
         }
     }
 
-    /// Encodes the table as a push/pull. It omits second-hand members ([`Membership::is_passed_on`]), members due
-    /// to be forgotten, and long-gone members whose versions could make the peer reject the table.
+    /// Encodes the table as a push/pull. It omits most members that this node has never seen alive itself, members due to
+    /// be forgotten, and long-gone members whose versions could make the peer reject the table.
     pub(super) fn encode_table(&self, now: Instant, exchange: Exchange<'_>) -> Vec<u8> {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let own = self.own_vsn();
@@ -229,9 +236,10 @@ impl Membership {
         self.note_own_address(cause, peer, table);
         let error = self.merge(now, table, Some(peer)).err();
         let error = error.or_else(|| self.join_error(cause, peer, table).map(Into::into));
-        // The peer replied before it read that it is suspected, and its gossip may not reach anybody.
+        // Two cases need a second exchange. A suspect has replied before it read that it is suspected, so its refutation is
+        // not in this reply, and its gossip may not reach anybody.
         let is_suspect = self.members().any(|m| m.addr == peer && m.state == State::Suspect);
-        // A firewall may keep it from fetching our long tags.
+        // Or the peer lacks our long tags. We send them, because a firewall may keep it from fetching them.
         let lacks_ours =
             |node: &NodeState<'_>| *node.name == *self.config.node && node.long_tags == Some(&[]);
         let lacks_ours = cause == SyncCause::Member && table.nodes.iter().any(lacks_ours);
@@ -297,7 +305,9 @@ impl Membership {
 fn lacks_long_tags(table: &PushPull<'_>, member: &Member) -> bool {
     match table.nodes.iter().find(|node| *node.name == *member.name) {
         None => true,
+        // The peer has the same metadata, so it says itself whether it lacks the long tags.
         Some(known) if *known.meta == *member.meta => known.long_tags == Some(&[]),
+        // The peer has other metadata. It needs ours, unless its own is newer.
         Some(known) => known.incarnation <= member.incarnation,
     }
 }

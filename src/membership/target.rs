@@ -2,6 +2,9 @@
 //!
 //! Operators put the same `join` list on every server, and an entry without a known member counts as a missing voter.
 //! So most of this file decides whether an entry means this node, a known member, or a server that is still missing.
+//!
+//! An entry, or *target*, is an address or a host name. An *attempt* looks the name up, and then exchanges member lists
+//! with each of its addresses over TCP. That exchange is called a *push/pull*.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;

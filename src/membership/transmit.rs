@@ -1,4 +1,8 @@
 //! Outgoing datagrams. They are queued as small values and encoded, with piggybacked gossip, when the driver polls.
+//!
+//! Gossip consists of *broadcasts*: messages that wait in a queue, and are *piggybacked*, which means added to packets that
+//! go out anyway. A member *refutes* the claim that it is suspect or dead by raising its *incarnation*, a counter that only
+//! it may raise. A *relay* is a member that pings another one for us.
 
 use core::net::SocketAddr;
 use std::collections::VecDeque;
@@ -145,11 +149,11 @@ impl Membership {
             }
             Outgoing::Ack { seq, asker } => {
                 builder.push_message(&Message::Ack(Ack { seq: *seq, payload }));
-                // Tell a sender that we consider it dead or left, so that it refutes at once. This extends
-                // Lifeguard's buddy system. The state is read only now, because the ping's packet may also have
-                // carried the refutation.
+                // Tell a sender that we consider it dead or left, so that it refutes at once. Lifeguard does that only for
+                // suspects. The state is read only now, because the ping's packet may also have carried the refutation.
                 let asker = asker.as_ref().and_then(|name| self.table.get(name));
                 if let Some(member) = asker.filter(|m| !m.state.is_running()) {
+                    // A dead message in the member's own name means that it has left.
                     let from = if member.said_goodbye { &member.name } else { &self.config.node };
                     let claim = Claim { node: &member.name, from, incarnation: member.incarnation };
                     builder.push_message(&Message::Dead(claim));

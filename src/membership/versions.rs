@@ -1,4 +1,8 @@
 //! Version vectors, and the check that two tables can form one cluster.
+//!
+//! Each member announces a *version vector* (`vsn`) of six bytes. The first three are the lowest and the highest version of
+//! memberlist's protocol that it understands, and the version that it speaks. The last three say the same for the
+//! *delegate*, the application on top of memberlist, such as Serf.
 
 /// Whether `own` supports the member's protocol versions.
 pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {
@@ -27,6 +31,8 @@ pub struct Versions<'a> {
 pub fn verify_protocol<'a>(all: impl Iterator<Item = Versions<'a>> + Clone) -> Result<(), Box<str>> {
     for (base, what) in [(0, "protocol"), (3, "delegate protocol")] {
         let living = || all.clone().filter(|v| v.alive && v.known);
+        // All understand the versions from `min` to `max`. `oldest` has the lowest upper limit, and `newest` the highest
+        // lower one.
         let oldest = living().min_by_key(|v| v.vsn[base + 1]);
         let newest = living().max_by_key(|v| v.vsn[base]);
         let max = oldest.as_ref().map_or(u8::MAX, |v| v.vsn[base + 1]);

@@ -1,5 +1,8 @@
 //! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings affect
 //! neither the suspicion nor the health score. memberlist has no equivalent.
+//!
+//! A *relay* is another member that is asked to ping the suspect. If it gets no ack either, it reports that with a *nack*.
+//! The deadtime rule takes a server out of DNS early if the pings stay unanswered and enough relays send nacks.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -136,6 +139,7 @@ impl Membership {
         self.send(addr, Outgoing::Ping { node: node.clone(), seq: *seq, suspect });
         let me = &self.config.node;
         let count = (self.members().len() / 2).max(RELAYS_MIN);
+        // `vsn[1]` is the highest protocol version that a member understands. Older ones send no nacks.
         let picked = self.table.pick(&mut self.rng, count, |m| {
             m.state == State::Alive && m.name != *me && m.vsn[1] >= NACK_FROM
         });

@@ -1,7 +1,13 @@
-//! The copy rule: a server has an old copy of a site if a change came while it was away.
+//! The copy rule: a server has an old copy of a site if a change came while it was away. It is then kept out of DNS. A
+//! server that merely differs stays in, because a release reaches the servers one after another.
 //!
-//! Each server judges only itself, from the versions in the others' tags.
-//! A hash does not show which content is newer, and the servers' clocks may differ, so a Lamport clock numbers the changes.
+//! Each server judges only itself, from the versions in the others' tags. A hash does not show which content is newer, and
+//! the servers' clocks may differ, so a Lamport clock numbers the changes.
+//!
+//! The *lead* says how far the others are ahead: their newest version, and how many are ahead. A server remembers the lead
+//! that it saw while it was serving. It has missed a change if it was away and the lead is now greater. For example, par1
+//! reboots while the others get release 8, so it is kept out. Had it seen them get release 8 while it served, it would only
+//! differ, and raise an alarm after 15 minutes.
 
 use core::fmt;
 use core::time::Duration;
@@ -298,7 +304,8 @@ impl OwnCopy {
             None => 0,
             Some(known) if known.hash == hash => known.number,
             Some(_) if self.has_read => self.next_number(peers),
-            // The content changed while picored did not run, so any change that the others have seen may be newer.
+            // The content changed while picored did not run, so any change that the others have seen may be newer. The odd
+            // number ranks above this server's old content, and below the next regular change.
             Some(known) => known.number | 1,
         };
 
@@ -395,10 +402,14 @@ impl OwnCopy {
         if was_current && facts.peers.iter().all(|peer| peer.has_turn || !own.is_behind(peer.version)) {
             self.absence = None;
         }
+        // Failing checks and a hold by the runner count as being away. An uncertain absence counts only if the copy was
+        // current before it.
         let was_away = facts.has_failed
             || facts.is_held_out
             || self.absence(now).is_some_and(|absence| absence.is_certain || was_current);
 
+        // A server that is held out may hear of a release just before it hears that it was away. That release must not
+        // count as known, so the lead from before it is used.
         let known =
             if facts.is_held_out { self.lead_before(now).or(self.known_lead) } else { self.known_lead };
         // The state file of version 0.5 has no lead, so `known` may be `None` although the copy differed before.

@@ -3,6 +3,9 @@
 //!
 //! Only nodes that would run a handler gather the evidence. `membership::watch` sends the pings, and `verify` makes the
 //! connections. Other nodes must confirm the silence. In a pair there are none, so the witnesses stand in for them.
+//!
+//! Other nodes confirm with a *nack*: asked to ping the suspect, they report that they got no answer either. A [`Watch`]
+//! has the results of the pings of one suspect. The *partner* is the other server of a pair.
 
 use core::time::Duration;
 
@@ -83,6 +86,8 @@ impl Deadtime<'_> {
         };
         let Some((since, deadtime)) = confirmed_since.zip(self.config.deadtime) else { return false };
 
+        // The silence begins at `since` or at the app's last answer, whichever is later. It ends at the last unanswered
+        // ping.
         let silence = watch.silent_until(self.now).since(since.max(endpoint.answered_at.unwrap_or(since)));
         silence >= deadtime + delay && !watch.answered && endpoint.has_failed
     }
@@ -102,7 +107,10 @@ impl Deadtime<'_> {
     /// from a restart of the app.
     pub fn correct(&self, result: Probe, endpoint: Endpoint) -> Probe {
         match (self.has_just_served(endpoint), endpoint.has_failed, result) {
+            // The app has just answered, and no probe has failed since.
             (true, false, _) => Probe::Answered,
+            // A probe has failed, but too soon after an answer, or against the verify rule's result. That decides nothing
+            // yet.
             (true, true, _) | (false, true, Probe::Answered) => Probe::Pending,
             (false, ..) => result,
         }

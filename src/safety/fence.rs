@@ -1,6 +1,7 @@
 //! The fence rule: a server that answers with errors refuses its visitors, so that their browsers try another one.
 //!
-//! `delivery/fence.rs` runs the handler.
+//! A browser keeps using an address that gives errors, but moves on if the connection is refused. That helps only if there
+//! is a substitute to move to. This file finds the substitutes, and `delivery/fence.rs` runs the handler that refuses.
 
 use super::addresses::Address;
 use super::ranking::Verdict;
@@ -14,7 +15,7 @@ pub struct App<'a> {
     pub me: &'a str,
     /// Whether the node rules, including quorum, let this node act.
     pub may_act: bool,
-    /// See [`check::App::answers_wrongly`].
+    /// A check is down because of the status or the body that it gets, and not because of a timeout or a closed port.
     pub answers_wrongly: bool,
     pub instances: &'a [Instance],
     /// The published set of the app's first shared job.

@@ -1,9 +1,11 @@
 //! The hand-over rule: whether this server's web server passes its visitors on, and to whom.
 //!
-//! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then
-//! serves the visitor itself.
+//! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then serves
+//! the visitor itself.
 //!
-//! `ranking/instance.rs` defines the words *good*, *sound* and *strain*.
+//! A server is *good* if it announces `up`, and no other node has found it silent or unreachable. It is *sound* if it is
+//! well, and its last check has neither failed nor been slow. It is *busy* if its last check passed, but took much longer
+//! than usual. The *only writer* is the primary of read-only standbys.
 
 use core::time::Duration;
 
@@ -76,6 +78,7 @@ pub fn mark(
     if is_out(server) {
         return if takes_writes(server) { Mark::Doubt } else { Mark::Out };
     }
+    // Another server should get all visitors, so this one is a standby.
     if main_server(all, policy, decision).is_some_and(|main| takes_over(main, server)) {
         return if has_visitors || checks.has_just_failed { Mark::Doubt } else { Mark::Standby };
     }
@@ -169,6 +172,8 @@ pub fn is_out(server: &Instance) -> bool {
     }
 
     let verdict = server.verdict();
+    // A server with a rank worse than `Unknown` is out, with two exceptions: it only waits for `hold_up`, or it announces
+    // `up` because the site needs it.
     server.fails_to_start()
         || (verdict.rank() > Rank::Unknown && verdict != Verdict::Recovered && !server.is_good())
 }

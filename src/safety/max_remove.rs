@@ -25,6 +25,8 @@ impl RemovalHistory {
     pub fn limit(&mut self, now: Instant, percent: u8, published: &Addresses, decision: &mut Decision) {
         self.note(now, published);
         let Some(desired) = &decision.desired else { return };
+        // `leaving` counts every address that was published within the window and is no longer desired, including those
+        // that are already gone. It is measured against `of`, the size of the largest set in the window.
         let recent = self.0.iter().fold(Vec::new(), |all, set| union(&all, &set.addresses));
         let leaving = difference(&recent, desired).len();
         let of = self.0.iter().map(|set| set.addresses.len()).max().unwrap_or(0);

@@ -1,14 +1,15 @@
 //! The outside rule: two observers probe each server's public endpoint. The server loses its addresses if both fail.
 //!
-//! An observer keeps one [`Observation`] for each of its servers, and announces their marks in the tag `o.APP`. Every
-//! node reads these tags as [`Reports`], so all reach the same verdict. A removal is remembered until an observer gets an
-//! answer, so it outlasts a restart of the app or of an observer.
+//! An observer keeps one [`Observation`] for each of its servers. It announces its opinion of each as one character in the
+//! tag `o.APP`. This file calls that a *mark*; it has nothing to do with the hand-over's marks. Every node reads these tags
+//! as [`Reports`], so all reach the same verdict. A removal is remembered until an observer gets an answer, so it outlasts
+//! a restart of the app or of an observer.
 //!
-//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the
-//! name [`subject`]. That only leads to a warning.
+//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the name
+//! [`subject`]. That only leads to a warning.
 //!
-//! With `"auto"`, a port that is closed on most servers counts as closed on purpose, for example by a firewall that
-//! admits only a CDN.
+//! With `"auto"`, a port that is closed on most servers counts as closed on purpose, for example by a firewall that admits
+//! only a CDN.
 
 use core::fmt::Write as _;
 use core::net::IpAddr;
@@ -303,6 +304,7 @@ impl<'a> Reports<'a> {
     pub fn unreached_address(&self, instance: &Instance) -> Option<IpAddr> {
         instance.addrs.iter().copied().find(|addr| {
             let subject = subject(*addr);
+            // An address that answers gets no mark. So none reaches it if it has as many marks as the server has.
             self.about(&subject).any(|report| report.mark.is_failure())
                 && self.about(&subject).count() >= self.about(&instance.node).count()
         })

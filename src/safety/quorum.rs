@@ -3,6 +3,9 @@
 //! A majority of the voters (`voters.rs`) may act at once. A half must wait for `half_delay`, and a minority for
 //! `minority_delay`, if that is set. Then enough *witnesses* must answer: endpoints that show that this node is not cut off.
 //! A half also needs the missing nodes to have stopped serving.
+//!
+//! A pair has a shortcut. If the deadtime rule has found the other server, the *partner*, silent, this node acts without
+//! waiting for `half_delay`. If that rule's probes show that the partner still serves, this node does not act.
 
 use super::ranking::Probe;
 use super::voters::Votes;
@@ -52,7 +55,7 @@ impl Quorum {
     pub fn check(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
         // The deadtime rule has newer evidence than the probes of this one.
         match (self.check_votes(now, config, votes, probes), probes.partner, votes.missing.first()) {
-            // This node may have lost its own network since.
+            // Silent witnesses outweigh a silent partner, because this node may have lost its own network since.
             (Err(reason @ Reason::WitnessSilent { .. }), ..) => Err(reason),
             (Err(_), Some(Partner::Silent), _) => Ok(()),
             (Ok(()), Some(Partner::Serves), Some(node)) if config.quorum => {
@@ -65,7 +68,7 @@ impl Quorum {
     fn check_votes(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
         self.due = None;
         let is_enough = !config.quorum || votes.has_majority();
-        // Even a majority with suspects restarts the delay, because other servers may be missing afterwards.
+        // Any majority resets the delay, even one that needs suspects. If it is lost again, other servers may be missing.
         self.lost = self.lost.filter(|_| !is_enough);
         if config.quorum && depends_on_suspects(votes) {
             let (alive, suspects, voters) = (votes.alive, votes.suspects, votes.servers());

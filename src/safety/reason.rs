@@ -1,4 +1,7 @@
 //! The reasons that the safety rules return, and their messages.
+//!
+//! The word before the colon in a variant's comment names its rule. The counts mean the same in all variants: `alive` of
+//! the `voters` run, and `missing` names the others. `good` servers count as up, and `min_up` asks for `needed`.
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -55,13 +58,14 @@ pub enum Reason {
     Untried { node: Rc<str> },
     /// Rollout: the node's file no longer has the app, and no probe of its public endpoint has failed.
     Dropped { node: Rc<str> },
-    /// Verify: the node's long tags do not arrive, and no probe of its public endpoint has failed.
+    /// Verify: the node's tags are too long for gossip and could not be fetched. No probe of its public endpoint has
+    /// failed.
     TagsMissing { node: Rc<str> },
     /// Hold: the node failed less than `node_down_after` ago.
     JustFailed { node: Rc<str> },
     /// Hold: the node returned less than `hold_up` ago.
     JustBack { node: Rc<str> },
-    /// Hold: the only published server hands its visitors over for a quick turn.
+    /// Hold: the only published server stays in DNS during a short turn, and hands its visitors over meanwhile.
     QuickTurn { node: Rc<str> },
     /// Hold: the node has returned from several outages in a row.
     Flaps { node: Rc<str> },
@@ -69,7 +73,8 @@ pub enum Reason {
     Suspected { node: Rc<str> },
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
-    /// Backup: these servers fill `publish_max`.
+    /// Backup: the servers in `first` fill `publish_max`. With `is_less_steady`, this one has failed more recently than
+    /// they.
     Backup { first: Rc<[Rc<str>]>, is_less_steady: bool },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },

@@ -1,4 +1,8 @@
 //! The self-check rule: a node that shows signs of being faulty makes no changes until it has a clean probe round.
+//!
+//! In each *probe round*, once per `probe_interval`, the membership pings one member. A round is *clean* if this node shows
+//! no fault from its beginning to its end. The *health score* comes from Lifeguard, an extension of the gossip protocol. It
+//! is 0 on a healthy node, and rises when pings go unanswered in a way that points to this node.
 
 use core::time::Duration;
 
@@ -43,7 +47,8 @@ impl SelfCheck {
 
         // The newest fault replaces the previous one.
         if let Some(reason) = Self::find_fault(evidence, late) {
-            // Lifeguard stretches the rounds by the score.
+            // The time limit allows for one round more than `ROUNDS`. Each may last `score + 1` probe intervals, because a
+            // node with a bad score waits longer for answers.
             let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
             let until = now + self.probe_interval.saturating_mul(rounds);
             self.failure = Some(FailedSelfCheck { reason, clean_round: evidence.rounds + ROUNDS, until });

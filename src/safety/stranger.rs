@@ -1,4 +1,5 @@
-//! The stranger rule: a node does not remove servers that it knows only from a peer's record.
+//! The stranger rule: a node does not remove *strangers* from DNS. These are published servers that it has never seen
+//! alive, and knows of only because a peer has told it what is published.
 //!
 //! A new or reinstalled node can see a majority where there is none, so such servers may be the other side of a partition.
 
@@ -20,7 +21,9 @@ pub fn check(published: &[Address], owner: impl Fn(&Address) -> AddressOwner, de
     let Some(desired) = &decision.desired else { return };
     let mut strangers = difference(published, desired);
     strangers.retain(|address| owner(address) != AddressOwner::Known);
-    // A single failed server may go, or a new server could never replace the dead half of a pair.
+    // There is one exception: the only stranger may be removed if the peers report it as failed. Otherwise a new server
+    // could never replace the dead half of a pair. So the decision is withheld for a second stranger, or for an unknown
+    // one.
     let must_stay = |it: &&Address| it.node != strangers[0].node || owner(it) == AddressOwner::Unknown;
     if let Some(found) = strangers.iter().find(must_stay) {
         decision.desired = None;

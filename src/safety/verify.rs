@@ -1,5 +1,5 @@
 //! Schedules the probes that the safety rules need: of witnesses, and of other nodes' public endpoints. Each endpoint is
-//! probed at once and then at its interval.
+//! probed at once and then at its interval. Its *targets* are its addresses, such as one for IPv4 and one for IPv6.
 //!
 //! A probe connects to all targets of its endpoint together, and ends at the first right answer. If it gets only wrong
 //! answers, it asks healthy servers one by one, and a `Comparison` decides whether the probed node serves.
@@ -7,7 +7,8 @@
 //! An HTTPS request needs a child process, so it is made only after a plain connection has succeeded. That connection
 //! decides if the request cannot be started, or gets no answer from healthy servers either.
 //!
-//! The sites on one port of a server are probed a few at a time. If all of those time out, the others share that result.
+//! The sites on one port of a server form a *group*, and are probed a few at a time. If all of those time out, the others
+//! share that result. *Silent* here only means that a probe has waited in vain; it is not the deadtime rule's verdict.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -54,7 +55,7 @@ pub enum ProbeKey {
 pub enum Purpose {
     /// The node has failed, is missing, or cannot start its checks.
     Failed,
-    /// One of the deadtime rule's overlapping probes.
+    /// One of the deadtime rule's overlapping probes of a suspect. The number tells them apart.
     Suspect(u32),
     /// The node is suspected. The alarm about its failure says whether its site still serves.
     Alarm,
@@ -82,9 +83,10 @@ pub struct WantedProbe {
     pub since: Instant,
     /// One answering target is enough. Without targets the probe has no result.
     pub targets: Rc<[Target]>,
-    /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers; see `Comparison`.
+    /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers. A wrong answer is compared with theirs.
     pub healthy_peers: Rc<[Target]>,
-    /// The request for all targets, which are then only ports. A request in each target would take 2 KB per site.
+    /// If set, `targets` and `healthy_peers` are bare ports, and all get this request. A copy in each would take 2 KB per
+    /// site.
     pub request: Option<Rc<super::Verify>>,
     pub every: Duration,
 }
@@ -152,7 +154,7 @@ struct ProbeEntry {
     first_answered: Option<Instant>,
     /// The start time of the latest probe, if none of its connections could be started.
     unsendable_at: Option<Instant>,
-    /// A run is waiting for a probe that begins at or after this time.
+    /// A handler's run needs a fresh result, and waits for a probe that begins at or after this time.
     asked: Option<Instant>,
     /// The last probe waited in vain for any answer. It is false if the result was shared from another site.
     was_silent: bool,
@@ -244,7 +246,8 @@ struct Comparison {
 }
 
 impl Comparison {
-    /// Returns true as soon as the probed node is known to serve.
+    /// Returns true as soon as the probed node is known to serve. While `asked` is 0, the outcome is the probed node's own.
+    /// Afterwards it is a healthy server's.
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
             (Outcome::Fail(_) | Outcome::Closed(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
@@ -252,7 +255,7 @@ impl Comparison {
                 self.has_passed = true;
                 return true;
             }
-            // Each server may have a certificate of its own.
+            // Only the error's text is compared, because each server may have a certificate of its own.
             (Outcome::Mismatch(text, _), asked) => {
                 self.lacks_text |= asked == 0;
                 return self.handle(&Outcome::Wrong(text.clone()));
@@ -272,6 +275,7 @@ impl Comparison {
     /// Like [`Comparison::handle`] for an HTTPS request. `outcome` is `None` if it timed out.
     fn handle_https(&mut self, outcome: Option<&Outcome>) -> bool {
         match outcome {
+            // The request could not be started. The probed node's open port then counts as an answer.
             Some(outcome) if !outcome.was_tried() => self.asked == 0,
             // All such failures count as the same answer, because this node's clock, trust store or link may be the
             // cause. If only the healthy server fails in this way, that says nothing about the probed node.
@@ -435,6 +439,7 @@ impl EndpointProbes {
         }
         for entry in self.entries.iter_mut().filter(|it| it.group == group && it.wanted.since <= began) {
             let is_due = !matches!(entry.phase, ProbePhase::Waiting { at } if at > now);
+            // The result is shared only with a site that has no newer one, and for which no run needs a newer one.
             if is_due && entry.last.is_none_or(|last| last.began < began) && entry.asked <= Some(began) {
                 self.steps.queue.extend(entry.phase.aborts());
                 entry.set_result(LastProbe { began, ended: now, answered: false });
@@ -517,6 +522,7 @@ impl EndpointProbes {
         let witnesses =
             self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::PairWitness(_)));
         let times = witnesses.filter_map(|entry| entry.first_answered);
+        // The earliest time by which `needed` witnesses had answered.
         times.clone().filter(|at| times.clone().filter(|other| other <= at).count() >= needed).min()
     }
 

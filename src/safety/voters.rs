@@ -1,7 +1,12 @@
 //! Tracks the voters of the quorum rule. Each node keeps its own list.
 //!
-//! At first, every expected or known node votes. Once the same majority has been alive for [`STABLE`], its members
-//! become the voters. Quorum therefore survives servers that fail one by one, but not many that vanish at once.
+//! At first, every node that is in the configuration or the member list votes. Once the same majority has been alive for
+//! [`STABLE`], its members become the voters. Quorum therefore survives servers that fail one by one, but not many that
+//! vanish at once. If two of five fail, the other three are the only voters a minute later, and can lose one more. If three
+//! of five fail together, the other two have no majority, and all five keep their votes.
+//!
+//! Among the first voters is each `join` entry that leads to no known member, under its address or host name.
+//! It counts as missing.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -41,9 +46,11 @@ pub struct View<'a> {
     pub members: &'a [Voter<'a>],
     /// The nodes that the configuration expects: its `members`, and its `join` entries other than this node.
     pub expected: &'a [Box<str>],
-    /// Delivery's First run rule no longer applies. Until then the initial voters do not shrink.
+    /// False while a handler's very first run still waits for the expected servers. Until it is true, the initial voters
+    /// are not replaced, so a server that has never been seen keeps its vote.
     pub first_run_done: bool,
-    /// Whether a node has a published address. The stranger rule then needs to know that it was seen.
+    /// Whether a node has a published address. Such a node stays in the list of nodes that were seen alive, because the
+    /// stranger rule removes only the addresses of those.
     pub is_published: &'a dyn Fn(&str) -> bool,
 }
 
@@ -66,8 +73,9 @@ pub struct Votes {
 }
 
 impl Votes {
-    /// Whether this side may withdraw its addresses. A minority may, because the rest may have a majority. Of two
-    /// halves only the one without the lowest name may, or together they would empty the records.
+    /// Whether this node may take its own addresses out of DNS (`withdraw_self`) after it has lost the quorum. A minority
+    /// may, because the rest may have a majority. Of two halves only the one without the lowest name may, or together they
+    /// would empty the records.
     pub fn may_withdraw(&self) -> bool {
         !self.is_half() || self.lowest_name_missing
     }
@@ -220,9 +228,11 @@ impl Voters {
         self.update_alive(view);
 
         let mut votes = self.count(view);
-        // A suspect may be on the other side of a partition, and a suspicion can last longer than `STABLE`.
+        // The wait for a stable majority runs only while the majority holds without the suspects. A suspect may be on the
+        // other side of a partition, and a suspicion can last longer than `STABLE`.
         self.since = self.since.or(Some(now)).filter(|_| votes.has_unsuspected_majority());
 
+        // All voters are alive, so the change would only add voters.
         let grows =
             self.voters.as_ref().is_some_and(|voters| without(voters, &**self.alive).next().is_none());
         let stable = if grows { STABLE_GROWING } else { STABLE };
@@ -282,6 +292,7 @@ impl Voters {
         for &Voter { name: old, replaced_by, .. } in view.members {
             let Some((new, since)) = replaced_by else { continue };
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
+            // Nothing passes to this node or to a voter, or from a member that has no vote.
             if **new == *view.me || votes(new) == Some(true) || votes(old) == Some(false) {
                 continue;
             }
@@ -309,8 +320,8 @@ impl Voters {
     fn count(&self, view: &View<'_>) -> Votes {
         let voters = self.voters.clone().unwrap_or_else(|| self.initial_voters(view));
         let missing: Vec<Rc<str>> = without(&voters, &**self.alive).cloned().collect();
-        // An unseen node may have lost its vote before the first handler was configured. The first run must still wait
-        // for it.
+        // Before the first run, `never_seen` covers all expected nodes, and not only the voters. An unseen node may have
+        // lost its vote before the first handler was configured, and the first run must still wait for it.
         let awaited = if view.first_run_done { voters.clone() } else { self.initial_voters(view) };
         let suspects = view.members.iter().filter(|m| m.alive && m.suspect && has(&voters, m.name)).count();
         let lowest_missing = missing.first().filter(|&name| voters.first() == Some(name));
@@ -334,6 +345,7 @@ impl Voters {
         let count = addresses.len();
 
         addresses.retain(|name| name.parse::<SocketAddr>().is_ok());
+        // No missing voter was ever heard of, and exactly half of them are addresses. The other half must be their names.
         if count == missing.len() && count == 2 * addresses.len() { addresses } else { Vec::new() }
     }
 

@@ -1,4 +1,7 @@
 //! The last part of the choice: of the servers that could be published, only the first `publish_max` are.
+//!
+//! Those servers have a *place*, and the others are *backups*. An *incumbent* is a server that is published now. An address
+//! is *usable* if its server has earned it, and *broken* if it is in the set only because too few servers are up.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -49,11 +52,12 @@ names! {
 struct Precedence {
     /// Only the min_up rule keeps the server in the set.
     is_broken: bool,
-    /// Case `backup-broken`: among the broken servers that the choice has left, a published one keeps its place.
+    /// Case `backup-broken`: the server is broken and not published. Switching to it from another broken one gains nothing.
     is_useless_switch: bool,
     /// The server serves, but has the rank [`Rank::Impaired`].
     is_impaired: bool,
-    /// Case `promoted`: a promoted server comes first, even if this node's file is from before that.
+    /// Case `promoted`: false only for the primary of read-only standbys. So a promoted server comes first, even if
+    /// `prefer` in this node's file still names the old one.
     is_read_only: bool,
     /// The index in `prefer`. A server that is not listed comes last.
     place_in_prefer: usize,
@@ -61,7 +65,7 @@ struct Precedence {
     has_no_kept_place: bool,
     /// The server is not published now.
     is_newcomer: bool,
-    /// The number of the server's last failure. See `steadiness.rs`.
+    /// The lower this number, the longer the server has gone without a failure.
     last_failure: u32,
     node: Rc<str>,
 }

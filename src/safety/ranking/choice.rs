@@ -1,5 +1,11 @@
-//! Step 4: chooses the addresses. First each server by itself, by the rules verify and hold. Then the whole set, by
-//! min_up and backup.
+//! Step 4 of the ranking: chooses the addresses for one job.
+//!
+//! First each server is judged by itself. It is published, removed, or *held*: left as it is, whether in DNS or not. For
+//! example, a failed member is held while its app still answers, and a returned one until `hold_up` has passed.
+//!
+//! Then the whole set is judged. If fewer than `min_up` of its servers are *good* (up, and found neither silent nor
+//! unreachable), the setting `all_down` says what to publish instead. Last, the backup rule cuts the set to `publish_max`
+//! servers. An address is *lost* if its server announces that it can no longer be reached there.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -62,6 +68,7 @@ pub fn decide(chooser: &Chooser<'_>) -> Decision {
         backup.limit(chooser.instances, &set, chooser.incumbents, &mut decision);
     }
     let mut reasons = decision.held.iter().map(|(_, reason)| reason);
+    // Without another guard, the first hold that handlers are told about becomes the guard.
     decision.guard = decision.guard.or_else(|| reasons.find(|reason| !reason.guard().is_empty()).cloned());
     decision
 }
@@ -141,6 +148,7 @@ impl Chooser<'_> {
         let informed_at = instance.is_behind.then(|| instance.since + copies::LEARNING_TIME);
 
         let until = stable_at.max(informed_at);
+        // `None` is less than any time, so a server with nothing to wait for is published too.
         if until <= Some(self.now) || self.has_free_place() {
             return Choice::Publish;
         }
@@ -257,7 +265,8 @@ impl Chooser<'_> {
             Some(kept) if !kept.is_empty() => (Some(kept), Reason::KeepLast { good, needed }),
             _ => (None, Reason::NothingToKeep { good, needed }),
         };
-        // Case `min-up-undecided`: `all_down` waits for a server that may be good in seconds, as after a restart of picored.
+        // Case `min-up-undecided`: `all_down` waits for a server that may be good in seconds, as after a restart of
+        // picored. That is true of every hold except these four, which can last for long.
         let undecided = held.iter().any(|(_, reason)| {
             !matches!(
                 reason,
@@ -288,9 +297,10 @@ impl Chooser<'_> {
 
     /// Returns `set` without the addresses that their servers have lost, or `None` if there must be no run.
     ///
-    /// No run writes a lost address, even if it counts as published, because after overlapping runs that is only a guess. A
-    /// run removes it only if it also adds another address, because the server may only be behind a firewall. An address in
-    /// `chosen` has a new owner, and is not lost.
+    /// Somebody else may have a lost address by now, so no run writes it. That holds even if it counts as published,
+    /// because after overlapping runs that is only a guess. But the server may only be behind a firewall. So a run that
+    /// would just remove the address, and add no other, is not made. An address in `chosen` has a new owner, and is not
+    /// lost.
     fn without_lost(&self, set: Vec<Address>, chosen: &[Address]) -> Option<Vec<Address>> {
         let lost = addresses::difference(&self.addresses_of(&Instance::has_lost_address), chosen);
         let rest = addresses::difference(&set, &lost);

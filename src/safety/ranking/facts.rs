@@ -1,4 +1,9 @@
-//! Step 1: builds each server from its tags and from this node's evidence. Nothing changes a server afterwards.
+//! Step 1 of the ranking: builds each server from its tags and from this node's *evidence*, which is what pings, probes and
+//! observers have found. Nothing changes a server afterwards.
+//!
+//! Two kinds of published servers announce no state for the app, and must not leave DNS just for that. One has *dropped*
+//! the app: its configuration file no longer has it, perhaps only because a new file is being rolled out. The other has
+//! *long tags*, which are too long for gossip and are fetched separately, and these have not arrived yet.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -48,6 +53,7 @@ impl Ranking<'_> {
         let writer = self.only_writer();
         for server in &mut announced {
             server.is_only_writer = writer == Some(&*server.node);
+            // A new primary that has met no other server publishes itself. Only the other nodes wait, by the next case.
             if server.stage == Stage::New && *server.node == *self.me {
                 server.stage = Stage::Ready;
             }
@@ -120,7 +126,8 @@ impl Ranking<'_> {
         published_for(&server.node, self.published.as_deref()?)
     }
 
-    /// Case `backup-own-hold`: a primary that is the runner after its own reboot waits for `hold_up` like any other.
+    /// Case `backup-own-hold`: a node does not see its own absences. With `publish_max`, its start counts as its return. So
+    /// a primary that is the runner after its own reboot waits for `hold_up` like any other.
     fn absences_of(&self, server: &Instance) -> Absences {
         let mut absences = server.absences;
         if self.policy.backup.is_some() && *server.node == *self.me {
@@ -141,6 +148,7 @@ impl Ranking<'_> {
     fn probe_of(&self, server: &Instance, probed: Probed, memory: &Memory) -> Probe {
         // Case `busy-unchecked`: in an overload, a server without its picored also stays for 60 s after a success.
         if memory.is_overloaded && probed.has_recent_success {
+            // An answer stays an answer, and a failed probe counts only as pending.
             return probed.result.min(Probe::Pending);
         }
         if self.policy.verify.is_some() {
@@ -165,7 +173,9 @@ impl Ranking<'_> {
         Some(Instance::dropped_by(member, published_for(&member.name, self.shared_set?)?))
     }
 
-    /// Case `rollout-ends`: with separate files, a minority that has dropped the app leaves after [`ROLLOUT_TIME`].
+    /// Case `rollout-ends`: starts or stops the timer after which the servers that have dropped the app leave DNS. It runs
+    /// if the servers have separate files (no `nodes`), and more than twice as many still serve the app. The drop is then
+    /// taken as intended once [`ROLLOUT_TIME`] has passed.
     fn time_drop(&self, servers: &[Instance], memory: &mut Memory) {
         let dropped = servers.iter().filter(|server| server.has_dropped()).count();
         let serving =

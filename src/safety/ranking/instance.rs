@@ -6,6 +6,9 @@
 //! - *good*: it is up, and other nodes have found no [`Fault`]. It may still fail some requests.
 //! - *sound*: its verdict has the best rank, and its last check has neither failed nor been slow.
 //! - *under strain*: it announces that it fails repeatedly or answers late, but still passes some checks.
+//!
+//! *Evidence* is what this node adds to the server's own tags, such as the results of probes. A server is *untried* if its
+//! node runs but supplies no check results. Like a failed one, it is then judged by a probe of its public address.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -40,8 +43,9 @@ pub struct Instance {
     pub(in crate::safety) place: Option<KeptPlace>,
     /// When the member entered its state.
     pub since: Instant,
+    /// When the member was last away, and how often it has flapped.
     pub absences: Absences,
-    /// The number of the server's last failure. See `steadiness.rs`.
+    /// Orders the servers by their last failure. The lowest number has gone longest without one.
     pub last_failure: Option<u32>,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
@@ -50,9 +54,9 @@ pub struct Instance {
     pub old_address: Option<Box<IpAddr>>,
     /// What the server says about the app beyond its state.
     pub(in crate::safety) report: SelfReport,
-    /// The stage from the server's [`Position`].
+    /// What the server can do now as a primary or read-only standby. It is `Ready` in apps without these roles.
     pub stage: Stage,
-    /// When the server's last complete copy began, from its [`Position`].
+    /// When a standby's last complete copy began, in Unix time, or 0.
     pub copied_at: u32,
 
     // The rest is this node's evidence, from `facts.rs`.
@@ -78,7 +82,7 @@ pub enum Untried {
     NoResources,
     /// The node's configuration no longer has the app.
     Dropped,
-    /// The node's long tags do not arrive here.
+    /// The node's tags are too long for gossip, and fetching them has failed so far.
     TagsMissing,
 }
 
@@ -362,6 +366,8 @@ impl Instance {
 
         let addrs = view::app_addresses(member, app);
         let gossip = member.addr.ip().to_canonical();
+        // A failed server with several addresses now sends from a new one, so it may have lost its gossip address. That one
+        // is probed by itself, because an answer at the others says nothing about it.
         let has_moved = member.state == State::Dead
             && addrs.len() > 1
             && view::new_address(member).is_some()

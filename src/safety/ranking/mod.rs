@@ -1,4 +1,9 @@
-//! Decides who is in DNS. `README.md` beside this file has the overview.
+//! Decides who is in DNS. For each app, every pass makes these steps:
+//!
+//! 1. `facts` builds the list of servers from their tags and this node's probes.
+//! 2. `standing` decides whether this server announces `up`. The agent calls it separately, with the result of step 3.
+//! 3. `site` judges how the whole site is, and how much it needs this server.
+//! 4. `choice` chooses the addresses, and `publish` repeats that for each job.
 //!
 //! Each special case is marked with the word "Case" and its name. `scripts/dev/mutants` has a mutation of that name.
 
@@ -44,9 +49,9 @@ pub struct Ranking<'a> {
     pub config: &'a Config,
     pub membership: &'a Membership,
     pub voters: &'a Voters,
-    /// The result of the node rules.
+    /// Whether this node may change DNS at all, by the rules settle, self-check, quorum and witness.
     pub may_act: &'a Result<(), Reason>,
-    /// `withdraw_self` applies now.
+    /// This node has lost the quorum, and `withdraw_self` lets it remove its own addresses.
     pub may_withdraw: bool,
     pub has_majority: bool,
     /// `picored sync --force` is in effect.
@@ -55,7 +60,7 @@ pub struct Ranking<'a> {
     pub published: Option<Addresses>,
     /// The addresses that the app's first shared job has published.
     pub shared_set: Option<&'a [Address]>,
-    /// The addresses that the app's first shared job may have published.
+    /// `shared_set` and the addresses that this job only may have published. With `publish_max`, these keep their places.
     pub incumbents: Option<Addresses>,
     /// The last desired set.
     pub last: Option<Addresses>,

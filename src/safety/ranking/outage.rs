@@ -4,6 +4,11 @@
 //! So each server tells the result of its last check, and three things follow from these tags. The others check at once
 //! ([`OutageSigns`]), a published server is not removed too early ([`Chooser::stays_in_outage`]), and while none is up, all
 //! of the best verdict are published ([`Chooser::best_rank`]).
+//!
+//! The servers that fail are ranked by how they fail, best first: `Mismatch` (a page without the check's text), `Failing`
+//! (errors), and `Down` (no reply). A server *hangs* if it is `Down` although its port is open. One that is up is *sound*
+//! if it is well, and its last check has neither failed nor been slow. `all_down` is the setting for what is published
+//! while too few servers are up; the last two of the three things apply only with its default, `Best`.
 
 use core::time::Duration;
 
@@ -101,6 +106,7 @@ impl Chooser<'_> {
         let may_share_fault = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
         let mut good = self.instances.iter().filter(|other| self.counts_as_up(other));
         let is_better = |other: &Instance| other.is_sound() && other.reported_verdict() < server.verdict();
+        // Some server is up, but none is both sound and better than this one.
         may_share_fault && good.clone().next().is_some() && !good.any(is_better)
     }
 
@@ -117,7 +123,8 @@ impl Chooser<'_> {
         if best.iter().any(|server| !server.is_behind) {
             best.retain(|server| !server.is_behind || server.is_in(published));
         }
-        // Case `hang-yields`: a server that hangs does not stay while a better one may be left out.
+        // Case `hang-yields`: a server that hangs may stay only if all of the best rank get published. That is not certain
+        // if an old copy was just left out, or if `publish_max` limits the set.
         let has_all_best = best.len() == candidates && self.policy.backup.is_none();
 
         // A worse server is removed if it has no reason to stay, and the best ones are enough without it.

@@ -19,6 +19,8 @@ impl Ranking<'_> {
             return Some(&writer.name);
         }
 
+        // No member announces the highest term. The configured primary is assumed if its tags have not all arrived, or if
+        // there has never been a term.
         let is_unknown =
             self.membership.member(named).is_some_and(|member| member.knowledge() == Knowledge::Partial);
         if is_unknown || highest_term(self.membership, self.name) == 0 { Some(named) } else { None }
@@ -42,6 +44,7 @@ impl Ranking<'_> {
             return Some(named.into());
         }
 
+        // The earlier primary remains, unless it has left or `publish_max` keeps it out. Then the published server follows.
         let is_present =
             |node: &str| servers.iter().any(|server| *server.node == *node && server.member != State::Left);
         let earlier = memory.primary.clone().filter(|node| is_present(node) && !decision.is_backup(node));

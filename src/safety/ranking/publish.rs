@@ -1,5 +1,9 @@
 //! Makes the choice for each job of an app, from the set that this job has published. The rules stranger and max_remove
 //! may then hold a removal back.
+//!
+//! The stranger rule keeps servers that this node has never seen alive, and max_remove limits the share of addresses that
+//! go within five minutes. A *good* server announces `up`, and no other node has found it silent or unreachable. A
+//! *forgotten* one was taken off the member list, as by `picored forget`.
 
 use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
@@ -99,7 +103,8 @@ impl Ranking<'_> {
             &eligible
         };
 
-        // A primary that has not heard its standbys has a record from before its boot, and would only publish itself again.
+        // This server is a primary that has booted, and has not heard its standbys since. One of them may have been
+        // promoted. This server knows only what was published before its boot, and would just publish itself again.
         if servers.iter().any(|server| *server.node == *self.me && server.stage == Stage::Unheard) {
             return Decision { guard: Some(Reason::UnheardStandby), ..Decision::default() };
         }
@@ -129,7 +134,9 @@ impl Ranking<'_> {
         if self.may_withdraw
             && let Some(job) = job
         {
-            // The doubtful addresses are left out, or two nodes that withdraw at once would keep adding each other again.
+            // `withdraw_self` lets a node without quorum remove its own addresses. It starts from the addresses that are
+            // certainly published. With those that only may be, two nodes that withdraw at once would keep adding each
+            // other again.
             decision.withdrawal =
                 withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
         }
@@ -137,10 +144,11 @@ impl Ranking<'_> {
         decision
     }
 
-    /// The set that a decision starts from: the job's record, or else the last decision.
+    /// The set that a decision takes for published: what the job may have published, or without a job the last decision.
     ///
-    /// Case `backup-agreement`: with `publish_max`, nodes that each decide about themselves count every good server as
-    /// published. One that has returned does not know that, and would not wait for `hold_up` as the others do.
+    /// Case `backup-agreement`: with `publish_max`, nodes that each publish only themselves must agree on who is chosen. So
+    /// they count every good server as published, which skips `hold_up`. Otherwise the others would make a returned server
+    /// wait, while that server, which does not know that it was away, would not.
     fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
         match job {
             None if self.policy.backup.is_some() => Some(good_addresses(servers).into()),

@@ -1,7 +1,11 @@
-//! Step 3: judges an app on all its servers together: how the site is, and whether it can do without one of them.
+//! Step 3 of the ranking: judges an app on all its servers together: how the site is, and whether it can do without one of
+//! them. A server that is slow, flaky or an old copy (*impaired*) is published only while the site needs it.
 //!
-//! `instance.rs` defines the words *good* and *strain*. A *place* is one of the `publish_max` slots in DNS, and
-//! *the text* is what a check looks for in the page.
+//! - A server is *good* if it announces `up`, and no other node has found it silent or unreachable. It may still fail some
+//!   requests, and is then *overloaded*. It is *wavering* if just its last check has failed or was slow.
+//! - A *place* is one of the `publish_max` slots in DNS. A server that gets none is a *backup*.
+//! - A primary or standby is *barred* if it must get no visitors, for example because it has no data yet.
+//! - *The text* is what a check looks for in the page. Ranks compare from best to worst, so `<` means better.
 
 use std::rc::Rc;
 
@@ -115,7 +119,10 @@ impl Ranking<'_> {
             return false;
         }
 
+        // A server without the text ranks above `Mismatch` only if the checks already go by the status.
         let has_begun = lacking().any(|server| server.verdict().rank() < Rank::Mismatch);
+        // Servers that only may serve (no result yet, or in maintenance and published) prevent the beginning, but end
+        // nothing.
         let is_better = |server: &Instance| match server.verdict().rank() {
             Rank::Well | Rank::Impaired => site.has(server) && !self.is_out_on_suspicion(site, server),
             Rank::Unknown => !has_begun,
@@ -150,9 +157,10 @@ impl Ranking<'_> {
         if is_cut_off && state == SiteState::Down { SiteState::Unknown } else { state }
     }
 
-    /// Case `recall`: a server that has served without its picored, and has left DNS, may return while the site needs it.
+    /// Case `recall`: returns the failed members that may be published again. Such a server went on serving after its
+    /// picored had failed, and has left DNS since. It may return while the site needs it.
     pub(super) fn recalled(&self, site: &Site<'_>, memory: &mut Memory) -> Vec<Rc<str>> {
-        // An open port may be a stranger's by now.
+        // Only a probe that asks for a page can bring a server back. An open port may belong to somebody else by now.
         let asks_for_page = matches!(self.policy.verify.as_deref(), Some(Verify::Http { .. }));
         let seen_before = core::mem::take(&mut memory.seen_serving);
         let mut recalled = Vec::new();
@@ -222,7 +230,8 @@ impl<'a> Site<'a> {
     /// Case `pending-neutral`: another server whose verdict is pending does not change whether `server` is needed. The
     /// cause is usually a restart of picored.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
-        // A pending server neither relieves an impaired one that is in, nor brings in one that is out.
+        // Another server counts if it is well. A pending one counts too, unless `server` is impaired and already `up`. So a
+        // pending server neither makes an impaired one leave, nor brings one in.
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
         let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);

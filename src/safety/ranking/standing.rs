@@ -1,12 +1,18 @@
-//! Step 2: this server judges itself. It is *in*, and so wants to be published, while it is well, or while it is impaired
-//! but the site needs it.
-//!
-//! The server announces the result as `up` or `down`. So the state of the damping is kept in one place, whichever node runs
-//! the handler, and older versions publish the same servers.
+//! Step 2 of the ranking: this server judges itself, and announces `up` or `down`. It is *in*, and so wants to be
+//! published, while it is well, or while it is *impaired* (slow, flaky or an old copy) but the site needs it. Because the
+//! server itself decides this, it does not matter which node runs the handler, or which version that node has.
 //!
 //! Each update turns the site's [`Need`] into a `Demand`, once for failed checks and once for an old copy. A [`Damping`]
-//! follows each demand: the server enters at once, and leaves late. `calm_time` is how long the checks must pass until
-//! their failures are forgotten.
+//! follows each demand: the server enters at once, and leaves late. For example, a slow server enters in a rush. The others
+//! recover, perhaps only because it helps. So it remains for a *stay* of 15 minutes. If it is needed again within
+//! `calm_time` after leaving, that is a *relapse*, and its next stay lasts 4 hours.
+//!
+//! - `calm_time` is how long the checks must pass until their failures are forgotten: 5 minutes by default.
+//! - A *success* is a right answer, even a late one. `checks.still_answers` says that there was one lately.
+//! - `checks.has_trouble` says that a check has lately failed at an open port. `checks.is_strained` says more: the failures
+//!   repeat or the answers are late, and there are still successes.
+//! - A *backup* is a server that `publish_max` leaves out of DNS. It gets no visitors, so its checks see no load.
+//! - `config.keeps_overloaded` and `config.removes_flaky` are the settings `"overload": "keep"` and `"flaky": "remove"`.
 
 use core::time::Duration;
 
@@ -70,8 +76,8 @@ pub struct Standing {
     pub despite_copy: Damping,
     /// When this server last had visitors, or was needed for them.
     used_at: Instant,
-    /// The end of the `calm_time` after [`Need::has_loaded_places`] was last true. Until then, the load may only be moving
-    /// to the next server.
+    /// Set while the servers that `publish_max` admits are under strain, and for `calm_time` afterwards. During that time,
+    /// the load may only be moving to the next server.
     loaded_until: Option<Instant>,
 }
 
@@ -127,6 +133,7 @@ impl Standing {
             self.used_at = now;
         }
 
+        // Strain on any server is the sign of load. Only a need that comes with load is followed by a stay.
         let is_load =
             facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
         let calm_time = facts.config.calm_time();
@@ -166,7 +173,8 @@ impl Standing {
             // Case `backup-trial`: a backup that gets visitors in an overload has a relapse if it fails them.
             return Demand::Trial;
         }
-        // Case `load-follows`: a backup whose strain has moved on to its successor has failed from load.
+        // Case `load-follows`: this backup was under strain, and passes now that it is out of DNS, while the server that
+        // replaced it is under strain. So load was the cause, and it is needed again.
         let has_passed_strain_on =
             checks.is_strained && checks.trend == Trend::Passes && need.has_loaded_places;
         if config.keeps_overloaded
@@ -209,8 +217,9 @@ impl Standing {
             None => return false,
             // Case `return-together`: a server that is in DNS anyway does not wait once another is up.
             Some(_) if is_desired && need.site != SiteState::Down => true,
-            // Case `hold-app-last`: while visitors lose requests for lack of servers, only a server in DNS waits, for others
-            // that may follow it.
+            // Case `hold-app-last`: the wait ends while visitors lose requests for lack of servers. But a server that is
+            // still in DNS goes on waiting if others may recover too. As the only one that is up, it would get all
+            // visitors.
             Some(Held::ForHoldUp) => need.is_urgent() && (self.is_out_of_dns() || !outage.may_recover),
             // Case `hold-app-flaps`: flaps count only while the site can do without the server.
             Some(Held::ForFlaps) => need.is_high(),
@@ -260,6 +269,7 @@ impl Standing {
         let has_failed = checks.state == AppState::Down || self.despite_failures.is_in;
 
         Some(match checks.held {
+            // The first arm that applies decides. `held` is set while the checks pass again, but the hold is not over.
             _ if has_failed && checks.is_flaky && config.removes_flaky => Verdict::Flaky,
             _ if has_failed && checks.is_slow && config.keeps_overloaded => Verdict::Slow,
             _ if self.despite_failures.is_in => Verdict::Strained,
@@ -335,7 +345,8 @@ fn trend_of(facts: OwnFacts<'_>, state: AppState) -> Option<Latest> {
     }
 }
 
-/// Whether the site is better off with this server than without it, although it fails some requests.
+/// Whether the site is better off with this server than without it, although it fails some requests. `need.is_short` says
+/// that too few other servers are well.
 fn is_worth_its_failures(OwnFacts { config, checks, .. }: OwnFacts<'_>, need: Need) -> bool {
     if !config.keeps_overloaded {
         return need.is_short && checks.is_flaky && config.removes_flaky;

@@ -1,7 +1,8 @@
-//! Orders an app's servers by their last failure, for the backup rule.
+//! Orders an app's servers by their last failure. If only `publish_max` servers are published, the steadiest are preferred.
 //!
-//! The servers' dates may differ, so this is a Lamport clock: a server that recovers takes a number above all that it
-//! sees, and announces it in a tag. The one with the lowest number has gone longest without a failure.
+//! The servers' dates may differ, so this is a Lamport clock: a server that recovers takes a number above all that it sees,
+//! and announces it in a tag. The one with the lowest number has gone longest without a failure. For example, all begin
+//! with 0. If par1 fails and recovers, it takes 1. If fra1 does so later, it takes 2, and now comes after par1.
 
 use super::instance::Instance;
 

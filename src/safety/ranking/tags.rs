@@ -1,4 +1,8 @@
 //! The tags by which servers tell each other more than `up` or `down`. No other file reads or writes them.
+//!
+//! `a.APP` is the tag with `up` or `down`. It changes slowly on purpose, because DNS follows it. An overloaded server may
+//! say `up` although it fails checks. The tags here add why (`finding`), and what the checks say right now (`latest`). *The
+//! text* is what a check looks for in the page.
 
 use super::verdict::Verdict;
 use crate::check::Strain;
@@ -93,7 +97,8 @@ fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> 
     match (strain, tags.get(Name::Copy(app))) {
         (Some(Strain::Flaky), _) => Some(Verdict::Flaky),
         (Some(Strain::Kept), _) => Some(Verdict::Strained),
-        // With `out`, its checks may fail too.
+        // `stands-in` is an old copy that serves. The value `out` gives no finding, because that server's checks may fail
+        // too.
         (_, Some("stands-in")) => Some(Verdict::OldCopy),
         _ => None,
     }
@@ -125,8 +130,8 @@ impl KeptPlace {
 }
 
 names! {
-    /// `w.o.NODE`: why the runner does not publish that server yet. A node does not see its own absences, so it needs this
-    /// tag for its reports and for the copy rule.
+    /// `w.o.NODE`: why the runner does not publish that server yet. A node cannot see that the others had lost it for a
+    /// while. It learns that from this tag, and needs it for its reports and to judge whether it has missed a release.
     pub enum HeldOut {
         JustBack = "back",
         Flaps = "flaps",

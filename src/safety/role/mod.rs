@@ -1,7 +1,11 @@
-//! This server's role in an app with read-only standbys. `README.md` beside this file explains the rules.
+//! Decides in each pass whether this server is the primary or a read-only standby of an app, and its *stage*: what it may
+//! do now in that role. Two servers must not both take writes, and older data must never replace newer data.
 //!
-//! A *term* numbers one server's time as the primary, and the highest term wins. A *serial* says how far the data goes
-//! within a term.
+//! - The server with the highest term is the primary, also called the *writer*. It *resigns* when it sees a higher term.
+//! - The *named* primary is the first entry of `prefer`. A standby is *called* when a change of `prefer` names it.
+//! - A *position* is what a server announces about its data: term, serial and stage. A primary is *behind* if a standby has
+//!   a serial that the primary does not remember. That happens when the primary is restored from a snapshot.
+//! - A member is *heard* if it has been alive since this process started, and its current tags have arrived.
 
 mod wait;
 
@@ -55,13 +59,13 @@ objects! {
         pub named: Box<str>,
         /// The configuration has changed to name this server as the primary, and the promotion is still to come.
         pub is_called: bool,
-        /// See [`Position::successor`].
+        /// The server that this primary's configuration now names instead of it, or empty. Announcing it calls that server.
         pub successor: Box<str>,
-        /// See [`Position::term`].
+        /// The term of the primary that this server's data is from, or 0.
         pub term: u64,
-        /// See [`Position::serial`].
+        /// How far the data goes within that term.
         pub serial: u64,
-        /// See [`Position::copied_at`].
+        /// The Unix time of the last copy, or 0. A standby notes when it began, and a primary when it gave one out.
         pub copied_at: u64,
         /// On the primary: the serial of the last copy that each standby has got.
         pub served: Vec<(Rc<str>, u64)>,
@@ -182,6 +186,7 @@ impl Role {
         if *saved.named != *named {
             saved.named = named.into();
         }
+        // A named server without any state begins as a provisional primary.
         if named == me && self.term.is_none() && saved.term == 0 {
             self.term = Some(TERM_OF_NEW);
             saved.is_waiting = true;
@@ -205,6 +210,7 @@ impl Role {
         if writer.is_some_and(|writer| writer.term > self.saved.term) {
             self.saved.successor = "".into();
         }
+        // If this server's file has named it all along, the call comes from the old primary's tag.
         self.saved.is_called |=
             facts.named == facts.me && writer.is_some_and(|writer| writer.successor == facts.me);
         // If picored makes the copies, the promotion waits until its child has made the last one.
@@ -234,6 +240,8 @@ impl Role {
             self.term = Some(FIRST_TERM);
             self.saved.term = FIRST_TERM;
         }
+        // If the operator copies the data, no copy raises the serial. The primary then counts it up by time, and the
+        // standbys repeat it, so that a restored primary is still found to be behind.
         let mut running = facts.others().filter(|other| other.state.is_running() && other.heard).peekable();
         let is_read_by_standbys = running.peek().is_some() && facts.copying != Copying::Made;
         if is_read_by_standbys && facts.can_save && self.next_tick <= facts.now {
@@ -288,6 +296,7 @@ impl Role {
                 (saved.term, saved.serial).max((term, Position::read(writer, facts.app).serial));
         }
 
+        // This server is named, but has no term to show for its data, and no other server is the primary.
         let has_lost_state = saved.term == 0 && facts.named == facts.me && writer.is_none();
         if self.promoting_until.is_some() {
             Stage::Promoting

@@ -1,7 +1,8 @@
-//! How long a primary waits, after a boot, for a standby that it cannot hear.
+//! How long a primary waits, after a boot, for a standby that it cannot hear. It takes no writes meanwhile.
 //!
 //! A dead standby and a broken route look the same, and the standby may have been promoted. Both servers can still reach
-//! DNS. So the primary publishes itself once, as a *trial*, and takes writes if no other server takes the name back.
+//! DNS. So the primary publishes itself once, as a *trial*, and then watches where the site's DNS name points. A promoted
+//! standby would publish itself again, and so *take the name back*. If that does not happen, the primary takes writes.
 
 use core::time::Duration;
 
@@ -22,6 +23,7 @@ const UNCONTESTED_FOR: Duration = Duration::from_secs(90);
 pub struct StandbyWait {
     /// When the next trial is due. It is `None` until the first update.
     trial_at: Option<Instant>,
+    /// A trial has published this server.
     has_tried: bool,
     last_answer: Option<NameStatus>,
     /// When an unheard server last had the name, or may have had it.
@@ -46,6 +48,7 @@ impl StandbyWait {
         let may_be_taken = match status {
             NameStatus::Taken => true,
             NameStatus::Free => false,
+            // Before the first trial, a hidden name may point to any server. Afterwards it is assumed to point here.
             NameStatus::Hidden => !self.has_tried,
         };
         if may_be_taken {
@@ -64,6 +67,8 @@ impl StandbyWait {
         }
 
         let is_uncontested = self.taken_at.is_none_or(|at| now.since(at) >= UNCONTESTED_FOR);
+        // A primary that may act and has a majority need not wait for `UNCONTESTED_FOR`. A hidden answer proves less than a
+        // free one, so it ends the wait only on a node that may act.
         let is_over = match self.last_answer {
             None | Some(NameStatus::Taken) => false,
             Some(NameStatus::Free) => is_uncontested || (facts.may_act && facts.has_majority),
