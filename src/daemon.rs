@@ -173,8 +173,10 @@ fn read_state(state: &mut StateFile, parsers: Parsers) -> Result<Option<Saved>, 
     Ok(saved)
 }
 
-/// Returns the peers that decide which address to advertise. A saved peer with a private address counts too, so that a
-/// cluster that formed on a private network stays there.
+/// Returns the peers that decide which address to advertise: those in `join`, and at most one from the state file.
+///
+/// A machine with a private default route advertises its public address only if all of these are public. So one saved peer
+/// with a private address is added, which keeps a cluster that formed on a private network there.
 fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
     let private = saved.iter().flat_map(|saved| saved.membership.addrs()).find(|addr| is_private(addr.ip()));
     config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()

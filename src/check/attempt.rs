@@ -60,7 +60,8 @@ pub struct HttpTarget {
     pub addr: SocketAddr,
     /// `addr` was written as `localhost`. See [`Target::fallback`].
     pub is_localhost: bool,
-    /// `addr` was written as `{addr}`. Behind NAT, the driver uses `localhost` instead.
+    /// `addr` was written as `{addr}`, which stands for the address that this server publishes in DNS. Behind NAT, the
+    /// driver uses `localhost` instead.
     pub is_published: bool,
     /// A redirect has led to this request, so no further one is followed.
     pub is_redirected: bool,
@@ -114,6 +115,7 @@ impl HttpTarget {
 pub struct Extras {
     /// Additional header lines, each with its CRLF. Their values are secrets.
     pub headers: Box<str>,
+    /// Whether the connection begins with the header line of HAProxy's PROXY protocol.
     pub proxy_protocol: bool,
     /// Whether to send POST, without a body, in place of GET. Only the test of a read-only standby does that.
     pub is_post: bool,
@@ -126,6 +128,7 @@ pub struct Tls {
     pub ca_file: Option<Box<str>>,
     /// A file with the client certificate and its key.
     pub client_cert: Option<Box<str>>,
+    /// Whether the server's certificate is accepted without being verified.
     pub any_certificate: bool,
     /// `user:password` in base64, for basic authentication.
     pub credentials: Option<Box<str>>,
@@ -152,7 +155,7 @@ pub enum Body {
     Equals(Box<str>),
     /// Any body passes, once it has arrived. This is for the commands that read a page.
     Whole,
-    /// Any body passes once it has arrived, and the text of the outcome is its digest. See `version.rs`.
+    /// Any body passes once it has arrived, and the text of the outcome is its hash. That tells which release a server has.
     Version,
 }
 
@@ -199,7 +202,7 @@ pub struct Remarks {
     pub certificate: Option<Expiry>,
     /// A hash of the server's certificate, which shows when that is renewed.
     pub certificate_hash: u32,
-    /// The answer came from the site's other name. See `redirect.rs`.
+    /// The answer came after a redirect from the name to its `www`, or back.
     pub was_redirected: bool,
     /// The body lacked the expected text. That counts as a pass while no server has the text.
     pub lacks_text: bool,

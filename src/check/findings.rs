@@ -1,4 +1,14 @@
 //! What an app's checks have found, and the words for it. Nothing here depends on the other servers.
+//!
+//! Four flags describe an app that does not simply pass or fail. Each is narrower than the one before, except that the last
+//! two are independent of each other:
+//!
+//! - `has_trouble`: some failure is on record. One is enough, and the app may be fine again, or broken.
+//! - `is_strained`: the failures recur or the answers are late, and the app still gives right answers.
+//! - `is_slow`: one of the recorded failures was a right answer that came too late.
+//! - `is_flaky`: the failures are so frequent that the app may be taken out for them.
+//!
+//! `is_busy` is separate: it only compares the time of a passed check with the usual one.
 
 use super::AppState;
 use crate::encoding::names::names;
@@ -25,7 +35,8 @@ pub struct Findings {
     pub gives_errors: bool,
     /// The app is down, and every check that is not up last got a 2xx status with the wrong body.
     pub is_mismatch: bool,
-    /// A check has gone down for a missing text, or has passed without it. That lasts until the text is back.
+    /// A page lacks the text that its check expects. This is set when the check goes down for that reason. It is also set
+    /// when the check passes without the text, which it may while no server has it. A pass with the text clears it.
     pub lacks_text: bool,
     /// A check that is not up has last found its port closed.
     pub is_closed: bool,
@@ -36,8 +47,11 @@ pub struct Findings {
     pub trend: Trend,
 }
 
-/// What the latest results say about an app with recent trouble. Reports show it, and the ranking reads from it
-/// whether a server under strain passes or fails now. It does not change the verdict for DNS, which waits for more proof.
+/// Whether an app with recent trouble passes or fails right now. `Mixed` means that its results alternate, so that the last
+/// few prove nothing. The app has the worst trend of its checks.
+///
+/// Reports show the trend, and the ranking reads it for a server under strain. It does not change the verdict for DNS,
+/// which waits for more proof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trend {
     Passes,
@@ -58,6 +72,7 @@ pub enum Held {
 names! {
     /// The value of the tag `w.s.APP` and of the field `strain`. The rules only ask whether an app has one.
     pub enum Strain {
+        /// The app is under strain, and neither of the other two applies.
         Suspected = "suspected",
         /// The app is out of DNS because it fails too large a share of its checks.
         Flaky = "flaky",

@@ -1,4 +1,8 @@
 //! Flap damping: a recovered instance is reported as up only after it has been stable for a while.
+//!
+//! That wait is the hold. It lasts `hold_up`, and doubles with each flap. In this file, `verdict` is what the checks say
+//! now, and `shown` is what the node reports. For example, with a `hold_up` of 30 s, an app that passes again stays shown
+//! as down for 30 s. If it fails again soon and recovers, it waits for 60 s.
 
 use core::time::Duration;
 
@@ -29,6 +33,7 @@ impl Hold {
         }
         match (verdict, self.until) {
             (AppState::Up, _) if self.shown == AppState::Up => {}
+            // The instance has just recovered, so a hold begins.
             (AppState::Up, None) if self.was_up => {
                 let hold = self.hold(now, hold_up);
                 if hold.is_zero() {
@@ -38,6 +43,7 @@ impl Hold {
                     self.hold_up_until = Some(now + hold_up);
                 }
             }
+            // The hold goes on, unless `hold_up` has become zero meanwhile.
             (AppState::Up, Some(until)) if now < until && !hold_up.is_zero() => {}
             (AppState::Up, _) => self.show_up(now),
             (AppState::Down, _) => self.show_down(now),

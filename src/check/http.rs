@@ -16,7 +16,7 @@ use body::{Chunk, Framing, Matcher};
 /// One request and the reading of its response.
 pub struct Exchange {
     request: Vec<u8>,
-    /// See [`HttpTarget::status`].
+    /// The status codes that pass. Empty means 200 to 299, and 429.
     status: Vec<u16>,
     wanted: Body,
     location: Option<Box<str>>,

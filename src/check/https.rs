@@ -37,11 +37,11 @@ const CLOSED: &str = "closed 1";
 /// A line that turns `wrong` into [`Outcome::Mismatch`]. An older daemon ignores it.
 const MISMATCH: &str = "mismatch 1";
 
-/// The hashes of the certificate chains that were verified before, newest first. Verifying is half of a check's cost,
-/// so the daemon passes them to each new child.
+/// The hashes of the certificate chains that were verified before, newest first. Verifying is half of a check's cost, so
+/// the daemon passes them to each new child, which need not verify such a chain again.
 ///
-/// A hash also covers the trust store's file and whether each certificate is in date. Each entry ends with the period
-/// in which the chain's roots are valid.
+/// A hash also covers the trust store's file and whether each certificate is in date, so it stops matching when either
+/// changes. Each entry ends with the period in which the chain's roots are valid.
 #[derive(Debug, Default, PartialEq)]
 pub struct Trusted(pub Vec<Box<str>>);
 
@@ -157,6 +157,7 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
 /// Encodes the child's reply. `trusted` is the hash of a chain that was verified for the first time.
 pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     let text = outcome.text();
+    // For the other kinds, find the word whose constructor builds this very outcome. A kind without a word is a failure.
     let word = match outcome {
         Outcome::PassWith(..) => "pass",
         Outcome::Mismatch(..) => "wrong",

@@ -23,10 +23,12 @@ struct ListenerLookup {
 }
 
 impl Listener {
+    /// Whether to ask the kernel again.
     pub fn is_due(&self, now: Instant, check: &Schedule) -> bool {
         let Some(ListenerLookup { at, exists }) = self.last else { return true };
-        // A check can pass without a listener, for example through a port that is forwarded to a container. One lookup
-        // for each of its runs is then enough.
+        // A check can pass without a listener, for example through a port that is forwarded to a container. If the last
+        // lookup found none although the run before it had passed, further lookups tell nothing. So they pause until the
+        // check has run again.
         let is_useless =
             !exists && check.last().is_some_and(|(ran_at, outcome)| outcome.passed() && ran_at <= at);
         !is_useless && now.since(at) >= LOOKUP_EVERY

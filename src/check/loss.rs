@@ -1,7 +1,9 @@
-//! Estimates from one check's results how long its app has failed visitors while its port was open.
+//! Estimates the *loss*: for how long an app has failed its visitors while its port was open.
 //!
-//! Each run stands for the time between the previous start and its own. That does not depend on its result, so the pace
-//! of the runs causes no bias. A run that has failed also stands for the time for which it has waited.
+//! Only one check's results are known, so each run is taken as a sample of what visitors got. Its *weight* is the time from
+//! the start of the previous run to its own start. If runs start at 0 s, 10 s and 12 s and only the last fails, 2 s count
+//! as failed. The weight is fixed before the result is known, so it does not distort the estimate that a failing check runs
+//! more often. The time that a failed run has spent waiting for its answer counts as failed too.
 
 use core::time::Duration;
 
@@ -13,7 +15,9 @@ pub struct LossMeter {
     /// The time that the last run stands for, if it was [`Visit::CutShort`]. The next run decides whether it counts as
     /// failed.
     undecided: Duration,
+    /// The failed time that [`LossMeter::take`] has not collected yet.
     failed: Duration,
+    /// Whether the last run was [`Visit::Failed`] or [`Visit::CutShort`].
     has_just_failed: bool,
 }
 
@@ -24,7 +28,8 @@ pub enum Visit {
     Served,
     /// The visitor would have got the page, but after the check's timeout.
     ServedLate,
-    /// The run has timed out while a visitor would still wait. It has failed, unless the next one is served late.
+    /// The run was given up at its timeout, when a visitor would still have waited. If the next run is served late, this
+    /// one probably would have been too, and does not count. Otherwise it counts as failed.
     CutShort,
     Failed,
 }

@@ -1,4 +1,7 @@
-//! Runs the checks of the local apps and combines their results.
+//! Runs the checks of the local apps and combines their results. The checks' states give the *verdict*, here only up, down
+//! or unknown. A *flaky* app, which fails too large a share of its checks, may count as down nevertheless. The hold then
+//! delays a return to up. Last, an override may *force* the state. *Grace* is the time after a start or reload in which
+//! failures do not count. A check is *untried* while this machine lacks the resources to start it.
 
 pub mod attempt;
 pub mod cause;
@@ -138,7 +141,7 @@ pub struct App {
     retired: Vec<AppCheck>,
     next_number: usize,
     grace_until: Instant,
-    /// Whether the checks go by the status alone. See [`App::set_ignores_text`].
+    /// Whether a page passes without its expected text. That is so while no server has the text.
     ignores_text: bool,
     hold: Hold,
     findings: Findings,
@@ -146,6 +149,7 @@ pub struct App {
     version: version::VersionReader,
     /// The text that [`App::failure`] returns.
     failure: Option<Box<str>>,
+    /// For how long the app has failed its visitors, in total.
     failed_time: Duration,
     /// When `failed_time` last grew.
     failed_at: Instant,
@@ -157,6 +161,7 @@ pub struct App {
 }
 
 struct AppCheck {
+    /// Identifies the check in an [`Action`] and in the report of its outcome.
     number: usize,
     schedule: Schedule,
     listener: Listener,
@@ -455,7 +460,7 @@ impl App {
         self.failure.as_deref()
     }
 
-    /// Estimates how long the app has failed its visitors while its port was open. See `loss.rs`.
+    /// Estimates how long the app has failed its visitors while its port was open. Each run counts as a sample.
     pub fn failed_time(&self) -> Duration {
         self.failed_time
     }

@@ -1,8 +1,10 @@
 //! Tests that the web server has a valid certificate for each of a site's DNS names.
 //!
-//! A test is one TLS handshake with that name, because a server may have a certificate for each. At most one follows
-//! each pass of the site's check, so the tests need no timer. A fault is reported, and never takes the server out: the
-//! site's other names would lose it too.
+//! The *site's check* is the app's HTTPS check that asks for one of these names. It proves the certificate of that name
+//! only, and a server may have a different one for each. So every other name gets a *test*: one TLS handshake with that
+//! name. At most one test starts after each pass of the site's check, so the tests need no timer.
+//!
+//! A failed test is reported, but never takes the server out of DNS. That would remove it for the names that work too.
 
 use core::time::Duration;
 
@@ -82,6 +84,8 @@ impl Names {
         self.expiry = remarks.certificate;
 
         for name in &mut self.all {
+            // The check itself has just proved its own name. If it has seen a new certificate, the others may have changed
+            // too, so they are due at once.
             if asks_for(request, &name.name) {
                 name.result = Some(Ok(()));
                 name.due = now + TEST_EVERY;
@@ -93,6 +97,8 @@ impl Names {
             return None;
         }
 
+        // `round` is the time until the same name is tested again. It allows `TEST_EVERY` for each name except the check's
+        // own.
         let round = ROUND_MAX.min(TEST_EVERY * self.all.len().saturating_sub(1) as u32);
         let next = self.all.iter_mut().filter(|name| name.due <= now).min_by_key(|name| name.due)?;
         next.due = now + round.max(TEST_EVERY);
@@ -115,6 +121,7 @@ impl Names {
         } else if let Outcome::Fail(why) = outcome {
             name.result = Some(Err(why.clone()));
         }
+        // The test has failed, or has proved nothing, in which case the earlier result stays. Repeat it soon.
         name.due = name.due.min(now + RETRY_AFTER);
     }
 

@@ -1,6 +1,12 @@
-//! The timing and the rise/fall counters of one check.
+//! Decides when one check runs and how long a run may take, and counts its results. A *run* is one attempt of the check
+//! here, and the *verdict* is its state, up or down. The driver performs each [`Step`] and reports the outcome.
 //!
-//! The driver performs each [`Step`] and reports the outcome.
+//! - A check runs every `interval`. It runs every `fastinter` while its verdict is about to change, while it is *in doubt*
+//!   (passes and failures have recently alternated), or while it is *hurried* by a change on another server.
+//! - A right answer after `timeout` is *late*. It is a failure, but shows that the app is only slow. An app that gives no
+//!   answer at all *hangs*. To tell the two apart, a run after a timeout may wait longer, which is called *patience*.
+//! - A server is *in demand* while a late answer would keep it in DNS. Only then is the longest wait worth its time.
+//! - A check is *untried* while this machine lacks the resources to start it. At first that counts as no result.
 
 use core::time::Duration;
 
@@ -46,12 +52,16 @@ pub struct Schedule {
     pub(super) is_in_maintenance: bool,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
-    /// Whether the page lacks the expected text. See [`super::Findings::lacks_text`].
+    /// Whether the page lacks the expected text. It is set when the check goes down for that reason, or is allowed to pass
+    /// without the text. A pass with the text clears it.
     lacks_text: bool,
     /// Whether the check runs every `fastinter`, because another server shows a change that may affect this one too.
     is_hurried: bool,
+    /// Tells whether the last pass took much longer than usual.
     latency: Latency,
+    /// Judges the failures that do not come in a row, and knows whether the app has given a right answer lately.
     score: Score,
+    /// Estimates for how long the app has failed its visitors.
     loss: LossMeter,
 }
 
@@ -71,9 +81,9 @@ enum RunPhase {
     Waiting { run_at: Instant },
     /// An attempt is under way. It counts as failed at `give_up_at`.
     Running { started: Instant, give_up_at: Instant },
-    /// Aborted, but not exited yet.
+    /// The program was aborted, but has not exited yet. It is killed at `kill_at`. The next run is due at `next_at`.
     Ending { kill_at: Instant, next_at: Instant },
-    /// Killed, but not exited yet.
+    /// The program was killed, but has not exited yet. If it is still there at `missed_at`, that counts as a failed run.
     Killed { missed_at: Instant, next_at: Instant },
 }
 
@@ -188,8 +198,11 @@ impl Schedule {
         }
     }
 
-    /// Runs the check now, because it will probably differ from the verdict: `passes` is the expected result. Only the first
-    /// run of a streak may come early, so that `fall` failures always span the same time.
+    /// Runs the check now, because there is a hint that its result has changed. `passes` is the expected result.
+    ///
+    /// Nothing happens if that agrees with the verdict, or if results against the verdict are already being counted.
+    /// Otherwise repeated hints could bring `fall` failures in quick succession, and a short outage would take the check
+    /// down.
     pub fn run_early(&mut self, now: Instant, passes: bool) {
         let is_first = !self.is_changing() && passes != (self.state == AppState::Up);
         if is_first {
@@ -210,7 +223,7 @@ impl Schedule {
         self.is_hurried = is_hurried;
     }
 
-    /// See [`super::App::set_in_demand`].
+    /// Sets whether a late answer would keep this server in DNS, and remembers since when.
     pub(super) fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
         if !is_in_demand {
             self.in_demand_since = None;
@@ -392,7 +405,8 @@ impl Schedule {
         self.config.confirms_fall && is_wrong && self.is_decisive() && !self.is_confirming
     }
 
-    /// Whether the app may be failing a share of its requests. A plain outage keeps the usual interval.
+    /// Whether the app may be failing a share of its requests. It must have failed recently, and either have passed just
+    /// now or be under strain. A plain outage is neither, so it keeps the usual interval.
     fn is_in_doubt(&self, now: Instant) -> bool {
         let is_mixed =
             self.passes > 0 || (self.score.still_answers(now) && self.score.level() > TroubleLevel::Steady);
@@ -403,6 +417,7 @@ impl Schedule {
     /// series of failures. Otherwise an app that passes a quarter of its checks would count as broken by chance about
     /// once an hour.
     fn short_interval(&self, now: Instant) -> Duration {
+        // The long series begins at three times `fall` failures in a row.
         let may_be_chance = self.score.level() == TroubleLevel::Flaky
             && self.score.still_answers(now)
             && self.fails / 3 >= self.config.fall;
@@ -438,6 +453,8 @@ impl Schedule {
 
         let longest = silence_max(&self.config);
         let period = (RETRIAL_PERIODS * longest).as_millis();
+        // With the defaults: during the first two minutes, and then during the first 20 s of every ten minutes. The window
+        // is two intervals long, so that a run starts within it.
         time < 2 * longest || time.as_millis() % period < 2 * self.config.interval.as_millis()
     }
 
@@ -497,6 +514,8 @@ impl Schedule {
                 self.score.handle_failure(now, &self.config, &failure);
             }
 
+            // A visitor waits for twice the timeout, so an answer within that time has served them. A run that was given up
+            // at the timeout leaves that open, unless the check was already down.
             visit = if is_late && took <= 2 * self.config.timeout {
                 Visit::ServedLate
             } else if is_timeout && took <= self.config.timeout && !was_down {
@@ -522,6 +541,8 @@ impl Schedule {
             self.failing_since = Some(self.halfway_to(now));
         }
 
+        // A run that could not be started leaves the counters alone. Once that has lasted for `UNTRIED_MAX`, the check goes
+        // down at once. Any other outcome ends the untried time.
         let untried_since = self.untried_since.take().unwrap_or(now);
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             match now.since(untried_since) < UNTRIED_MAX {

@@ -1,7 +1,13 @@
-//! Judges one check by its recent results, which finds failures that never come `fall` times in a row.
+//! Judges one check by its recent results. `fall` only finds failures that come in a row. This file finds an app that fails
+//! now and then, or answers late, as an overloaded one does.
 //!
-//! As in the NTP Pool's score, a failure costs much more than a pass gains. The points are a cumulative sum (Page,
-//! 1954): they grow if more than one check in twenty fails, and otherwise return to zero.
+//! A *burst* is a failure after a pass, together with the failures that directly follow it. Each burst adds 20 *points*,
+//! and each pass takes off one, so the points grow if more than one run in twenty begins a burst (a cumulative sum: Page,
+//! 1954). For example, a check that fails every fifth run gains 16 points each time, and is *flaky* once it has 100.
+//!
+//! *Trouble* is the record of these failures. Even a single failure opens it; its [`TroubleLevel`] says whether they amount
+//! to strain. Apart from that, an app *still answers* while its last right answer, even a late one, is recent. After that
+//! it is *silent*, which here means broken rather than busy, and has nothing to do with a silent member.
 
 use core::fmt;
 use core::time::Duration;
@@ -36,8 +42,8 @@ pub struct Trouble {
     /// How long the last late answer took.
     delay: Option<Duration>,
     failed_at: Instant,
-    /// The time of the last failure that closely followed another. A single failure does not count, because any server
-    /// has one now and then.
+    /// The time of the last failure that directly followed another, or came while the points of an earlier one were left.
+    /// An isolated failure does not set this, because any server has one now and then.
     relapsed_at: Option<Instant>,
     /// The text of the last failure. It is empty in a score from [`Score::resumed`].
     cause: Box<str>,
@@ -46,6 +52,8 @@ pub struct Trouble {
     failures: u16,
 }
 
+/// How bad the recent failures are. The level only rises, until the whole [`Trouble`] is forgotten. Any level above
+/// `Steady` is strain, as long as the app still answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TroubleLevel {
     /// The check has had at most one outage, such as a restart.
@@ -85,6 +93,8 @@ impl Score {
         }
     }
 
+    /// If an app that still answers has been late before, gives this run as long as that answer took, plus the timeout. The
+    /// app does not turn silent during that wait.
     pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
         self.awaited_until = None;
         if self.silent_at > Some(now)
@@ -104,7 +114,8 @@ impl Score {
         let Some(trouble) = &mut self.trouble else { return };
         trouble.points = trouble.points.saturating_sub(1);
         trouble.count_check();
-        // Once the points are back at zero, a single failure since the last relapse no longer counts.
+        // The trouble is forgotten after `calm_time` without a failure. If the points are back at zero, that time counts
+        // from the last failure that closely followed another. So a rare isolated failure does not start it again.
         let calm_since = match trouble.relapsed_at {
             Some(relapsed_at) if trouble.points == 0 => relapsed_at,
             _ => trouble.failed_at,
@@ -148,6 +159,8 @@ impl Score {
     /// row prove nothing then.
     pub fn trend(&self, now: Instant, state: AppState) -> Trend {
         let Some(trouble) = self.trouble() else { return Trend::Passes };
+        // A flaky check always has a mixed trend. Any other passes if it is up, and either has not failed for `QUIET_TIME`
+        // or has recovered from one plain outage. It fails if it is down in one plain outage, without a late answer.
         let is_quiet = trouble.level != TroubleLevel::Flaky && now.since(trouble.failed_at) >= QUIET_TIME;
         let is_one_outage =
             trouble.level != TroubleLevel::Flaky && (1..=OUTAGE_BURSTS_MAX).contains(&trouble.bursts);
@@ -159,7 +172,8 @@ impl Score {
         }
     }
 
-    /// Whether more results are needed soon.
+    /// Whether points of a recent burst are left. The check may then run at a shorter interval, to show sooner whether the
+    /// failures recur.
     pub fn is_in_doubt(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.points > 0)
     }
@@ -178,7 +192,7 @@ impl Score {
 impl Trouble {
     /// Records a failed run, and raises the level if the failures now suggest strain or flakiness.
     fn add(&mut self, now: Instant, failure: &FailedRun<'_>) {
-        // A late answer says nothing about a fault that begins after a quiet time.
+        // A burst that begins after a quiet time may have another cause. So forget that the app was slow before.
         if failure.follows_pass && now.since(self.failed_at) >= QUIET_TIME {
             self.delay = None;
         }
@@ -209,8 +223,10 @@ impl Trouble {
         self.count_check();
     }
 
-    /// Whether one more failure after a pass is a sign of strain. A second outage with nothing but errors is more likely
-    /// a repair that has not held.
+    /// Whether a new burst would be a sign of strain.
+    ///
+    /// If the check has not been down, it is one while points of the last burst are left. If it has been down, a second
+    /// outage with nothing but errors is more likely a repair that has not held. It then takes a timeout, or a third burst.
     fn would_relapse(&self) -> bool {
         if self.has_been_down { self.has_timed_out || self.bursts >= 2 } else { self.points > 0 }
     }

@@ -1,4 +1,7 @@
 //! Puts what an app's checks have found into words.
+//!
+//! The text describes the worst check, by the order of `weight`. *Trouble* is a check's record of recent failures, which
+//! need not have come in a row. A check is *untried* while this machine lacks the resources to start it.
 
 use core::time::Duration;
 
@@ -11,6 +14,7 @@ impl App {
     /// Describes the worst check, such as `2/3 failed: connection refused`. A forced state is ignored.
     pub fn summary(&self, now: Instant) -> String {
         if let Some(until) = self.hold.until() {
+            // Round up to whole seconds.
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }

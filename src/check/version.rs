@@ -1,6 +1,8 @@
-//! Reads the file or page that tells an app's version.
+//! Reads the file or page that tells which release of a site this server has. Only its hash is kept, which is enough to
+//! compare the servers and to find an old copy.
 //!
-//! A reading follows each pass of the app's first check, so it needs no timer and finds the web server running.
+//! A *reading* is one attempt to get that hash. It follows each pass of the app's first check, so it needs no timer and
+//! finds the web server running. The driver runs it like a check, under the reserved number `VERSION_READING`.
 
 use core::time::Duration;
 
@@ -21,6 +23,7 @@ pub enum Reading {
     /// The app has no `version`.
     #[default]
     Unused,
+    /// The first reading has not ended yet.
     Pending,
     Unreadable,
     Hash(u32),
@@ -53,6 +56,8 @@ struct RunningRead {
 }
 
 impl App {
+    /// Starts a reading, unless one is under way. If that one is overdue, it is aborted, and the version counts as
+    /// unreadable.
     pub(super) fn read_version(&mut self, now: Instant) {
         let Some(target) = self.config.version.clone() else { return };
 

@@ -39,6 +39,7 @@ fn meant(text: &str) -> Option<String> {
         Some((host, port)) if !port.contains(']') => (host, Some(port)),
         _ => (text, None),
     };
+    // Drop a port that was written twice, a final dot, and brackets around anything but an IPv6 address.
     let host = host.strip_suffix(&format!(":{}", port.unwrap_or_default())).unwrap_or(host);
     let host = host.strip_suffix('.').unwrap_or(host);
     let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -176,6 +177,7 @@ pub fn cidr(text: &str) -> Result<Cidr, String> {
             units::whole(digits).filter(|n| *n <= u64::from(bits)).ok_or_else(|| not_a_network(text))? as u8
         }
     };
+    // An IPv4-mapped network becomes IPv4. The first 96 bits of its prefix are those of the mapping.
     let (addr, prefix) = match addr.to_canonical() {
         IpAddr::V4(ip) if bits == 128 && prefix >= 96 => (ip.into(), prefix - 96),
         _ => (addr, prefix),

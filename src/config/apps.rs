@@ -1,4 +1,11 @@
 //! The `apps` object: apps and their checks.
+//!
+//! A check *inherits* its timing from its app unless it sets its own. `{addr}` in a check stands for the first address that
+//! this server publishes. A node *serves* all apps, unless its entry in `nodes` lists only some.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A *spot* is a
+//! value with its place in the file. Reading with a fresh `Report` discards its messages, where another reading of the same
+//! key reports them.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -66,6 +73,7 @@ fn app(
     addr: Option<IpAddr>,
 ) -> AppConfig {
     let section = Section::<App>::open(report, spot);
+    // The apps are read again for each entry of `nodes`. What is the same for all entries is checked only the first time.
     if context.is_first {
         context.nodes.check_names(report, section.field(&app::PREFER));
     }
@@ -94,6 +102,7 @@ fn app(
     let has_default_verify = !always_up && report.problem_count() == problems_before;
     let has_verify = has_default_verify || section.is_set(&app::VERIFY);
     let verify = if has_verify { verify::read(report, &section, &checks) } else { None };
+    // After an error, `verify` may be missing only because of that error. `outside` must not complain of it then.
     let may_verify = verify.is_some() || report.problem_count() > problems_before;
     report.show(&app::VERIFY, verify::show(verify.as_ref()));
     for check in &mut checks {
@@ -187,7 +196,8 @@ fn defaults(report: &mut Report, app: &Section<'_, App>) -> (Duration, Option<Du
     (app.get(&app::INTERVAL, report), app.field(&app::TIMEOUT).without_default().get(report))
 }
 
-/// Whether the file says how long a failure may last. The default `fastinter` must not shorten that time.
+/// Whether the file sets `interval` or `fall` for this check. Their product is how long the operator lets a failure last.
+/// The default `fastinter` would shorten that time, so it does not apply then.
 fn sets_tolerance(app: &Section<'_, App>, section: &Section<'_, Check>) -> bool {
     app.is_set(&app::INTERVAL)
         || app.is_set(&app::FALL)
@@ -221,12 +231,15 @@ fn check(
         check_timeout_fits(report, place, timeout, interval);
     }
     let target = target(report, spot, &section, server)?;
+    // The last error before the check goes down is retried once, unless the operator has chosen the number of failures.
     let confirms_fall = !app.is_set(&app::FALL) && !section.is_set(&check::FALL);
     Some(CheckConfig { target, interval, fastinter, listener: None, timeout, rise, fall, confirms_fall })
 }
 
-/// The address whose listener makes the check run early. A check without an address, such as `checks/https`, takes the
-/// port of `verify`. Only checks with a shorter `fastinter` have one, so that this one setting restores a fixed pace.
+/// The address at which the daemon watches for a listening socket. When that disappears or returns, the check runs early.
+///
+/// A check without an address, such as a script, uses the port of `verify` on loopback. A check whose `fastinter` is not
+/// shorter than its `interval` gets no address. So an operator who wants a fixed pace needs only that one setting.
 fn listener(check: &CheckConfig, verify: Option<&Verify>) -> Option<SocketAddr> {
     if check.fastinter >= check.interval {
         return None;
@@ -322,6 +335,7 @@ pub fn note_others(report: &mut Report, root: &Section<'_, Top>, addresses: &[Ip
     let is_joined = |ip: &&IpAddr| hosts.clone().any(|(host, _)| host == Host::Ip(**ip));
     let joined_ipv4 = addresses.iter().filter(|ip| ip.is_ipv4()).filter(is_joined).count();
     let joined_ipv6 = addresses.iter().filter(|ip| ip.is_ipv6()).filter(is_joined).count();
+    // A server usually has one address of each family in `join`. Two of the same family suggest two servers.
     if joined_ipv4 > 1 || joined_ipv6 > 1 {
         let text = "lists several servers from \"join\"; list only this server's own addresses";
         root.field(&top::PUBLISH).warn(report, text);

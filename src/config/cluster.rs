@@ -1,4 +1,11 @@
 //! Reads the cluster settings: addresses, names, `join` and `allow`.
+//!
+//! [`read`] takes what all servers share. [`own`] takes what an entry of `nodes` can change, so it also runs once for each
+//! entry.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A *spot* is a
+//! value with its place in the file. Reading with a fresh `Report` discards its messages, where another reading of the same
+//! key reports them.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -104,8 +111,8 @@ pub fn own(
     let GossipAddresses { bind, mut advertise } = addresses(report, root);
     let keys_given = root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE);
     let insecure = root.get(&top::INSECURE, &mut Report::default());
-    // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
-    // A valid `bind` gives one address, and an invalid one leaves the two defaults.
+    // Without keys, only loopback may be bound. That error is left out if `bind` or `insecure` is itself invalid, because
+    // it would only follow from that mistake. A valid `bind` gives one address, and an invalid one leaves the two defaults.
     let readable = (!root.is_set(&top::BIND) || bind.len() == 1)
         && root.spot(&top::INSECURE).is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
     if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {

@@ -1,4 +1,7 @@
 //! An entry of an app's `copy`.
+//!
+//! It names data that a standby copies from the primary: a folder or a database. With `age:`, the operator does the
+//! copying, and picored only asks a program how old the copy is.
 
 use crate::safety::ranking::backup::AGE_PREFIX;
 

@@ -1,4 +1,8 @@
 //! Reads the value of one key: checks it, supplies the default, and records it for `check-config --show`.
+//!
+//! A *key* is the declaration of a setting, with its type and default. A *field* is that key in one object of the file, and
+//! its *spot* is the value there, with its path and position. A *word* is one of a key's fixed choices, such as `off`. A
+//! getter reports an invalid value and goes on as if the key were not set, so that one reading finds all mistakes.
 
 use core::marker::PhantomData;
 use core::ops::Deref;
@@ -35,8 +39,8 @@ pub struct ObjectValues<'v> {
     values: Vec<(&'static Key, Spot<'v>)>,
 }
 
-/// The type of a setting that `get` can read. `setting` gives a number, duration, size, text or word a type without
-/// `Option` only together with a default, so the getters rely on that default.
+/// The type of a setting that `get` can read. A key without a default has an `Option` as its type. Any other number,
+/// duration, size, text or word was declared with a default, so its getter can rely on finding one.
 pub trait Read<'v>: Sized {
     type Value;
 

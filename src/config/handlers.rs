@@ -1,4 +1,10 @@
 //! The `handlers` object.
+//!
+//! A handler's *mode* decides its defaults and which keys apply. `sync` and `picored1` *publish* addresses, `event` and
+//! `serf` are told of events, and a *fence* makes its own server refuse visitors. Its *place* says which nodes run it.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A *spot* is a
+//! value with its place in the file.
 
 use core::time::Duration;
 
@@ -68,13 +74,17 @@ fn handler(
         place,
         events,
         member_events,
-        // A fence has a short default, because a slower run would let visitors in between two renewals.
+        // A fence has a short default. Its refusal must be renewed by the next run, and a slow run would let visitors in
+        // meanwhile.
         timeout: section.get(&handler::TIMEOUT, report),
         debounce,
+        // By default, a run that removes a broken instance does not wait. A `debounce` in the file applies to it too.
         removal_debounce: if section.is_set(&handler::DEBOUNCE) { debounce } else { Duration::ZERO },
         spacing: section.get(&handler::SPACING, report),
         min_interval: section.get(&handler::MIN_INTERVAL, report),
         resync,
+        // The two halves of a split cluster undo each other's runs. By default one of them repeats its runs less often, to
+        // stay within a provider's limit on writes.
         later_half_resync: if section.is_set(&handler::RESYNC) { resync } else { resync * 3 / 2 },
         remind: section.get(&handler::REMIND, report),
         group: section.get(&handler::GROUP, report),
@@ -145,6 +155,7 @@ fn place(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Pla
         let text = "has no effect: each node runs this handler itself, with or without a quorum";
         section.field(&handler::QUORUM).warn(report, text);
     } else if is_off {
+        // Without a quorum, each side of a split cluster has its own runner.
         return Place::OnePerSide;
     }
     place
@@ -216,7 +227,8 @@ fn app_names(
     names
 }
 
-/// Whether the handler wants failures but not `no-quorum`, which is delivered regardless of the safety rules.
+/// Whether the survivor of two servers would send no alert. It has no quorum, so it delivers no failures. It does deliver
+/// `no-quorum`, but this handler has asked for failures without asking for that.
 fn is_silent_alone(events: &[EventKind]) -> bool {
     let has = |kind| events.contains(&kind);
     (has(EventKind::NodeFailed) || has(EventKind::AppDown)) && !has(EventKind::NoQuorum)

@@ -10,7 +10,8 @@ const HEADERS_MAX: usize = 8 * 1024;
 /// The headers that cannot be set, because picored relies on its own values or on their absence.
 const RESERVED: [&str; 5] = ["host", "connection", "content-length", "transfer-encoding", "accept-encoding"];
 
-/// Returns the lines of the request, each with its CRLF. For `secrets_allowed`, see [`super::Config::parse`].
+/// Returns the lines of the request, each with its CRLF. `secrets_allowed` is an error if other users can read the
+/// configuration file, and headers are refused then.
 pub fn read(
     report: &mut Report,
     section: &Section<'_, Check>,

@@ -22,7 +22,8 @@ pub struct Key {
     pub(super) only: u8,
 }
 
-/// The position of a profile, a handler's mode or a kind of check in its enum.
+/// The position of a profile, a handler's mode or a kind of check in its enum. Which of the three it is depends on the
+/// key's object. It selects the default, and decides whether the key applies at all.
 pub type Variant = usize;
 
 /// What a key's value must be. Ranges include both ends, and strings are measured in bytes.

@@ -1,4 +1,8 @@
-//! Checks that a node's tags fit into memberlist's 512 bytes of metadata, or else may travel as long tags.
+//! Checks that a node's tags will fit, even with the longest values that they can take.
+//!
+//! Gossip carries a member's tags in its *metadata*, which memberlist limits to 512 bytes. With many apps or handlers,
+//! picored's tags exceed that. They then travel separately as *long tags*, and the metadata only announces them. That has
+//! limits of its own, on the size of the cluster and of the tags.
 
 use core::cmp::Reverse;
 

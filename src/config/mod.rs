@@ -2,6 +2,10 @@
 //!
 //! `schema` declares the keys, `file` parses the JSON, and `section` reads an object according to its keys.
 //! The other files build the settings of each layer. `report` collects problems and effective values.
+//!
+//! All servers can share one file. Its `nodes` object then has an *entry* for each server, with what differs there, such as
+//! its addresses. The file is read once for this machine, and then once for each entry, so that a mistake which affects
+//! only another server is found here too. A *note* is a warning; unlike an error, it does not refuse the file.
 
 pub mod address;
 mod apps;
@@ -135,6 +139,7 @@ impl Server {
     fn new(entry: &ListedNode<'_>, agent: &agent::Config) -> Self {
         let gossip = Vec::from_iter(entry.gossip.map(|addr| addr.ip()));
         let of_app = |app: &agent::AppConfig| {
+            // An app's own addresses come first, then the node's, and last its gossip address.
             let addrs = [&app.publish, &agent.publish].into_iter().find(|addrs| !addrs.is_empty());
             (app.check.name.clone(), addrs.unwrap_or(&gossip).clone())
         };
@@ -206,6 +211,7 @@ fn read(
     root.use_defaults_of(root.get(&top::PROFILE, report));
     let nodes = Nodes::read(report, &root);
     let name = cluster::node(report, &root, host_name);
+    // Remember each file of secrets, so that it is read only once even if several handlers name it.
     let mut secrets: Vec<(String, Result<String, String>)> = Vec::new();
     let mut read_once = |path: &str| {
         if let Some((_, text)) = secrets.iter().find(|(known, _)| known == path) {
@@ -330,6 +336,7 @@ fn read_tags(
         report.note(root.at, top::PUBLISH.name(), text);
     }
     let Some(TagsProblem { text, blame }) = metadata::problem(agent) else { return };
+    // The tags are too large. Report that at the first key that is set among those which could be the cause.
     let blamed = match blame {
         TagsBlame::OwnTags => root.spot(&top::TAGS).or(root.spot(&top::PUBLISH)).or(root.spot(&top::CLUSTER)),
         TagsBlame::AppsAndHandlers => {

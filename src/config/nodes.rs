@@ -1,4 +1,11 @@
 //! The `nodes` object: what differs between the servers that share one file.
+//!
+//! Each server has an *entry* there, under its node name. The addresses in an entry replace the *common* ones at the top
+//! level of the file. A server has two kinds: the one for gossip, at which the other nodes reach it, and those in
+//! `publish`, which go into DNS. If the entry gives none for gossip, a published one serves for both.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A *spot* is a
+//! value with its place in the file.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -52,6 +59,8 @@ impl<'v> Nodes<'v> {
         // A file with `node` is one server's own copy.
         if !root.is_set(&top::NODE) {
             let has_address = cluster::addresses(&mut Report::default(), root).advertise.is_some();
+            // A common gossip address comes from `advertise`, or else from a specific `bind`. Warn at the key that supplies
+            // it. The warning does nothing for a key that is not set, so a wildcard `bind` gets none.
             let key = if root.is_set(&top::ADVERTISE) || !has_address { &top::ADVERTISE } else { &top::BIND };
             nodes.note_common(report, &root.field(key));
             nodes.note_common(report, &root.field(&top::PUBLISH));

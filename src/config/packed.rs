@@ -1,4 +1,7 @@
 //! The packed form of a checked configuration. A new setting needs its field in one of these lists.
+//!
+//! A child parses the file, and passes the result to the daemon in this binary form, which only the same build can read.
+//! The macro writes the code for both directions from the names of the fields and variants.
 
 use log::LevelFilter;
 

@@ -1,4 +1,8 @@
 //! Compares the running configuration with a reloaded one.
+//!
+//! A change falls into one of three groups. Most take effect at once. Some, such as the addresses of the sockets, need a
+//! restart. The third group affects this node's tags, and takes effect at once only if the new tags fit into their size
+//! limit. The cluster's name is a tag too and keeps its old value until a restart, so a valid file may not fit before then.
 
 use super::key::Key;
 use super::schema::top;

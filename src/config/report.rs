@@ -1,4 +1,9 @@
 //! Collects errors, warnings and effective values while the configuration is read.
+//!
+//! A *problem* is an error, and a *note* is a warning. A *refusal* is the error that the file exceeds a size limit, and
+//! hides all others. An *effective value* is what a key amounts to once its default is applied; `check-config --show`
+//! prints those. A *spot* is a value with its path and position. To *fold* is to list a mistake once that many nodes or
+//! sites share.
 
 use serde_json::{Map, Value};
 
@@ -11,7 +16,7 @@ use crate::text::passwords;
 
 /// The most problems that are listed. Further ones are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
-/// The number of repetitions from which a mistake is reported only once.
+/// A mistake is folded if at least this many others are like it.
 const ALIKE_MAX: usize = 2;
 /// Messages shorten quoted strings to this length.
 const QUOTED_MAX: usize = 60;
@@ -70,6 +75,7 @@ impl Report {
         result.map_err(|why| self.at(spot, why)).ok()
     }
 
+    /// Notes a program that the file names, so that the driver can check it later and report a flaw at this place.
     pub fn program(&mut self, spot: &Spot<'_>, program: &str) {
         self.programs.push(ProblemAtOffset {
             at: spot.value.at,
@@ -213,6 +219,7 @@ pub fn fold(found: &mut Vec<Problem>) {
         let Some(likeness) = found.get(index).and_then(Likeness::of) else { continue };
         let path = found[index].path.clone();
         let part = path.split('.').next().unwrap_or_default();
+        // Within one app or handler, similar problems are separate mistakes, and stay. Within `nodes`, all are folded.
         let is_alike = |other: &Problem| {
             Likeness::of(other) == Some(likeness)
                 && (part == top::NODES.name() || !is_same_entry(&other.path, &path))

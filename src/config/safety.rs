@@ -1,4 +1,10 @@
 //! The `safety` object, and an app's `outside` and `publish_max`.
+//!
+//! `outside` says whether observers probe the app, and how often. `publish_max` limits how many servers are in DNS at once;
+//! the others are *backups*, and `prefer` gives the order of choice.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A *spot* is a
+//! value with its place in the file.
 
 use core::time::Duration;
 
@@ -24,6 +30,8 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         witness_min,
         half_delay: section.get(&safety::HALF_DELAY, report),
         has_nodes: file.is_set(&top::NODES),
+        // The deadtime rule applies to a cluster of two as well, unless the operator has chosen how long half a cluster
+        // waits.
         pair_deadtime: !section.is_set(&safety::HALF_DELAY),
         minority_delay: minority_delay(report, &section),
         on_no_quorum: section.get(&safety::ON_NO_QUORUM, report),

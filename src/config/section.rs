@@ -1,6 +1,8 @@
-//! Reads one JSON object according to its settings in `schema`.
+//! Reads one JSON object according to its settings in `schema`. A *field* is one key of that object, whether it is set or
+//! not, and a *spot* is a value with its place in the file. A *variant* is the profile or mode that selects the defaults.
 //!
-//! The compiler copies these functions for each type. So they only match the types, and `field` does the work.
+//! The compiler copies generic functions for each type. To keep the program small, these only make sure that a setting
+//! belongs to this kind of object, and leave the work to code that is not generic.
 
 use core::marker::PhantomData;
 use core::ops::Deref;

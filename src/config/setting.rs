@@ -1,6 +1,10 @@
 //! A key with a Rust type, and the functions with which `schema` declares one.
 //!
 //! They all run in the compiler, so a failed assertion here is a compile error.
+//!
+//! A *word* is one of a key's fixed choices, such as `off`. A *variant* is a profile, a handler's mode or a kind of check;
+//! a key may be limited to some variants, or have another default in one. The empty structs such as [`Text`] are markers,
+//! which only select the code that reads the value.
 
 use core::marker::PhantomData;
 use core::ops::{Deref, RangeInclusive};

@@ -1,5 +1,8 @@
-//! Reduces the parts of the file that all servers must share to a [`Setup`]. Other versions compare those hashes, so what
-//! goes into one must never change.
+//! Hashes the parts of the file that all servers must share, so that nodes can notice that their files differ.
+//!
+//! A [`Setup`] has the number of servers and three hashes: of `nodes`, of the apps' checks, and of the `event` handlers,
+//! which send the alerts. Hashes of an object's members are added up, so that their order does not matter. Other versions
+//! compare these hashes, so what goes into one must never change.
 
 use super::file::{Kind, Value};
 use crate::agent::Setup;

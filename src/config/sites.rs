@@ -1,4 +1,9 @@
-//! The `sites` object: repeats each app and handler that has `{site}` in its name. The copies keep their positions.
+//! The `sites` object, which maps a short name to DNS names. It saves writing the same app and handler for each site.
+//!
+//! An app or handler with `{site}` in its name is a *template*. Before the file is read, it is replaced with one copy for
+//! each site. In the copy, `{site}` becomes the short name, `{names}` all DNS names, and `{host}` the first of them. The
+//! copies keep the template's position in the file, so that errors point there. `room` is the number of bytes that all
+//! further copies may take, so that a small file cannot expand without limit.
 
 use std::{borrow::Cow, collections::BTreeSet};
 
@@ -68,8 +73,8 @@ impl SiteEntry {
     }
 }
 
-/// Removes the sites that have no app of their name from each node's `apps`. They only become apps in the copy that
-/// deploy writes.
+/// For a file without templates: removes from each node's `apps` the sites for which no app of that name exists. Deploy
+/// adds those apps to the file that it writes for the servers. Until then, the names must not be reported as unknown.
 fn drop_from_nodes(file: &mut Value<'_>, sites: &[SiteEntry]) {
     let mut unused = Vec::from_iter(sites.iter().map(|site| &site.name));
     for app in member(file, top::APPS.name()).map(entries).unwrap_or_default() {

@@ -109,6 +109,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
             | Name::Renewal
             | Name::Fingerprint,
         ) => true,
+        // These two have an app in their name. They collide only if picored would set them for an app of this file.
         Some(Name::Why(name)) => app(name).is_some(),
         Some(Name::Observer(name)) => app(name).is_some_and(|app| app.policy.outside.is_some()),
     };

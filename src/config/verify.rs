@@ -1,4 +1,12 @@
 //! An app's `verify` setting, and what it takes from the app's checks.
+//!
+//! `verify` is the request with which other nodes test a failed member's app at its public address. An open port proves
+//! little, because a dead server's address may have gone to a stranger. So the request copies what it can from the app's
+//! own checks. For example, if an HTTPS check expects a text on port 443, `tcp://{addr}:443` becomes that same request, and
+//! expects that text.
+//!
+//! *Extras* are a request's additional headers and its use of the PROXY protocol. The *site* is the name in its Host
+//! header.
 
 use super::report::Report;
 use super::schema::app::{self, App};
@@ -110,8 +118,10 @@ fn extras_at(port: u16, http: &HttpTarget) -> Extras {
     Extras { proxy_protocol: http.extras.proxy_protocol && port == http.addr.port(), ..http.extras.clone() }
 }
 
-/// Returns a check's TLS settings for probing another server. The password is only sent to a server whose certificate
-/// is verified. It is kept in that case, because even a healthy server would answer 401 without it.
+/// Returns a check's TLS settings for a request to another server.
+///
+/// The password is dropped if the check accepts any certificate, because it could go to a stranger. Otherwise it is kept,
+/// because even a healthy server would answer 401 without it.
 fn of_probe(tls: &Tls) -> Box<Tls> {
     let credentials = tls.credentials.clone().filter(|_| !tls.any_certificate);
     Box::new(Tls { credentials, is_probe: true, ..tls.clone() })

@@ -12,6 +12,7 @@ use super::{address, headers, url};
 use crate::check::attempt::{Body, Extras, HttpTarget, Target};
 use crate::text::passwords::hidden;
 
+/// The placeholder for the first address that this server publishes, so that all servers can share one file.
 pub const ADDR: &str = "{addr}";
 
 /// The server that makes a check.
@@ -19,7 +20,7 @@ pub const ADDR: &str = "{addr}";
 pub struct LocalServer<'a> {
     /// The first address that it publishes for the app, if the file tells.
     pub addr: Option<IpAddr>,
-    /// An error if the file is too open to hold secrets. See [`super::Config::parse`].
+    /// An error, with the reason, if other users can read the configuration file. It must hold no secrets then.
     pub secrets_allowed: &'a Result<(), String>,
 }
 

@@ -74,6 +74,7 @@ pub fn run(job: ChildCommand<'_>, timeout: Duration) -> io::Result<(Exit, Vec<u8
     let pipe = Receiver::from(read);
     pipe.set_nonblocking(true)?;
     let mut output = Vec::new();
+    // Look for the exit first, and read afterwards, so that the last output is not missed.
     let mut has_ended = || {
         let has_ended = !is_running(&mut child);
         let _ = (&pipe).take((KEPT_MAX - output.len()) as u64).read_to_end(&mut output);

@@ -3,6 +3,10 @@
 //! Every child starts as picored itself (`tools/workers/`). Handlers and checks get their own session
 //! there, so a signal also reaches their descendants. The driver waits for the process to exit, not for the end of its
 //! output, which a grandchild may hold open.
+//!
+//! A *turn* is one round of the event loop here. A *recording* is the list of results of a child's file reads, from which
+//! the daemon can repeat the parsing without touching the disk. A *packed* result is already parsed, but only the same
+//! build can read it.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -49,8 +53,10 @@ pub const AUDIT: &str = "__audit";
 pub const HAND_OVER: &str = "__hand-over";
 /// The internal command that copies a primary's data: `__copy STEP CONFIG`.
 pub const COPY: &str = "__copy";
-/// The internal command for file I/O. `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. Subcommands such
-/// as [`READ`] handle the other files.
+/// The internal command for file I/O. Subcommands such as [`READ`] handle the other files.
+///
+/// `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. `DAEMON` is the daemon's process id, and `LENGTH` the
+/// size of the state. `UNREAD` says that the old file could not be read, so it must be set aside and not overwritten.
 pub const STORE: &str = "__store";
 
 /// How many bytes are kept of the output of a check, or of a child that writes the state or the keys.
@@ -76,7 +82,7 @@ pub enum Purpose {
     Disk(DiskJob),
 }
 
-/// File I/O that a child does for the loop. See `disk_jobs.rs`.
+/// File I/O that a child does for the loop. Each kind has a deadline, and at most one child at a time.
 #[derive(Clone, PartialEq)]
 pub enum DiskJob {
     WriteState,
@@ -532,7 +538,8 @@ pub fn stored(exit: &Exit, output: &[u8]) -> Result<Option<String>, String> {
         Exit::Code(0) => Ok(Some(text)),
         Exit::Code(_) if !text.is_empty() => Err(text),
         Exit::NotStarted(why) => Err(why.to_string()),
-        // The state's writer prints a line as soon as it has replaced the file. See `StateFile::found`.
+        // The state's writer prints an empty line as soon as it has replaced the file. So any output shows that it got that
+        // far.
         Exit::Signal(signal) if !output.is_empty() => Ok(Some(format!(
             "the state was written, but the writer was killed by signal {signal} before it was synced to disk"
         ))),

@@ -5,6 +5,9 @@
 //!
 //! mio is edge-triggered. Code that stops reading before `WouldBlock` must remember that, or register the descriptor
 //! again.
+//!
+//! A *turn* is one round of the loop here, not a server's turn for a release. To *drain* is to perform the agent's actions
+//! until none is left. Every connection and child occupies a *slot* in one table, and the slot's index gives its mio token.
 
 pub mod blocking;
 pub mod children;
@@ -81,6 +84,7 @@ pub struct Driver {
     poll: Poll,
     signals: Signals,
     sockets: Sockets,
+    /// Asks the kernel whether a check's port has a listening socket. `None` if the kernel does not tell.
     listeners: Option<Listeners>,
     control: Control,
     slots: Slots<Slot>,
@@ -90,10 +94,14 @@ pub struct Driver {
     /// found.
     build: String,
     state: StateFile,
+    /// The pending writes of the state file, and the runs that wait for them.
     storing: Storing,
     reader: ConfigReader,
+    /// The pending reads of the configuration and writes of the key file.
     loading: Loading,
+    /// The runs that wait until their handler's secrets have been read.
     preparing: Preparing,
+    /// The certificate chains that earlier HTTPS checks have verified.
     trusted: Trusted,
     /// The buffer for all reads. It holds the largest datagram.
     scratch: Box<[u8]>,
@@ -379,9 +387,13 @@ impl Driver {
         self.report_interfaces(now);
         let is_rescan_due = now.since(self.last_rescan) >= RESCAN_INTERVAL;
         let source_failed = core::mem::take(&mut self.sockets.source_failed);
+        // Look for a new address early if sending from the current one has failed, or if a new one awaits its confirmation.
         if is_rescan_due || source_failed || self.next_address.is_some() {
             self.watch_address(now);
         }
+        // This decides whether packets may leave from the advertised address. Ask early while they may not, so that they
+        // soon do again. Also ask after an error with IPv6, where datagrams from a lost address would be sent without an
+        // error.
         if is_rescan_due || self.sockets.looks_spoofed || (source_failed && self.sockets.prefers_ipv6()) {
             self.sockets.check_routes();
         }

@@ -2,6 +2,9 @@
 //!
 //! The child prints the result in a private form (`encoding/packed.rs`). Without that result the daemon runs the parser
 //! itself, which costs only memory.
+//!
+//! At a reload, the child may be another build, whose packed form the daemon cannot read. It then prints a *recording*: the
+//! results of its file reads. The daemon parses those itself, and so still does not touch the disk.
 
 use core::time::Duration;
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,11 @@
 //! Loads the configuration and its secrets, and checks their permissions and those of the programs it names.
+//!
+//! A program is *unsafe* if picored runs as root and another user could change it. It is *unusable* if it cannot be run,
+//! for example because it is missing. A *companion* is one of picored's own programs, `picored-https` or `picored-dns`.
+//!
+//! The loading reads through [`Disk::ask`]. A child can so *record* the results, and the daemon can *replay* them in the
+//! same order without touching the disk. A result is only `Ok` or `Err` with a text, so other answers are put into that
+//! form.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -161,6 +168,8 @@ pub(crate) fn load_parts_from(
 fn problems_with_programs(config: &Config, disk: &mut Disk, root: bool) -> [Vec<Problem>; 2] {
     let mut unsafe_ones = Vec::new();
     let mut unusable_ones = Vec::new();
+    // These are no problems yet. Each has a program's path as its text, and the place in the file at which to report a
+    // flaw.
     for problem in &config.programs {
         // A recording holds only `Ok` or `Err` with a text, so an empty text means that the program is fine.
         let found = disk.ask(|| match inspect_configured(Path::new(&problem.text), root) {

@@ -1,7 +1,11 @@
 //! Records and replays file reads, so that the loop never waits for a disk.
 //!
-//! A child reads a handler's secrets and records the result, and the loop replays it. A reload works the same way if the
-//! child cannot hand over the parsed configuration (`driver/parsers.rs`).
+//! Code that loads a file makes each read through [`Disk::ask`]. A child runs that code and prints the results in order,
+//! which is a *recording*. The daemon then runs the same code on a *replay*, where each call returns the next result. So
+//! both must make the same calls in the same order.
+//!
+//! A handler's secrets are always read this way. A reload uses it if the child is another build of picored, and so cannot
+//! pass on the parsed configuration.
 
 pub mod files;
 pub mod keyfile;

@@ -1,4 +1,8 @@
 //! Reads the state file at start-up and replaces it atomically. The previous version is kept as a fallback.
+//!
+//! A file that cannot be used is never just overwritten. It is *damaged* if its content is invalid, and is renamed at once.
+//! It is *unread* if an I/O error or a hung disk has kept it from being read. It may be intact then, so it stays in place
+//! until the first write keeps it under another name.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

@@ -223,6 +223,8 @@ impl Lines {
     }
 
     fn use_writer(&mut self) {
+        // `file` is what the log writer will write to: the open log, or the one that could not be opened yet. `None` means
+        // stderr, which needs a writer only if it is redirected to a file.
         let file = match &self.output {
             // Writes to a named pipe never block, so they need no log writer.
             Destination::File(log) if !is_pipe(&log.path) => Some((log.path.clone(), log.max_size)),

@@ -1,4 +1,8 @@
 //! Chooses the address to advertise when the configuration names none.
+//!
+//! That is the address at which the other nodes reach this one. The *default route's address* is the source address that
+//! the kernel would use for a packet to the internet. `local` is the address that the gossip port is bound to, often a
+//! wildcard, and `join` lists the configured peers, usually including this node.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,4 +1,8 @@
 //! The gossip port: binding, the choice of source address, and the meaning of network errors.
+//!
+//! Peers expect this node's packets to come from the address that it advertises, which is the *preferred* source address.
+//! The kernel chooses the source instead if the destination has another *scope* (loopback, private or public), if sending
+//! fails, or if routers would drop the packet as spoofed.
 
 pub mod advertise;
 pub(super) mod listeners;

@@ -72,6 +72,7 @@ pub fn is_local_only(interface: u32) -> bool {
     // An ifinfomsg is four words: the family and type, the interface index, the flags, and a mask of changes.
     let body = [0, interface, 0, 0].map(u32::to_ne_bytes);
     let flags = ask(RTM_GETLINK, 0, body.as_flattened(), &mut |body| number(body.get(8..)?)).unwrap_or(0);
+    // A dummy interface has no ARP. Neither has a tunnel, but that is point-to-point.
     flags & IFF_LOOPBACK != 0 || flags & (IFF_POINTOPOINT | IFF_NOARP) == IFF_NOARP
 }
 

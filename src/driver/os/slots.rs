@@ -1,4 +1,7 @@
 //! mio's tokens, and the table that maps them to connections and children.
+//!
+//! An entry of the table is a *slot*. A *turn* is one round of the event loop here. It handles a batch of events that the
+//! kernel has returned together, so an event may refer to a slot that an earlier one has closed.
 
 use mio::{Interest, Token};
 

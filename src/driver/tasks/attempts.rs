@@ -1,4 +1,9 @@
 //! Runs TCP, Unix socket and HTTP checks, and starts a child for the others. The agent enforces their timeouts.
+//!
+//! An *attempt* is one run of a check. Its *verdict*, here pass or fail, is often known before the response has ended. The
+//! rest is still read for a short time, so that the server can finish writing. A *slot* is an entry in the driver's table
+//! of connections and children, and `index` is its position. A *turn* is one round of the event loop here. `drain` performs
+//! the actions with which the agent has responded to an input.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -35,7 +40,7 @@ pub struct Attempt {
     connected: bool,
     /// Whether the header of the PROXY protocol still has to be sent.
     owes_proxy_line: bool,
-    /// The second address to try if the first one refuses. See [`Target::fallback`].
+    /// The second address to try if the first one refuses: ::1, for a check of `localhost`.
     fallback: Fallback,
     /// The HTTP request and its response. `None` if connecting is the whole check.
     exchange: Option<Box<Exchange>>,
@@ -235,6 +240,7 @@ impl Driver {
             return;
         };
 
+        // A redirect from a name to its `www`, or back, continues the same attempt with the time that is left.
         if let (Some(request), Some(exchange)) = (request, exchange) {
             if let Some(next) = redirect::follow(&request, &outcome, exchange.location()) {
                 self.start_attempt(now, id, Target::Http(next.into()), timeout_at.since(now));

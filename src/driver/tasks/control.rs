@@ -1,4 +1,9 @@
 //! The control socket: request lines in, reply lines out.
+//!
+//! A *client* is one connection, usually from the command line. A request may get several replies, at once or later, and
+//! the agent marks the `last` one that the connection gets. A *slot* is an entry in the driver's table of connections and
+//! children, and `index` is its position. A *turn* is one round of the event loop here. `drain` performs the actions with
+//! which the agent has responded to an input.
 
 use core::time::Duration;
 use std::ffi::OsString;
@@ -277,6 +282,8 @@ impl Driver {
         }
         for _ in 0..REQUESTS_PER_TURN {
             let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
+            // A client that has hung up is kept until its remaining requests are read. Either flag says that the reading is
+            // over.
             let is_gone = client.hung_up && (client.last || client.half_closed);
             if is_gone || client.flush().is_err() {
                 return self.drop_client(index);
@@ -298,6 +305,7 @@ impl Driver {
             self.drain(now);
         }
         let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
+        // More requests may be waiting. Registering again raises a new event for them in the next turn.
         let _ = self.poll.registry().reregister(&mut client.socket, token(index), READ_WRITE);
     }
 

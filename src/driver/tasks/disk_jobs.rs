@@ -2,6 +2,9 @@
 //!
 //! A child that misses its deadline is *late*: its job fails at once, and the child is killed. A hung disk can keep it
 //! alive. Until it has exited, the same job fails without starting another child.
+//!
+//! A *job* is a kind of work here, such as writing the state file, and not a handler's job. The *audit* compares DNS with
+//! the published sets.
 
 use core::time::Duration;
 
@@ -30,9 +33,9 @@ impl DiskJob {
             // These may ask name servers.
             Self::History(_) | Self::Audit | Self::Standby(StandbyJob::LookUp) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
-            // It makes several requests for each site.
+            // This tests the hand-over, with several requests for each site.
             Self::HandOver(HandOverJob::Prove) => 600,
-            // It may count all rows.
+            // It may count all rows of a site's database.
             Self::Standby(StandbyJob::Inspect) => 600,
             // A first copy may have many gigabytes.
             Self::Standby(StandbyJob::Copy) => 6 * 3_600,

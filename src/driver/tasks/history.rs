@@ -34,7 +34,8 @@ impl Driver {
         self.agent.handle_history(now, job, output);
     }
 
-    /// Blocks until the last spans are written. Without the configuration's path, the child asks no name server.
+    /// Writes the part of the history that is only in memory, and blocks until that is done. Call this before an exit or
+    /// restart. The child gets an empty path for the configuration, so that it spends no time on asking name servers.
     pub fn finish_history(&mut self, now: Instant) {
         let Some(input) = self.agent.last_history(now) else { return };
         if let Some(earlier) = self.disk_child(&WRITER) {

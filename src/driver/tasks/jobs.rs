@@ -1,4 +1,8 @@
 //! Starts the driver's children, limits their number and dispatches their results.
+//!
+//! A *slot* is an entry in the driver's table of connections and children, and `index` is its position. A child's `Purpose`
+//! says who gets its result. A child that works on a disk is *late* once it has missed its deadline; its failure was
+//! reported then, so its exit is ignored. `drain` performs the actions with which the agent has responded to an input.
 
 use core::time::Duration;
 use std::io;
@@ -34,6 +38,7 @@ impl Driver {
         }
     }
 
+    /// Starts the child that asks the name servers which records they have, to compare them with the published sets.
     pub fn start_audit(&mut self, now: Instant, questions: String) {
         if self
             .start_disk_job(now, DiskJob::Audit, ChildCommand::audit(&self.reader.path, questions))

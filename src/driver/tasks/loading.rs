@@ -122,6 +122,8 @@ impl Driver {
         let Some(KeysToWrite { id, keys, .. }) = self.loading.keys.pop_front() else { return };
         let result = result.and_then(|(exit, output)| stored(exit, output));
         if result.is_ok() {
+            // The file now holds these keys. The queued writes must expect them, or they would take them for an operator's
+            // edit.
             for next in &mut self.loading.keys {
                 next.known.clone_from(&keys);
             }

@@ -46,7 +46,8 @@ impl Preparing {
 /// Parses the `env_file` that a child has read. A single invalid line is an error.
 fn parse_env_file(path: &str, result: DiskResult<'_>) -> Result<Variables, String> {
     let recording = whole_output(result).map_err(|why| format!("{path}: {why}"))?;
-    // A replay never calls the closure.
+    // The child has printed the text of the file, or its error, as one recorded result. Replaying decodes that, and never
+    // calls the closure.
     let text = Disk::replay(recording).ask(|| Err(String::new()))?;
     let contents = env_file::read(&text);
     match contents.wrong.first() {
@@ -124,7 +125,9 @@ impl Driver {
         }
     }
 
-    /// Looks for new secrets for the handlers that are failing, and for those whose `retest` must try them.
+    /// Reads the secrets again without a run being due. That is done for a handler whose last run failed, because a new
+    /// secret may repair it. It is also done for one with `retest`, the periodic test of a handler, which must try a new
+    /// secret.
     pub fn watch_secrets(&mut self, now: Instant) {
         let configs = self.agent.delivery().configs();
         let retested = configs.filter(|config| config.retest.is_some() && config.env_file.is_some());

@@ -1,5 +1,11 @@
-//! Writes the state through a child, because a disk may take many seconds to sync. A handler run waits until the states
-//! before it are stored, or the writer is late.
+//! Writes the state file through a child, the *writer*, because a disk may take many seconds to sync.
+//!
+//! The agent *submits* states, and each is *answered* with success or an error. Only one writer runs at a time. If states 5
+//! and 6 arrive while 4 is being written, only 6 is written next, and its result answers both.
+//!
+//! A handler's run waits until all states before it are answered, so that the file knows of the run if picored crashes. A
+//! writer that misses its deadline is *late*. All states are then answered with an error, so that a slow disk cannot stop a
+//! failover. The late writer may still finish.
 
 use std::collections::VecDeque;
 
@@ -89,6 +95,8 @@ impl Driver {
         // This does nothing for a late writer, whose timeout was already reported.
         self.answer(now, self.storing.writing, &result);
         if let Some(text) = self.storing.next.take() {
+            // If the next state is still unanswered, the time that it has queued counts against its deadline. If it was
+            // already answered with an error, nothing waits for it, and its writer gets the full time.
             let is_waited_for = self.storing.answered < self.storing.submitted;
             self.write(now, if is_waited_for { self.storing.since } else { now }, text);
         }
@@ -108,7 +116,8 @@ impl Driver {
         }
     }
 
-    /// Cancels a run that has not started. Returns whether there was one.
+    /// Cancels a run that still waits for its secrets or for the state, and reports it as not started. Returns whether
+    /// there was one.
     pub fn drop_held_run(&mut self, now: Instant, id: RunId) -> bool {
         if let Some(place) = self.preparing.runs.iter().position(|(its, _)| *its == id) {
             self.preparing.runs.remove(place);

@@ -1,4 +1,9 @@
 //! memberlist's TCP connections, with bounded buffers and a graceful close.
+//!
+//! A *stream* is one such connection to another member. The agent decides what is sent and when to close. After that close,
+//! the stream first *flushes* its unsent bytes, and then *lingers*, so that the peer can read them. A *slot* is an entry in
+//! the driver's table of connections and children, and `index` is its position. A *turn* is one round of the event loop
+//! here. `drain` performs the actions with which the agent has responded to an input.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -101,7 +106,8 @@ impl Driver {
     }
 
     fn accept_stream(&mut self, now: Instant, socket: TcpStream, from: SocketAddr) {
-        // The agent also reserves outgoing streams, but it does not count lingering ones.
+        // `OWN_STREAMS` places are kept free for the connections that this node opens. The agent applies the same limit,
+        // but it does not know of the lingering streams.
         if self.stream_count() >= STREAMS_MAX - OWN_STREAMS {
             self.agent.refuse_stream(now, from);
         } else if let Some(id) = self.agent.accept_stream(now, from) {
