@@ -1,6 +1,12 @@
-//! The gossip tags: their names, how to read them from a member's metadata, and their size.
+//! The gossip tags: their names, how to read them, and their size. Each value is parsed by the module that gives it
+//! meaning, and `tags.md` describes the values.
 //!
-//! Each value is parsed by the module that gives it meaning. `tags.md` describes the values.
+//! A member gossips its tags as its *metadata*, a MessagePack map of at most 512 bytes. If they do not fit, the metadata
+//! has only some of them, and announces the complete set with a hash. That set travels separately, and is called the *long
+//! tags*.
+//!
+//! Many names consist of a fixed start and a *subject*, which is an app, a node or a handler: `a.web` has the subject
+//! `web`. In the comments on [`Name`], "the node" is the one that has the tag, and "this app" is the subject.
 
 use core::fmt;
 use core::ops::Deref;
@@ -42,9 +48,9 @@ pub enum Name<'a> {
     Certificate(&'a str),
     /// Which of this app's DNS names has no good certificate, and why.
     FailingName(&'a str),
-    /// The number of this app's last failure, if the app has backups.
+    /// The number of this app's last failure, if `publish_max` keeps some of its servers out of DNS as backups.
     LastFailure(&'a str),
-    /// The node takes itself for the only writer of this app. The value is its term.
+    /// The node takes itself for this app's primary. The value is its term.
     Writer(&'a str),
     /// Which data the node has, as the primary or a read-only standby of this app.
     Position(&'a str),
@@ -54,7 +60,7 @@ pub enum Name<'a> {
     Writable(&'a str),
     /// The node was this app's only published server when its turn began.
     Place(&'a str),
-    /// What the node has found about this app, if it is impaired or failing.
+    /// The verdict that the node has reached on its own instance of this app, if that is impaired or failing.
     Finding(&'a str),
     /// What this app's latest checks say, if that differs from the finding.
     Latest(&'a str),
@@ -64,9 +70,10 @@ pub enum Name<'a> {
     MissingText(&'a str),
     /// The last release that the node got from `scripts/deploy`.
     Release,
-    /// The number and the hash of what this app's `version` has read.
+    /// What this app's `version` setting has read, as a hash, with a number that rises with each change. It shows who has
+    /// missed a release.
     Content(&'a str),
-    /// The state of this app's copy, unless it is current.
+    /// How the node's copy of this site differs from the latest release. A current copy has no such tag.
     Copy(&'a str),
     /// Why the node, as a runner, does not publish this other node yet.
     HeldOut(&'a str),
@@ -74,7 +81,7 @@ pub enum Name<'a> {
     PacketLoss,
     /// Why the node cannot write its state file.
     Disk,
-    /// The handler by which the node refuses its visitors; see `safety/fence.rs`.
+    /// The handler that has closed the node's door, so that it refuses visitors.
     Door,
     /// Hashes of the settings that all nodes must share.
     Fingerprint,
@@ -96,7 +103,7 @@ pub enum Name<'a> {
     Until,
     /// How far the turn of `maint run` is.
     Run,
-    /// See [`Announcement`].
+    /// The hash of the long tags, as an [`Announcement`].
     Long,
 }
 
@@ -108,6 +115,8 @@ impl<'a> Name<'a> {
     pub fn parse(name: &'a str) -> Option<Self> {
         use Name::*;
         let subject = name.split_once('.').map_or("", |(_, subject)| subject);
+        // List every name that `name` could be, and take the one that is spelled like it. Many names have two prefixes: for
+        // `w.c.web`, `subject` is `c.web` here, and the second prefix is stripped below.
         let with_subject = [PublishApp, App, Why, Observer, Maint, Handler];
         let plain = [
             Cluster,
@@ -262,12 +271,13 @@ impl NameFilter {
     fn of(meta: &[u8]) -> Self {
         let mut bits = 0;
         for (name, _) in serf::raw_tags(meta) {
+            // The first bit serves a search for a prefix such as `a.`, which has no third byte.
             bits |= Self::bit(name.first(), None) | Self::bit(name.first(), name.get(2));
         }
         Self(bits)
     }
 
-    /// Whether a name may begin with `start` and `rest`.
+    /// Whether the metadata may have a name that begins with `start` followed by `rest`. Only "no" is certain.
     fn admits(self, start: &str, rest: &str) -> bool {
         let (start, rest) = (start.as_bytes(), rest.as_bytes());
         let third = if start.len() > 2 { start.get(2) } else { rest.get(2 - start.len()) };
@@ -343,6 +353,7 @@ impl<'a> Tags<'a> {
         if !self.filter.admits(start, rest) {
             return None;
         }
+        // With long tags, `meta` is empty. Without them, `long` is.
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return if name.is(key.as_bytes()) { Some(value) } else { None };
         }
@@ -464,6 +475,7 @@ pub fn size(entries: &[Entry]) -> usize {
 
 /// The bytes that one entry adds.
 pub fn size_of((name, value): &Entry) -> usize {
+    // MessagePack's head of a string has one byte, or three from 32 bytes on.
     let with_head = |text: &str| text.len() + if text.len() < 32 { 1 } else { 3 };
     with_head(name) + with_head(value)
 }

@@ -1,4 +1,7 @@
 //! Reads the states and addresses of apps from the members' tags.
+//!
+//! The tag `a.APP` has an app's state, and `p.APP` the addresses to publish for it. Without that, the node's `p` counts,
+//! and without that its gossip address. `m.NODE` lists the apps that the member has put into maintenance on another node.
 
 use core::net::IpAddr;
 
@@ -20,8 +23,11 @@ pub fn lists_app(value: &str, app: &str) -> bool {
     value.split(',').map(str::trim).any(|name| name == "*" || name == app)
 }
 
-/// The new address from which a member sends, while it does not answer at its advertised one. Both must be of the same
-/// family, and both public or both private: a private source of a public member is only a proxy on the way.
+/// The address that a member seems to have moved to: it no longer answers at its advertised one, but its pings come from
+/// this one.
+///
+/// Both must be of the same family, and both public or both private. If a public member's pings come from a private
+/// address, that is only a proxy on the way.
 pub fn new_address(member: &Member) -> Option<IpAddr> {
     let (new, old) = (member.seen_at?, member.addr.ip().to_canonical());
     let is_alike = new.is_ipv4() == old.is_ipv4() && is_private(new) == is_private(old);
@@ -41,12 +47,15 @@ pub fn published_by(member: &Member) -> Vec<IpAddr> {
     tagged.unwrap_or_else(|| vec![member.addr.ip().to_canonical()])
 }
 
-/// The value of `p` that withholds a private gossip address. A node announces it if it has no `publish`
-/// setting and public addresses are published. Older versions ignore it because it is not an address.
+/// The value of `p` by which a node asks that its private gossip address is not published. It announces that if it has no
+/// `publish` setting, while other servers publish public addresses. Older versions ignore the value, because it is not an
+/// address.
 pub const UNSET: &str = "unset";
 
-/// Whether a member has no `publish` setting for `app`. Older versions do not announce [`UNSET`], so an address of theirs
-/// that `is_published` counts as intended.
+/// Whether a member has no `publish` setting for `app`. It says so with [`UNSET`].
+///
+/// Older versions do not announce that, so a member with neither tag is judged by `is_published`. If its address is in DNS
+/// already, that is taken as intended.
 pub fn lacks_publish(member: &Member, app: &str, is_published: bool) -> bool {
     let tags = member.tags();
     !tags.has(Name::PublishApp(app)) && tags.get(Name::Publish).map_or(!is_published, |value| value == UNSET)
@@ -59,7 +68,8 @@ pub fn has_public(addrs: &[IpAddr]) -> bool {
 /// The value of `a.APP` while a check cannot be started. Older versions read it as `unknown`.
 pub const UNTRIED: &str = "untried";
 
-/// Parses an `a.APP` tag into the state and whether it is forced. Returns `None` for an unrecognized state.
+/// Parses an `a.APP` tag into the state, and whether an operator has forced it, which a `!` at the end shows. Returns
+/// `None` for an unrecognized state.
 pub fn parse_state(value: &str) -> Option<(AppState, bool)> {
     if value == UNTRIED {
         return Some((AppState::Unknown, false));

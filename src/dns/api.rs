@@ -70,6 +70,8 @@ impl<'a> Api<'a> {
         let Profile { token_setting, title, .. } = self.profile;
 
         match self.ask(Method::Delete, path) {
+            // Success or HTTP 404 shows that the token may write. Another plain refusal leaves that open. Any other error,
+            // such as a refused token, fails the test.
             Err(error) if error.kind != ErrorClass::Refused || error.status.is_none() => Err(error),
             Err(error) if !error.is_not_found() => {
                 Ok(format!("could not determine whether {token_setting} may write: {}", error.message))
@@ -91,8 +93,8 @@ impl<'a> Api<'a> {
         result
     }
 
-    /// Sends a request, and repeats it after HTTP 429 while there is time. With many zones, every run may reach the
-    /// limit, so repeating the whole run would never succeed.
+    /// Sends a request. Without `DNS_ZONE`, it repeats the request after HTTP 429 while there is time. Such a run may have
+    /// so many zones that it reaches the rate limit every time, so failing and repeating the whole run would never succeed.
     fn request(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
         loop {
             match self.request_once(method, path, body) {
@@ -140,7 +142,8 @@ impl<'a> Api<'a> {
     pub fn refusal(&self, answer: &ApiAnswer) -> Error {
         let ApiAnswer { reply, request, title } = answer;
         let reasons = self.reasons(reply);
-        // A gateway puts the header on its own errors too, although the next request would work.
+        // `Retry-After` is believed only with the statuses that providers use for a rate limit. A gateway also puts it on
+        // its own errors, although the next request would work.
         let told_wait = if matches!(reply.status, 400 | 403 | 429) { reply.retry_after() } else { None };
         let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
         let retry_after = match told_wait {

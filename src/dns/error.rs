@@ -22,14 +22,17 @@ pub struct Error {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ErrorClass {
+    /// The request was refused, and repeating it would not help.
     Refused,
     /// The token is the cause of the refusal.
     Unauthorized,
     /// One record is locked or broken, but the API is up.
     Busy,
+    /// The API cannot be reached or does not work, which may pass.
     Unavailable,
     /// More time or a later attempt would help: a timeout or a rate limit.
     OutOfTime,
+    /// The API's answer is larger than we read.
     TooLarge,
     /// The addresses must not be published.
     BadAddresses,

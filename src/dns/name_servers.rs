@@ -1,7 +1,7 @@
 //! Compares the wanted addresses with what the zone's name servers answer, which costs no request at the provider.
 //!
-//! They may lag behind the API. So their answer is only trusted for a resync, and only if there are no requests left
-//! for it.
+//! They may lag behind the API. So their answer is only trusted for a *resync*, a periodic run that has no change to make
+//! and only compares. Even that asks them only if the provider's rate limit leaves it no requests.
 
 use core::net::IpAddr;
 
@@ -22,13 +22,14 @@ pub struct NameServerSurvey {
     pub open: Vec<String>,
     /// The records of the names that are known to be wrong.
     records: Vec<Record>,
+    /// The changes that would correct those records.
     plan: WritePlan,
 }
 
 enum NameAnswer {
     /// The name that has the addresses, and its records.
     Records(String, Vec<Record>),
-    /// A CNAME of another name in `DNS_NAME`.
+    /// The name is a CNAME of another name in `DNS_NAME`, so it is right whenever that one is.
     Follows,
     Unknown,
 }
@@ -104,7 +105,8 @@ fn ask(
     let mut addresses: Vec<IpAddr> = answer.addresses.iter().filter_map(|text| text.parse().ok()).collect();
     addresses.sort();
     let has_ours = addresses.iter().any(|address| wanted.addresses.contains(address));
-    // These look like the proxy's addresses, which say nothing about the records behind it.
+    // For a proxied name, as at Cloudflare, the name servers give the proxy's addresses with a fixed TTL. Such an answer
+    // says nothing about the records behind the proxy.
     if profile.has_proxy && answer.ttl == PROXY_TTL && !has_ours {
         return NameAnswer::Unknown;
     }

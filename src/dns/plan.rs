@@ -1,6 +1,10 @@
 //! Decides what to write, from the records that a zone has and the addresses that it should have. It does no I/O.
 //!
-//! A name never loses its last address, whichever write fails: see [`WriteStep::is_allowed`].
+//! A *set* is the A records or the AAAA records of one name, and its *family* is that type. The plan lists the sets that
+//! differ from what is wanted. It is then turned into *steps*, each of which is one write.
+//!
+//! A name never loses its last address, whichever write fails. If 192.0.2.2 is to replace 192.0.2.1, the addition comes
+//! first. If that is refused, [`WriteStep::is_allowed`] forbids the removal.
 
 use core::net::IpAddr;
 use core::ops::RangeInclusive;
@@ -16,6 +20,7 @@ pub struct WantedRecords {
     /// The types that are managed.
     pub families: Vec<Family>,
     pub ttl: Ttl,
+    /// The setting `DNS_PRIVATE`: private addresses may replace public ones.
     pub allows_private: bool,
 }
 
@@ -45,7 +50,9 @@ pub struct SetDifference {
 
 #[derive(Debug, PartialEq)]
 pub enum NameObstacle {
+    /// The name is a CNAME.
     Alias { name: String, target: String },
+    /// The name belongs to `zone`, a separate zone that an NS record splits off from this one.
     Delegated { name: String, zone: String },
 }
 
@@ -124,6 +131,7 @@ pub fn alias_of<'a>(name: &str, records: &'a [Record]) -> Option<&'a str> {
 /// Refuses to replace public addresses with only private ones, which is all that a server behind a NAT knows. If the
 /// name already has a private address, the operator evidently wants that.
 fn refuse_private(change: &SetDifference, wanted: &WantedRecords) -> Result<()> {
+    // If the whole set is to be deleted, visitors are left with the addresses of the other family.
     let remaining = if change.wanted.is_empty() { &wanted.addresses } else { &change.wanted };
     let current = change.current_addresses();
     let was_public = !current.is_empty() && !current.iter().copied().any(is_private);
@@ -155,7 +163,9 @@ impl WantedRecords {
         record.address().is_some_and(|address| self.addresses.contains(&address))
     }
 
-    /// Whether the name has a wanted address of this family, or of the other one if none of this is wanted.
+    /// Whether an address of `family` may be removed from `name` now. The name must already have a wanted address of that
+    /// family. If none of that family is wanted, one of the other family will do. If no address is wanted at all, anything
+    /// may go.
     fn may_remove_from(&self, name: &str, family: Option<Family>, records: &[Record]) -> bool {
         let needed = family.filter(|&family| !self.of_family(family).is_empty());
         let stays = |record: &Record| self.has(record) && (needed.is_none() || record.family() == needed);

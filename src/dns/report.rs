@@ -31,7 +31,8 @@ pub struct RunReport {
     handler: &'static str,
     token: String,
     is_dry_run: bool,
-    /// Whether the daemon understands [`RETRY_AFTER`]. Versions up to 0.4 do not.
+    /// Whether the daemon understands a line with [`RETRY_AFTER`], which asks it to repeat the run later instead of
+    /// counting a failure. Versions up to 0.4 do not.
     can_postpone: bool,
     /// The names of `DNS_NAME`, in its order.
     names: Vec<String>,
@@ -122,6 +123,8 @@ impl RunReport {
             changes.iter().filter(|(_, text)| !text.is_empty()).collect();
         // A bare domain may have changed in place of its www.
         let position = |name: &str| self.names.iter().position(|known| known == name);
+        // Keep the order of `DNS_NAME`. With `DNS_FOLLOW_WWW`, `example.com` may have changed in place of
+        // `www.example.com`, and then takes its position.
         changes.sort_by_key(|(name, _)| position(name).or_else(|| position(&format!("www.{name}"))));
 
         let each: Vec<String> = changes.iter().map(|(name, text)| format!("{name}: {text}")).collect();
@@ -151,6 +154,7 @@ pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
     let errors = || failures.iter().map(|(_, error)| error);
     let first = errors().next()?;
 
+    // Exit code 75 marks a temporary failure. Mixed failures are `Refused` if none has it, and otherwise `Unavailable`.
     let kind = if errors().any(|error| error.kind == ErrorClass::OutOfTime) {
         ErrorClass::OutOfTime
     } else if errors().all(|error| error.exit_code() == first.exit_code()) {
@@ -160,6 +164,7 @@ pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
     } else {
         ErrorClass::Unavailable
     };
+    // The run is postponed only if every failure asks for a wait, and then for the longest.
     let waits: Option<Vec<_>> = errors().map(|error| error.retry_after).collect();
     let retry_after = waits.and_then(|waits| waits.into_iter().max());
 

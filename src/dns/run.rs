@@ -1,4 +1,12 @@
 //! One run: decides whether it needs the API and may use it, finds the zones, and updates them side by side.
+//!
+//! A run is a change of addresses, a dry run, or a *resync*, which only compares the records with the published set and
+//! corrects them. A *repair* is a frequent resync while a server is out.
+//!
+//! The provider limits the account's requests, so each run must first be *admitted* with a priority and its expected cost.
+//! The priorities are, from the lowest: `Routine`, `Setup`, `Addition` and `Failover`. A resync that is not admitted asks
+//! the zone's public name servers, which costs nothing. It insists on the API if they show wrong records. If the API then
+//! has the right ones, that answer is remembered as a *false alarm*.
 
 use core::time::Duration;
 
@@ -46,6 +54,7 @@ pub fn run(
     let api = &Api::new(profile, settings, environment, account);
     let provider = &*connect(api, settings, environment)?;
     let mut wanted = settings::wanted(profile, environment, &settings.names)?;
+    // If the provider has no room for all addresses, the run writes those that fit, and fails afterwards.
     let excess = provider.cut_to_fit(&mut wanted);
 
     let may_have_rival = may_have_rival(environment);
@@ -115,6 +124,7 @@ impl HandlerRun<'_> {
         }
 
         let survey = NameServerSurvey::new(self.profile, self.task.settings, self.task.wanted);
+        // `open` has the names for which the name servers gave wrong addresses, or no usable answer.
         if survey.open.is_empty() {
             self.account.set_false_alarm(None);
             return Ok(RunOutcome::Compared);
@@ -192,6 +202,7 @@ impl HandlerRun<'_> {
     fn update_zones(&self, groups: &[ZoneGroup]) -> Vec<Result<bool>> {
         let generation = self.environment.get("PICORED_GENERATION").and_then(|text| text.parse().ok());
         let turn = generation.unwrap_or(std::process::id()) as usize;
+        // The fractional part of `turn` * 0.618, in thousandths, scaled to an index into `groups`.
         let first = turn % 1_000 * 618 % 1_000 * groups.len() / 1_000;
 
         parallel::each(groups, self.profile.zones_at_once, first, |group| {
@@ -219,8 +230,9 @@ impl ZoneGroup {
     }
 }
 
-/// Whether the other side of a split may be writing the same records. Each side publishes only its own servers, and
-/// only one side can have most of them.
+/// Whether the network may be split, with a *rival* on the other side that writes the same records. Each side publishes
+/// only its own servers, and only one side can have most of them. So a run that publishes at most half of the servers, or
+/// does not know their number, must expect a rival.
 fn may_have_rival(environment: &Environment) -> bool {
     let all = environment.list("PICORED_ALL_NODES").len();
     let published = environment.list("PICORED_UP_NODES").len();

@@ -86,7 +86,8 @@ fn number(
 }
 
 fn zone(environment: &Environment) -> Result<Option<String>> {
-    // An empty one may come from a variable that was meant to name the zone.
+    // An empty `DNS_ZONE` is an error and does not count as unset. It may come from a variable that was meant to name the
+    // zone.
     let Some(zone) = environment.even_if_empty("DNS_ZONE") else { return Ok(None) };
 
     if zone.split([' ', ',']).filter(|part| !part.is_empty()).count() > 1 {
@@ -190,6 +191,7 @@ fn token(profile: &Profile, environment: &Environment) -> Result<String> {
 
 fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
     let (low, high) = (profile.ttl_range.start(), profile.ttl_range.end());
+    // `ExistingTtl::Kept` is Cloudflare, where the TTL 1 means "automatic", which is 300 s.
     let is_automatic = profile.existing_ttl == ExistingTtl::Kept && environment.get("DNS_TTL") == Some("1");
     let given = if is_automatic {
         Some(1)
@@ -198,8 +200,9 @@ fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
     };
 
     let secs = given.unwrap_or(profile.default_ttl);
+    // The TTLs that an existing record may keep. Any other is changed to `secs`.
     let kept = match profile.existing_ttl {
-        // 1 is "automatic", which means 300 s.
+        // Only TTLs that are too high are changed. "Automatic" counts as too high, so the range begins at 2.
         ExistingTtl::Kept if environment.is_on("CLOUDFLARE_LOWER_TTL") && !is_automatic => 2..=secs,
         ExistingTtl::Kept => 0..=u32::MAX,
         ExistingTtl::KeptBelowDefault if given.is_none() => 0..=secs,

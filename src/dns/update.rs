@@ -1,4 +1,10 @@
 //! Updates the names of one zone: reads, plans, lets the provider write, and confirms the result.
+//!
+//! A *plan* lists how the records differ from what is wanted, and a *step* is one write. After writing, the plan is made
+//! again, and the update has succeeded if no change is left. An *obstacle* is a name that cannot have addresses in this
+//! zone, because it is a CNAME or belongs to a zone further down. The other names are still updated.
+//!
+//! The *owners* are the names whose records are written. They differ from the configured names only where those are CNAMEs.
 
 use crate::tools::lookup::parents;
 
@@ -79,6 +85,8 @@ pub fn update(task: Task<'_>, zone: &Zone, names: &[String]) -> Result<bool> {
     }
     let records = read(task.provider, zone, names)?;
     let owners = owners(task.settings, zone, names, &records);
+    // An owner that is not among `names` is a bare domain that stands in for its www. Its records may not have been read
+    // yet.
     let Some(target) = owners.iter().find(|owner| !names.contains(owner)) else {
         return update_owners(Update::new(task, zone, owners, records));
     };
@@ -176,6 +184,7 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
+    /// Whether the step is safe now. A removal is not, until the name has a wanted address.
     pub fn allows(&self, step: &impl WriteStep) -> bool {
         step.is_allowed(&self.records, self.task.wanted)
     }
@@ -207,6 +216,7 @@ impl<'a> Update<'a> {
         plan(&self.zone.name, &self.names, &self.records, self.task.wanted)
     }
 
+    /// For a dry run: applies the plan to our copy of the records only, so that the report says what would change.
     fn pretend(&mut self, plan: &WritePlan) {
         for step in plan.set_steps(&self.task.wanted.ttl) {
             self.handle_done(&step);
@@ -215,8 +225,9 @@ impl<'a> Update<'a> {
 
     fn write(&mut self, plan: &WritePlan) -> Result<()> {
         let mut rest = self.write_once(plan)?;
-        // Both sides of a split can write at once, each deleting the records that the other kept. Resolvers cache the
-        // empty answer, so this cannot wait for the retry.
+        // In a network split, both sides can write at once, and each deletes the records that the other kept. The name is
+        // then left without an address. Resolvers would cache that empty answer, so it is repaired now and not in the
+        // daemon's next attempt.
         if self.has_empty_name(&rest) {
             rest = self.write_once(&rest)?;
         }

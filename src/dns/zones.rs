@@ -1,4 +1,9 @@
 //! Finds the zone of each name: the longest that the token can see. The answers are remembered for the account's other runs.
+//!
+//! For `www.shop.example.com`, that is `shop.example.com` if the account has such a zone, and otherwise `example.com`.
+//! Depending on the provider, it is picked from the list of all zones, or the API is asked about the name and then about
+//! each name above it. The *memory* is a file that the runs on this server share. The caller decides how old an answer from
+//! it may be.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -90,7 +95,8 @@ impl<'a> ZoneFinder<'a> {
 
     fn find_one(&self, name: &str, listed: &[Zone]) -> Result<Zone> {
         let asks_by_name = self.profile.lookup != Lookup::ByList;
-        // A provider that can also be asked by name lists international names in Unicode.
+        // Our names are in the form `xn--...`. A provider that has both ways of looking up lists them in Unicode, so the
+        // list would miss the right zone. It is asked by name instead.
         let trusts_list = !(asks_by_name && is_international(name));
         if let Some(zone) = longest(listed, name)
             && trusts_list
@@ -112,8 +118,9 @@ impl<'a> ZoneFinder<'a> {
             }
         }
 
-        // If the API has refused to answer, the zone may well exist. But a refusal may also just mean that `com` is not
-        // a valid zone.
+        // No zone was found. A refusal is reported as the cause if it was about the token, or if no question was answered
+        // at all, because the zone may then well exist. Any other refusal may just mean that a name such as `com` is not a
+        // valid zone.
         let cause = refusals.into_iter().find(|error| error.kind == ErrorClass::Unauthorized || !is_answered);
         Err(match cause {
             Some(refusal) => refusal.with_advice(self.profile.zone_advice),

@@ -1,4 +1,8 @@
 //! The clock that dates the history. One server whose own clock is wrong uses that of the others.
+//!
+//! Each server compares its machine's clock with those of two peers, and follows the one that most of them agree with. That
+//! is the *cluster's time*. Every clock is kept as an offset from this process's own time, so a reading does not grow
+//! stale.
 
 use std::rc::Rc;
 
@@ -40,9 +44,11 @@ impl Clock {
             let votes = readings.clone().filter(|reading| reading.agrees_with(*candidate)).count();
             (votes, -candidate.steady_since)
         });
+        // This machine's own clock is preferred whenever it agrees with the winner.
         let chosen = best.filter(|best| !best.agrees_with(own)).unwrap_or(own);
 
-        // Rounding alone must not move the clock, or the spans would get gaps.
+        // Readings are whole seconds, so they can differ by one although no clock has changed. Following that would leave
+        // gaps in the history.
         if chosen.offset.abs_diff(self.offset) > 1 {
             self.offset = chosen.offset;
         }

@@ -1,7 +1,12 @@
-//! A row as a line of text, in the file and between servers. `README.md` lists the fields.
+//! The history of one app on one server (a *row*) as a line of text, in the file and between servers.
 //!
-//! Version 0.4 reads the first five fields and ignores the rest. So the fifth has each span in a *basic* form that it
-//! understands, and the sixth has the *full* form of those that the basic form cannot express.
+//! The fields are separated by tabs: the app, the node, the time at which the sums end, the sums, and two lists of spans. A
+//! *sum* has the totals of an old hour or day, in six numbers. A *span* is a recent stretch of time with one observation.
+//!
+//! Version 0.4 reads the first five fields and ignores the rest. So the fifth has each span in a *basic* form of six
+//! numbers that it understands. The sixth has the *full* form, with a seventh number, of the spans that the basic form
+//! cannot express. For example, a flaky server is `Recovered` in the fifth field, and `Flaky` with its share of failed
+//! requests in the sixth.
 
 use core::fmt;
 
@@ -33,7 +38,8 @@ const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
 /// in this list is written in place of the TTL, which a span that is up and unpublished never has.
 const KINDS_OF_UP: [State; 3] = [State::Up, State::OnStandby, State::ReadOnly];
 
-/// The seventh number of a server that is down and hands over. Version 0.5 keeps and merges it, but counts a loss.
+/// The seventh number of a span is normally the failed requests per thousand. For a server that is down, this value means
+/// instead that its visitors were handed over. Version 0.5 keeps and merges the number, but counts those visitors as lost.
 const HANDED_OVER: u16 = 1;
 
 impl Row {
@@ -63,6 +69,7 @@ impl Row {
         let mut hash = Fnv::start();
         hash.field(self.app.as_bytes()).field(self.node.as_bytes());
 
+        // The end of a span that is still going on is left out.
         let spans = self.spans.iter().map(|&span| if span.to < now { span } else { Span { to: 0, ..span } });
         for number in self.sums.iter().flat_map(sum_numbers).chain(spans.flat_map(span_numbers)) {
             hash.write(&number.to_le_bytes());
@@ -103,8 +110,12 @@ impl fmt::Display for Row {
     }
 }
 
-/// What one second adds to [`Sum::weight`]. Any observation weighs much more than none, and at least as much as its
-/// basic form does in version 0.4.
+/// What one second with this observation adds to [`Sum::weight`]. Of two servers' sums for the same period, the heavier one
+/// is kept.
+///
+/// Each observed second weighs 64, so that a sum of more seconds tends to win. A higher authority adds 16 for each step,
+/// and a later state adds 1. The result is never less than version 0.4 computes for the basic form. An inferred second,
+/// which has no basic form, weighs less than any observed one.
 pub(super) fn weight(observation: Observation) -> u32 {
     let Some(basic) = basic_form(observation) else { return 48 };
     let is_measured = observation.failed_permille > 0 || observation.is_handed_over;
@@ -112,8 +123,10 @@ pub(super) fn weight(observation: Observation) -> u32 {
     64 + 16 * code(&AUTHORITIES, basic.authority) + code(&STATES, basic.state) + u32::from(is_measured)
 }
 
-/// The observation as version 0.4 understands it, or `None` if it has no such form. That form is never greater than the
-/// original, so it overrules nothing when an old peer sends it back.
+/// The observation as version 0.4 understands it, or `None` if it has no such form.
+///
+/// An old peer sends this form back, and a merge keeps the greater of two observations. So the form must never be greater
+/// than the original, or it would replace it.
 fn basic_form(observation: Observation) -> Option<Observation> {
     if observation.authority == Authority::Inferred {
         return None;

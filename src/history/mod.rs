@@ -1,6 +1,11 @@
-//! The history of uptime. `README.md` beside this file has its rules and formats.
+//! The history of uptime: how each app has fared on each server, and what its failures have cost the visitors.
 //!
-//! The daemon only collects spans (`agent/history/`). A child process adds them to the [`archive`].
+//! A *span* is a stretch of time in which an app's state on one server stayed the same. A *row* is the history of one app
+//! on one server. The daemon only collects spans (`agent/history/`). A child process adds them to the rows in the history's
+//! file, the [`archive`]. `README.md` beside this file has the rules and formats.
+//!
+//! The history is dated by the *cluster's clock*, which is the one that most servers agree on. The daemon's own clock may
+//! differ.
 
 pub mod archive;
 pub mod clock;
@@ -20,13 +25,15 @@ objects! {
         pub file: String,
         /// The current time by the cluster's clock.
         pub now: u32,
-        /// Lines of rows with one span each, oldest first. A later one corrects an earlier one.
+        /// The spans that are not in the file yet, oldest first. Each is a line in the format of a row. Where two overlap,
+        /// the later line corrects the earlier one.
         pub spans: String,
         /// When this process last wrote the file, or else when it started. Version 0.4 does not send it.
         pub written_at: Option<u32>,
         /// Set from a boot of the machine until the first write.
         pub reboot: Option<Reboot>,
-        /// The seconds to add to all times but `now`, which are by the process's clock.
+        /// The cluster's time minus the daemon's, in seconds. All times here except `now` are by the daemon's clock, and
+        /// need this added.
         pub offset: i64,
         pub page: Option<Page>,
     }
@@ -43,6 +50,7 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Page {
         pub folder: String,
+        /// Whether the public page shows the real names of the apps. Otherwise it numbers them, and likewise the servers.
         pub names_apps: bool,
         pub names_servers: bool,
     }

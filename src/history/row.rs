@@ -1,4 +1,11 @@
-//! The history of one app on one server: its last spans, and sums for the time before them.
+//! The history of one app on one server, which is called a *row*. A site as a whole has a row too.
+//!
+//! Recent time is kept exactly, as *spans*: stretches of time with one *observation*, such as "down, as seen by a
+//! majority". To keep the row small, its oldest spans are replaced by *sums*, which only count the seconds of an hour or a
+//! day.
+//!
+//! Servers *merge* their copies of a row. Observations and sums are ordered so that the greater one is the one to keep: it
+//! is more reliable, or equally reliable and worse.
 
 use super::span::{Observation, Span};
 
@@ -13,8 +20,8 @@ pub struct Row {
     /// The time at which the sums end and the spans begin.
     pub summed: u32,
     pub sums: Vec<Sum>,
-    /// The spans, in order and without overlap. A few single seconds before `summed` are kept, to tell what DNS caches
-    /// may still hold.
+    /// The spans, in order and without overlap. A few single seconds before `summed` are kept too. They show when the
+    /// server entered or left DNS, which still matters while resolvers have the old answer in their caches.
     pub spans: Vec<Span>,
 }
 
@@ -24,7 +31,8 @@ pub struct Sum {
     pub start: u32,
     /// Decides which of two sums wins a merge. It is greater for a sum of more observations, or of more reliable ones.
     pub weight: u32,
-    /// The visitors' loss, as the time for which the whole site would have been down.
+    /// What the failures have cost the visitors, as the time for which the whole site would have been down. Ten seconds
+    /// down with half of the visitors count as 5,000 ms.
     pub lost_ms: u32,
     pub down: u32,
     /// The seconds in maintenance, or after leaving the cluster.
@@ -102,6 +110,8 @@ impl Sum {
 
 /// The start and the end of the hour or day whose sum has the time `at`.
 pub(super) fn period(at: u32, now: u32) -> (u32, u32) {
+    // The last 25 hours have a sum for each hour, and earlier time has one for each day. The day in which the hourly sums
+    // begin is cut short there.
     let first_hour = now.saturating_sub(DAY + HOUR).next_multiple_of(HOUR);
 
     if at < first_hour {

@@ -1,4 +1,8 @@
 //! What a node has observed of one app on one server, or of a whole site, for some time.
+//!
+//! The nodes exchange their observations, and may disagree about the same second. *Merging* settles that: the more reliable
+//! observation wins, and among equally reliable ones the worse state. For example, a node with a majority that saw a server
+//! `Up` overrules a cut-off node that saw it `Failed`.
 
 use crate::encoding::names::names;
 
@@ -25,9 +29,10 @@ pub struct Observation {
     pub failed_permille: u16,
     /// Set if the app is down and its web server passes the visitors on. Only its own node knows that.
     pub is_handed_over: bool,
-    /// The number of published servers if this is one of them, and otherwise 0. It is `None` if that was not recorded.
+    /// The number of published servers if this is one of them, and otherwise 0. So the server gets one in that many
+    /// visitors. It is `None` if that was not recorded.
     ///
-    /// In a site's row it is 1 while the visitors are sent to none of its servers.
+    /// For a whole site, it is 1 while the visitors are sent to none of its servers, so that all of them count as lost.
     pub published: Option<u16>,
     /// The TTL of the server's address. It is looked up only if the server is published and not healthy.
     pub ttl: u32,
@@ -43,6 +48,7 @@ names! {
         Alone = "alone",
         /// The node had no majority, but reached its witnesses and reports on its own server.
         Witnessed = "witnessed",
+        /// The node was in contact with a majority of the voters.
         Majority = "majority",
     }
 }
@@ -56,6 +62,7 @@ names! {
         OnStandby = "on its standby",
         /// A standby serves in place of the primary, and refuses writes. Only a site has this state.
         ReadOnly = "read-only",
+        /// The server has left the cluster on purpose.
         Left = "left",
         Maintenance = "maintenance",
         /// The server is off during its maintenance, as in a reboot.
@@ -64,12 +71,16 @@ names! {
         Overloaded = "overloaded",
         /// Only a site has this state: one of its published servers is down.
         PartlyDown = "partly down",
+        /// The app's checks fail.
         Down = "down",
-        /// The checks pass again, but `hold_up` still tells the other servers that it is down.
+        /// The checks pass again, but the node still announces the app as down, until the time of the setting `hold_up` is
+        /// over.
         Recovered = "recovered",
         /// The server fails some requests. It overrules `Down`, which is all that some peers see.
         Flaky = "flaky",
+        /// The node runs, but the app cannot be reached from outside.
         Unreachable = "unreachable",
+        /// The whole server has stopped answering.
         Failed = "failed",
     }
 }
@@ -133,7 +144,8 @@ impl State {
     }
 }
 
-/// Rounds the size of a large pool. Otherwise each failure in it would split the spans of all other servers.
+/// Rounds a large number of published servers up to a power of two. The number is part of each observation, so with the
+/// exact one, every failure among many servers would begin a new span for all the others.
 pub(super) fn rounded_count(servers: u16) -> u16 {
     if servers <= EXACT_COUNT_MAX { servers } else { servers.checked_next_power_of_two().unwrap_or(servers) }
 }

@@ -101,11 +101,14 @@ impl CertificatesAndKeys {
     fn add_der<'a>(&mut self, mut rest: &'a [u8]) -> &'a [u8] {
         // Each item is a DER sequence (tag 0x30). The first element in it tells what kind of item it is.
         while let [0x30, length, after @ ..] = rest {
-            // PKCS#12 and PKCS#7 may leave their length open, which `element` refuses.
+            // Skip the bytes of the length: a first byte above 0x80 says how many more follow. This is done by hand,
+            // because PKCS#12 and PKCS#7 may leave their length open, which `element` refuses. `der` is then the whole
+            // rest.
             let value = after.get(usize::from(length.saturating_sub(0x80))..).unwrap_or_default();
             let (der, after) = rest.split_at(rest.len() - element(rest).map_or(0, |(.., after)| after.len()));
             match value {
-                // Version 3 (RFC 7292, 4); a content type (RFC 2315, 7); a cipher (RFC 5208, 6).
+                // PKCS#12 begins with the version 3 (RFC 7292, 4), PKCS#7 with the identifier of a content type (RFC 2315,
+                // 7), and an encrypted key with a sequence that names its cipher (RFC 5208, 6).
                 [2, 1, 3, ..] => self.certificate_flaw = Some(PKCS12),
                 [6, 9, ..] => self.certificate_flaw = Some(PKCS7_DER),
                 [0x30, _, 6, ..] => self.key_flaw = Some(PASSPHRASE),
@@ -147,7 +150,8 @@ impl CertificatesAndKeys {
             ("TRUSTED CERTIFICATE", _) => self.certificate_flaw = Some(WITH_TRUST),
             ("CERTIFICATE REQUEST", _) => self.certificate_flaw = Some(REQUEST),
             (_, Some((kind, der))) => self.keys.extend(PrivateKeyDer::from_pem(kind, der)),
-            // The older form begins with the header `Proc-Type: 4,ENCRYPTED`.
+            // The older form begins with the header `Proc-Type: 4,ENCRYPTED`, of which `body` has only the part before the
+            // dash.
             _ if label == "ENCRYPTED PRIVATE KEY" || body.trim() == "Proc" => {
                 self.key_flaw = Some(PASSPHRASE)
             }

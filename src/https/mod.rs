@@ -1,5 +1,9 @@
 //! Makes one HTTPS request in a child process, because the daemon itself runs no TLS. `check/https.rs` has the input and
 //! the output. A daemon of version 0.7 or older starts this by the name `picored-https`.
+//!
+//! The *request* comes on standard input, and the *reply* with the check's outcome goes to standard output. The *answer* is
+//! what the web server has sent. A request checks the local app, or is a *probe* of another server. The outcomes of probes
+//! are compared between servers, so their texts get no added advice.
 
 mod certificate;
 mod client_cert;
@@ -154,6 +158,8 @@ enum RequestEnd {
     Redirect(HttpTarget),
 }
 
+/// Whether only the TLS handshake is tested, without an HTTP request. Then only an error of TLS is a failure, and a server
+/// that does not answer counts as not tried.
 fn is_handshake_only(target: &HttpTarget) -> bool {
     target.tls.as_ref().is_some_and(|tls| tls.is_handshake_only)
 }
@@ -227,7 +233,8 @@ fn with_location(outcome: Outcome, target: &HttpTarget, location: Option<&str>) 
         return outcome;
     }
     match (outcome, location) {
-        // A login page may have a header's value in its address.
+        // The redirect's target is not shown if the check sends headers. They may hold a secret, and a login page may
+        // repeat it in its address.
         (Outcome::Wrong(text), Some(_)) if !target.extras.headers.is_empty() => {
             Outcome::Wrong(format!("{text}, a redirect; check the URL and \"headers\"").into())
         }

@@ -2,6 +2,10 @@
 //!
 //! rustls verifies the chain. This file only picks the roots: it reads the trust store once the chain has arrived, and
 //! keeps those that the chain names as an issuer and that are in date. rustls ignores a root's dates.
+//!
+//! Verifying a chain is half of a check's cost. So the daemon keeps a hash of each chain that has passed, and gives
+//! those hashes to the next child. A chain that is *remembered* in this way is not verified again, but its dates and the
+//! server's name still are.
 
 use core::fmt;
 use core::ops::RangeInclusive;
@@ -33,7 +37,10 @@ pub struct Trust {
     /// The roots to trust. `None` accepts any certificate.
     store: Option<TrustStore>,
     algorithms: WebPkiSupportedAlgorithms,
+    /// The chains that earlier children have verified. Each entry is `HASH FROM UNTIL`, with the Unix times between which
+    /// its roots are valid.
     trusted: Trusted,
+    /// The entry for the chain that this child has verified, for the daemon to remember.
     newly_trusted: OnceLock<String>,
 }
 
@@ -314,7 +321,8 @@ impl ServerCertVerifier for Trust {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         let mut schemes = self.algorithms.supported_schemes();
-        // ring cannot verify these. If they were always offered, a server with two keys might pick the wrong one.
+        // ring cannot verify these two schemes, so they are offered only while any certificate is accepted. Otherwise a
+        // server with two keys might pick the one that cannot be verified.
         if self.store.is_none() {
             schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::ED448]);
         }

@@ -1,4 +1,8 @@
-//! AES-GCM with a key ring. The nonce is an argument.
+//! Encrypts and decrypts gossip as memberlist does: AES-GCM with a ring of keys. The caller supplies the nonce.
+//!
+//! A *sealed* message is a version byte, the nonce, the ciphertext and GCM's authentication tag. Version 0 pads the
+//! plaintext, and is only read. Version 1 does not. `aad` is additional data that the tag covers but that is not encrypted,
+//! such as the cluster's label.
 
 use core::fmt;
 

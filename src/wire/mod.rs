@@ -1,4 +1,9 @@
 //! Encodes and decodes the messages of memberlist and Serf. `src/wire/README.md` describes the protocol.
+//!
+//! memberlist is the Go library for gossip that Serf is built on. A *packet* is a UDP datagram with the messages of this
+//! file, and a *stream* is one exchange over TCP. A member's *incarnation* is a counter that it raises to refute a claim
+//! that it is suspect or dead. `seq` pairs an ack with its ping. The *label* is a name that keeps clusters apart, and the
+//! *metadata* holds a member's tags.
 
 pub mod base64;
 mod crc;
@@ -91,7 +96,8 @@ impl fmt::Display for Error {
 
 impl core::error::Error for Error {}
 
-/// A protocol version vector: `[PMin, PMax, PCur, DMin, DMax, DCur]`.
+/// The lowest, highest and current version of memberlist's protocol that a member speaks, and then the same three for
+/// Serf's.
 pub type Vsn = [u8; 6];
 
 /// One message of a packet. Borrows the packet.

@@ -1,4 +1,9 @@
-//! The layers of a datagram: label, encryption, CRC, compression, compound.
+//! Wraps and unwraps the messages of a UDP datagram. Its layers, from the outside in, are all optional: a *label* that
+//! keeps clusters apart, encryption, a CRC, compression, and a *compound*, which holds several messages.
+//!
+//! A compound is its type byte, the number of its *parts*, two bytes of length for each, and then the parts. Compounds and
+//! compressed messages are *wrappers*, and a peer may nest them. To *inflate* is to decompress. The number of messages, the
+//! depth and the inflated size are limited, so that a small packet cannot cause much work.
 
 use core::ops::Range;
 
@@ -138,6 +143,7 @@ impl Walk<'_> {
     fn compound(&mut self, part: &PacketPart, depth: usize) -> Result<(), Error> {
         let bytes = part.of(self.packet, self.scratch);
         let count = usize::from(*bytes.get(1).ok_or(Error::Truncated)?);
+        // The first part follows the type byte, the count and the table of lengths.
         let mut at = part.range.start + 2 + 2 * count;
         if at > part.range.end {
             return Err(Error::Truncated);
@@ -238,13 +244,15 @@ impl Builder {
     /// Replaces the contents of `out` with the datagram. One message is sent bare, several as a compound, and none
     /// leaves `out` empty.
     ///
-    /// Never reuse `nonce` with the same key. `crc` adds the CRC header, which needs a receiver with PMax 5.
+    /// Never reuse `nonce` with the same key. `crc` adds the CRC header, which needs a receiver that speaks protocol 5.
     pub fn finish(&self, envelope: &Envelope, nonce: [u8; 12], crc: bool, out: &mut Vec<u8>) {
         out.clear();
         if self.is_empty() {
             return;
         }
         envelope.write_label(out);
+        // Leave room for the heads of the encryption and the CRC, which are filled in once the body is there. `sealed`,
+        // `checked` and `body` are the positions at which the three layers begin.
         let sealed = out.len();
         if !envelope.keys.is_empty() {
             out.extend_from_slice(&[0; HEAD]);

@@ -1,5 +1,11 @@
-//! The Serf layer's bytes: tags, intents, push/pull user state. Events and queries are
-//! in [`query`].
+//! Encodes and decodes what Serf adds to memberlist, the gossip library below it. Events and queries are in [`query`].
+//!
+//! memberlist carries Serf's bytes in three places. A member's *metadata* holds its tags. A *user message* holds an event,
+//! a query or an *intent*, which announces that a member joins or leaves on purpose. The *user state* ends a *push/pull*,
+//! in which two members exchange their whole member lists over TCP.
+//!
+//! An `ltime` is a Lamport time: a counter that orders messages without a clock. Intents, events and queries each have
+//! their own.
 
 pub mod query;
 
@@ -88,6 +94,7 @@ pub struct UserState<'a> {
     pub event_ltime: u64,
     pub query_ltime: u64,
     pub left_members: Vec<&'a str>,
+    /// Each member's name, with the Lamport time of its latest intent.
     pub status_ltimes: Vec<(&'a str, u64)>,
 }
 

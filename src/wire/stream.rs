@@ -1,5 +1,11 @@
-//! One TCP exchange: framing, and when a message is complete. The messages
-//! themselves are in `stream/message.rs`.
+//! Wraps and unwraps the message of one TCP exchange. The messages themselves are in `stream/message.rs`.
+//!
+//! The side that opens the connection first sends the cluster's *label*, if it has one. The message follows. It may be
+//! compressed, and with keys it is *sealed*: encrypted in a *frame* that begins with its length. The [`Envelope`] has the
+//! label, the keys and the choice of compression.
+//!
+//! A plain message does not state its length, so the reader finds its end by parsing what has arrived. The longest kind is
+//! a *push/pull*: a head, one state for each member, and then Serf's *user state* as bytes.
 
 mod message;
 
@@ -99,6 +105,7 @@ impl Reader {
         };
         self.stage = ReadStage::Done;
         self.held = Vec::new();
+        // Only the side that has accepted the connection replies with an error.
         result.map_err(|failure| if self.accepted { failure } else { failure.error.into() })
     }
 

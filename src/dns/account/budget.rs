@@ -1,7 +1,13 @@
-//! Decides whether this server may spend requests of the account now. It does no I/O.
+//! Decides whether this server may send requests to the DNS provider now. It does no I/O.
 //!
-//! The servers do not tell each other what they have spent. Each keeps within its own part of every limit, and the parts
-//! of the whole cluster add up to the figures at [`Priority`].
+//! A provider has *limits*, such as 1,200 requests in a *window* of five minutes, and all servers of the cluster draw on
+//! them. The servers do not tell each other what they have spent. Each keeps within its own *part* of every limit. The part
+//! is larger for a more important run, so that *routine* work (the periodic comparisons and dry runs) cannot use up what a
+//! failover needs. The parts of the whole cluster add up to the figures at [`Priority`].
+//!
+//! A *task* is one handler's routine work, and its *turn* here is a run in which it uses the API. While requests are
+//! scarce, the tasks take turns. A run that has begun holds a *reservation* for the requests that it expects to make, so
+//! that runs which start together do not all count on the same room.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 /// The fraction of each limit that the resyncs and dry runs of all servers may use together.
 const ROUTINE_PART: f64 = 0.2;
-/// Stretches a round in which each routine task has one turn. If the turns used up the whole allowance, what is left
-/// would always go to the cheapest tasks.
+/// A round is the time in which each routine task has one turn. It is made this much longer than the limit requires.
+/// Without that slack, the part would always be nearly used up, and only the cheapest tasks would ever fit into the rest.
 const ROUND_SLACK: f64 = 1.3;
 /// The longest pause after a refusal. If `Retry-After` is longer, one request is tried after this time, because the
 /// limit may have been raised or the clock changed.
@@ -31,9 +37,10 @@ const ENTRIES_MAX: usize = 5_000;
 /// How important a run is, which decides how much of each limit it may use.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Priority {
-    /// A resync or a dry run of `retest`: a fifth of each limit.
+    /// A periodic comparison of the records (a resync), or a periodic dry run (`retest`): a fifth of each limit.
     Routine,
-    /// A first run, `picored sync`, an operator's dry run, or a repair: up to 45 %.
+    /// A first run, `picored sync`, an operator's dry run, or a repair (a frequent resync while a server is out): up to 45
+    /// %.
     Setup,
     /// A server is added to others: up to 75 %.
     Addition,
@@ -65,7 +72,9 @@ pub struct AccountUsage {
     paused_until: Duration,
     /// When each handler's resync or retest last used the API, and what it spent.
     pub turns: BTreeMap<String, (Duration, Cost)>,
-    /// For each handler, the hash of what the name servers said although the API had the right records.
+    /// A run without requests to spare asks the zone's name servers. If they show wrong records and the API then shows the
+    /// right ones, that was a false alarm. This has the hash of each handler's last such answer, so that it costs no more
+    /// requests.
     pub false_alarms: BTreeMap<String, u64>,
 }
 
@@ -143,6 +152,9 @@ impl Budget {
     /// How many of the limit's requests this server may have spent. `None`: as many as the provider answers.
     fn part(&self, limit: &Limit, priority: Priority) -> Option<f64> {
         let share = if limit.is_per_server { Share { servers: 1, jobs: 1.0 } } else { self.share };
+        // The routine fifth is divided equally among the servers. What a priority may use beyond it is divided by their
+        // shares of the jobs. With 1,200 requests, three servers and half of the jobs, an addition may use 1,200 * (0.2 / 3
+        // + 0.55 * 0.5) = 410.
         let beyond_routine = match priority {
             Priority::Routine => 0.0,
             Priority::Setup => 0.25,
@@ -166,6 +178,8 @@ fn is_within(now: Duration, at: Duration, age: Duration) -> bool {
 /// until none of it is in use.
 fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
     let mut room = part - f64::from(limit.counted(cost));
+    // Go back from the newest entry of the log. The first one that no longer fits has to leave the window before the run
+    // can begin.
     for (at, spent) in usage.log.iter().rev().filter(|(_, spent)| limit.counted(*spent) > 0) {
         let counts_for = (*at + ENTRY_LENGTH + limit.window()).saturating_sub(now);
         if counts_for.is_zero() {
@@ -182,8 +196,9 @@ fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, 
     if reserved > 0 && f64::from(reserved) > room { LOOK_AGAIN } else { Duration::ZERO }
 }
 
-/// How long until it is the task's turn again. It waits until the `part` has had room for all tasks once, or the same
-/// ones would always come first.
+/// How long until it is the task's turn again. The pause after a turn is long enough for every task to have one, so that
+/// the same tasks do not always come first. If all of them together cost twice the `part`, that is two windows, times
+/// [`ROUND_SLACK`].
 fn wait_for_turn(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
     let Some((last, _)) = usage.turns.get(task) else { return Duration::ZERO };
     let all: u32 = usage.turns.values().map(|(_, cost)| limit.counted(*cost)).sum();

@@ -1,5 +1,11 @@
 //! The account at the provider, which all sites with the same token share: how many requests have been spent, and how
 //! many are left.
+//!
+//! The runs on one server keep count in shared files. A run first asks to be *admitted*, which reserves the requests that
+//! it expects to make. It is admitted if this server's part of the provider's rate limits has room for a run of its
+//! priority. It then reports each request, and releases the reservation at its end.
+//!
+//! *Routine* runs only compare or test. While requests are scarce, the handlers take *turns* at them.
 
 mod budget;
 mod occasion;
@@ -34,6 +40,7 @@ pub struct Account {
     profile: &'static Profile,
     budget: Budget,
     usage: SharedFile,
+    /// The API's recent answers about which zones exist.
     pub zones: SharedFile,
     /// The names at Cloudflare whose last record was proxied when this server deleted it.
     pub proxied_names: SharedFile,
@@ -122,12 +129,13 @@ impl Account {
         }
     }
 
-    /// Whether requests are scarce. See [`Budget::is_tight`].
+    /// Whether requests are scarce: this server has spent over half of what routine runs may use of some limit.
     pub fn is_tight(&self) -> bool {
         self.with_usage(|usage, now| self.budget.is_tight(usage, now))
     }
 
-    /// Whether the name servers have given this answer before, while the API had the right records.
+    /// Whether the name servers have shown the same wrong records before, while the API had the right ones. `answer` is the
+    /// hash of those records.
     pub fn is_false_alarm(&self, answer: u64) -> bool {
         self.with_usage(|usage, _| usage.false_alarms.get(&self.task) == Some(&answer))
     }
@@ -145,6 +153,8 @@ impl Account {
         self.with_usage(|usage, now| usage.spend(now, cost));
     }
 
+    /// If the provider asks for a wait, pauses all runs of the account on this server. A limit of a single zone pauses
+    /// nothing.
     pub fn handle_refusal(&self, method: Method, error: &Error) {
         let is_about_one_zone = method != Method::Get && self.profile.limits_writes_by_zone;
         if let Some(wait) = error.retry_after

@@ -1,4 +1,8 @@
-//! Why the handler runs, as the daemon's variables say.
+//! Why the handler runs, as the daemon's variables say. That decides how much of the provider's rate limit the run may use.
+//!
+//! A *resync* brings no new change: it only compares the provider's records with the published set, and corrects them if they
+//! differ. `retest` is the daemon's periodic dry run. A run whose priority leaves it no requests is *postponed*: it ends,
+//! and asks the daemon to repeat it later. Only a daemon that sets `PICORED_SHARE` understands that.
 
 use super::budget::{Priority, Share};
 use crate::dns::environment::Environment;
@@ -20,13 +24,15 @@ impl Occasion {
         let priority = match environment.get("PICORED_PURPOSE") {
             Some("repair") if is_resync => return Self::Repair,
             Some("resync") | None if is_resync => return Self::Resync,
-            // Nobody repeats a run by hand, and an old daemon would count a postponed one as failed.
+            // This run must not be postponed, so it gets the highest priority. Either it was started by hand and nobody
+            // would repeat it, or an old daemon would count it as failed.
             _ if environment.get("PICORED_SHARE").is_none() => Priority::Failover,
             Some("retest") => Priority::Routine,
             _ if environment.is_on("PICORED_DRY_RUN") => Priority::Setup,
             _ if count("PICORED_REMOVE") > 0 => Priority::Failover,
             _ if environment.get("PICORED_REASON") == Some("manual") => Priority::Setup,
-            // Some addresses are added to others. If all are new, this is a first run.
+            // At least one address is new, but not all: a server joins others that are published. If all are new, this is a
+            // first run.
             _ if (1..count("PICORED_UP_ADDRS")).contains(&count("PICORED_ADD")) => Priority::Addition,
             _ => Priority::Setup,
         };

@@ -76,7 +76,7 @@ impl<'a> HttpClient<'a> {
         match self.direct.send(request) {
             Ok(reply) => Ok(reply),
             Err(direct::SendFailure::Fault(fault)) => Err(fault),
-            // The request has not been sent yet.
+            // TLS failed before the request was sent, so curl can try without sending it twice.
             Err(direct::SendFailure::Tls(fault)) => curl::send(self.url, request).unwrap_or(Err(fault)),
         }
     }

@@ -124,8 +124,9 @@ impl<'a> Url<'a> {
         let origin = format!("{scheme}://{server}");
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
 
-        // ureq would use the default port in place of an invalid one.
         let uri: Uri = format!("{origin}{path}").parse().ok()?;
+        // Without a port, `server` must be just the host. Otherwise it has an invalid port, which ureq would replace by the
+        // default.
         let has_valid_port = uri.port().is_some() || uri.host() == Some(server);
         if has_valid_port { Some(Self { origin, login, path }) } else { None }
     }

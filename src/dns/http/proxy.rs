@@ -56,6 +56,7 @@ fn is_excepted(host: &str, exceptions: &str) -> bool {
 /// Whether `address` is in `network`, which is an address with or without the length of its prefix.
 fn is_in_network(address: IpAddr, network: &str) -> Option<bool> {
     let (base, length) = network.split_once('/').unwrap_or((network, "128"));
+    // The number of leading bits that both addresses share.
     let common = match (address, base.parse().ok()?) {
         (IpAddr::V4(address), IpAddr::V4(base)) => (address.to_bits() ^ base.to_bits()).leading_zeros(),
         (IpAddr::V6(address), IpAddr::V6(base)) => (address.to_bits() ^ base.to_bits()).leading_zeros(),

@@ -1,10 +1,12 @@
 //! The Cloudflare API v4 (developers.cloudflare.com/api/resources/dns).
 //!
 //! It writes one record at a time. The batch call is not atomic on the name servers either, and one refused record would
-//! stop the removal of a dead address.
+//! stop the removal of a dead address. A *dead* record is one whose address is no longer wanted.
 //!
-//! Cloudflare proxies a name as long as one of its A or AAAA records is proxied (dns/proxy-status, "Mix proxied and
-//! unproxied"). Every write keeps it that way, because the next run knows only what it reads.
+//! The visitors of a *proxied* name go through Cloudflare's servers. A name is proxied as long as one of its A or AAAA
+//! records is (dns/proxy-status, "Mix proxied and unproxied"). So deleting its only proxied record would turn the proxy
+//! off, and no later run could tell that it had been on. Therefore a new record of a proxied name is proxied too, and
+//! before a proxied record is deleted, the proxy is *passed on* to one that stays.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -208,7 +210,8 @@ impl Provider for Cloudflare<'_> {
         })
     }
 
-    /// Removes dead addresses first from the names that keep a healthy one, which makes room in a full zone.
+    /// Tries each removal twice: before the additions, and after them. `send_each` skips a removal that would leave the
+    /// name without a wanted address, or that is done already. The early removals make room in a full zone.
     fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let steps = plan.record_steps(&update.task.wanted.ttl);
         let removals: Vec<_> =
@@ -247,6 +250,7 @@ impl Cloudflare<'_> {
         };
 
         let Err(error) = self.send(Method::Post, &records_path(update.zone), &record) else { return Ok(()) };
+        // The zone is not as this run has assumed, so the records have to be read again.
         update.is_disturbed = true;
         let dead = update.records.iter().find(|old| old.is_in(&set) && !update.task.wanted.has(old)).cloned();
         match dead {

@@ -161,6 +161,8 @@ impl Provider for Desec<'_> {
             }
         }
 
+        // The test has passed if the answer is HTTP 400 about the value, because deSEC has then checked the permission. A
+        // complaint about a field that is checked before the permission is a real error.
         match self.0.send(Method::Patch, &sets_path(update.zone), &sets) {
             Err(error)
                 if error.status != Some(400)

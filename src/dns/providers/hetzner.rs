@@ -65,6 +65,8 @@ enum Write {
 /// The writes of one zone.
 #[derive(Default)]
 struct ZoneWrites {
+    /// The writes that have not been started: the zone was locked, or a deletion waits for its name to get a wanted
+    /// address.
     waiting: Vec<Write>,
     /// The writes under way, with their actions' IDs, the oldest first.
     running: VecDeque<(Write, u64)>,
@@ -216,6 +218,7 @@ impl Provider for Hetzner<'_> {
 
             let running = progress.running.len();
             self.poll(update, &mut progress)?;
+            // An action that has ended may have released the lock, or made a waiting deletion safe.
             if progress.running.is_empty() || progress.running.len() < running {
                 self.start_writes(update, &mut progress)?;
             }
@@ -323,6 +326,7 @@ fn writes(plan: &WritePlan, wanted: &WantedRecords) -> Vec<Write> {
         }
     }
 
+    // New sets come first.
     records.sort_by_key(|write| !matches!(write, Write::Records(SetStep::Create { .. })));
     [records, ttls].concat()
 }

@@ -1,4 +1,8 @@
 //! The HTTP API of the PowerDNS Authoritative Server (doc.powerdns.com/authoritative/http-api).
+//!
+//! A write replaces a whole *set*, which is all records of one name and type. A set may hold *disabled* records, which the
+//! operator keeps in the zone but the server does not answer with. They are looked up before a write and sent along, so
+//! that they survive it.
 
 use core::net::IpAddr;
 use std::sync::RwLock;
@@ -39,13 +43,15 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
+/// The most results that a search is asked for. With that many, some may be missing.
 const SEARCH_MAX: usize = 1_000;
 
 struct PowerDns<'a> {
     api: &'a Api<'a>,
     /// The path of the server.
     base: String,
-    /// With SQLite, one of two writes that overlap fails. So a write that has no further attempt runs alone.
+    /// With SQLite, one of two writes that overlap fails. A zone's first attempt takes the read lock, and so runs beside
+    /// those of other zones. A write that will not be tried again takes the write lock, and so runs alone.
     writing: RwLock<()>,
 }
 
@@ -159,7 +165,8 @@ impl Provider for PowerDns<'_> {
         let mut records = Vec::new();
 
         for name in names {
-            // The server answers from the longest zone, even if ours does not delegate to it.
+            // If the server has a separate zone of this name, it answers from that one, even without an NS record in ours.
+            // Writing to ours would have no effect. A made-up NS record lets the plan report that.
             if *name != zone.name && !name.contains('*') && self.find_zone(name)?.is_some() {
                 records.push(Record::new(name, RecordData::NameServer, None));
             }
@@ -266,7 +273,8 @@ impl PowerDns<'_> {
 
         for name in names {
             let found = self.search::<SearchResult>(name)?;
-            // A backend that cannot search, such as LMDB before 5.0, does not find the zone's SOA either.
+            // Read the whole zone if the result may be cut short, or if the backend cannot search, such as LMDB before 5.0.
+            // To tell that from a name without records, search for the zone's own name, which always has an SOA record.
             if found.len() >= SEARCH_MAX
                 || (found.is_empty() && self.search::<IgnoredAny>(&update.zone.name)?.is_empty())
             {

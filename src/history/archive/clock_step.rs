@@ -1,4 +1,11 @@
 //! Corrects the dates of the history after the clock was set back.
+//!
+//! Suppose that at 10:00 the clock jumps ahead to 15:00, and is corrected ten minutes later. The history then has a gap
+//! from 10:00 to 15:00, and ten minutes that lie in the future. Those are moved back into the gap. If the present time is
+//! in no such gap, nothing shows that the earlier dates were wrong, and they stay.
+//!
+//! A *row* is the history of one app on one server. Its *records* are *spans*, which are stretches of time with one
+//! observation, and *sums* of older hours and days.
 
 use crate::history::row::{DAY, Row};
 use crate::history::span::{Authority, Span};
@@ -30,8 +37,10 @@ pub(super) fn move_back(row: &mut Row, now: u32, secs: u32) {
     row.summed = moved(row.summed);
 }
 
-/// The start of the row's first record that reaches beyond `now`. Inferred spans do not count, because a jump of the
-/// clock during a reboot was taken for a power cut.
+/// The start of the row's first record that reaches beyond `now`.
+///
+/// Inferred spans do not count. If the clock jumped during a reboot, the gap looked like a time in which the machine was
+/// off, and was filled with such a span.
 fn first_record_from(row: &Row, now: u32) -> Option<u32> {
     if let Some(sum) = row.sums.iter().find(|sum| u64::from(sum.start) + sum.seen() > now.into()) {
         return Some(sum.start);

@@ -1,7 +1,12 @@
-//! What a server's failure has cost the visitors.
+//! What a server's failure has cost the visitors. This *loss* is given as the time for which the whole site would have been
+//! down. It is worked out for a *span*, a stretch of time with one observation, from the *row* that has that app's history
+//! on the server.
 //!
 //! DNS gives each published server an equal share of the visitors. Cached answers have all ages, so after a change the
 //! visitors move evenly during the TTL. One server gains as slowly as the other loses, and nobody is counted twice.
+//!
+//! For example, one of two servers is down for 10 s before it leaves DNS, which loses 5 s. With a TTL of 60 s, its share
+//! then falls from a half to nothing within a minute. If it stays down, that loses another 15 s.
 
 use crate::history::row::{DAY, Row};
 use crate::history::span::{Authority, Observation, Span, rounded_count};
@@ -17,7 +22,8 @@ pub(super) fn lost_ms(row: &Row, span: Span) -> u32 {
     }
 
     let share = match span.observation.authority {
-        // The site's own row has the whole loss of a power cut.
+        // An inferred span is a time in which all machines were off. The site's own row then counts as one published
+        // server, and so has the whole loss. The servers' rows count as unpublished.
         Authority::Inferred => share_in_dns(span.observation.published.unwrap_or(0)),
         _ => share_of_visitors(row, span),
     };
@@ -35,6 +41,8 @@ fn share_of_visitors(row: &Row, span: Span) -> f64 {
     let mut count_after = span.observation.published.unwrap_or(0);
     let mut share = share_in_dns(count_after);
 
+    // Go back through the spans that ended less than a TTL ago. Wherever the share in DNS changed, the caches that are
+    // older than the change still give the server its earlier share.
     for before in earlier.iter().rev().take_while(|before| span.from - before.to < ttl) {
         let count_before = published_count(before.observation, count_after);
         let difference = share_in_dns(count_before) - share_in_dns(count_after);
@@ -45,8 +53,9 @@ fn share_of_visitors(row: &Row, span: Span) -> f64 {
     share
 }
 
-/// The number of published servers during `observation`. Where it is missing or rounded, it is assumed to equal
-/// `count_after`.
+/// The number of published servers during `observation`, or 0 if this server was not one of them. `count_after` is that
+/// number for the next span. It is used where the observation has no real count, or has only the rounded form of
+/// `count_after`, so that neither looks like a change of DNS.
 fn published_count(observation: Observation, count_after: u16) -> u16 {
     match observation.published {
         None => count_after,
@@ -70,6 +79,9 @@ fn ttl_at(span: Span, earlier: &[Span]) -> u32 {
 
 /// The mean share of the caches, during `span`, whose answer is from before `changed_at`.
 fn stale_caches(span: Span, changed_at: u32, ttl: u32) -> f64 {
+    // The stale share falls in a straight line, from 1 at the change to 0 a TTL later. At any moment it is the seconds left
+    // of the TTL, divided by the TTL. Its mean is the area under that line during the span (the difference of two
+    // triangles), divided by the span's length.
     let left_at_start = f64::from(ttl.saturating_sub(span.from - changed_at));
     let left_at_end = f64::from(ttl.saturating_sub(span.to - changed_at));
 

@@ -1,6 +1,12 @@
-//! The history of all apps on all servers, which the servers merge until they agree.
+//! The history of all apps on all servers, as the history's file holds it. The daemon never holds it, and never runs this
+//! code.
 //!
-//! The daemon never holds it, and never runs this code.
+//! It has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are stretches of
+//! time with one observation, and of *sums* for older hours and days. Each server *records* its own observations, which the
+//! daemon hands over as [`Pending`], and *merges* the rows of its peers until all agree.
+//!
+//! To overwrite a span replaces what was known of that time. To merge one keeps the more reliable or worse observation of
+//! each second. All dates are by the cluster's clock, which is the one that most servers agree on.
 
 mod clock_step;
 mod loss;
@@ -48,6 +54,7 @@ impl History {
 
     /// Adds this server's own observations. `ttl_of` returns the TTL for the app of that name.
     pub fn record(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
+        // The history has plausible dates, but the clock no longer has. Nothing is recorded until it is set.
         let has_lost_the_date = pending.now < YEAR_2025 && self.until >= YEAR_2025;
         if has_lost_the_date {
             return;
@@ -72,7 +79,8 @@ impl History {
         self.rows.iter().map(|row| format!("{:08x}", row.hash(now))).collect()
     }
 
-    /// The rows that `hashes` lacks, as far as they fit. Each answer begins at another row, so that all get their turn.
+    /// The rows whose hash is not among a peer's `hashes`, as far as they fit. The first row depends on `now`, so that
+    /// answers which are cut short do not always leave out the same rows.
     pub fn answer(&self, hashes: &str, now: u32) -> String {
         let hash_at = |at: usize| u32::from_str_radix(hashes.get(8 * at..8 * at + 8)?, 16).ok();
         let known: Vec<u32> = (0..HISTORY_ROWS_MAX).map_while(hash_at).collect();
@@ -87,12 +95,17 @@ impl History {
         text
     }
 
-    /// By how many seconds the history reaches into the time that `pending` covers, because the clock was set back.
+    /// By how many seconds the clock was set back since the last write, or `None` if it was not.
+    ///
+    /// The history normally ends at the time of that write. If it ends at 12:00, and by the present clock the write was at
+    /// 11:00, the history *leads* by an hour. A few seconds are only the usual difference between clocks.
     fn lead_over(&self, pending: &Pending) -> Option<u32> {
         let written_at = pending.written_at.map_or(pending.now, |time| pending.cluster_time(time));
         self.until.checked_sub(written_at).filter(|&lead| lead > SKEW_MAX)
     }
 
+    /// After the clock was set back, moves back what was dated while it ran ahead. If nothing shows that it had jumped
+    /// ahead, the dates stay.
     fn follow_clock_step(&mut self, pending: &Pending) {
         let Some(lead) = self.lead_over(pending) else { return };
 
@@ -116,9 +129,11 @@ impl History {
         }
     }
 
-    /// Adds this server's new spans. They overwrite the old ones, so that a server can correct itself. They are merged
-    /// instead if the clock repeats some time, whose outages must not be erased, and for a sample, which only adds to
-    /// what is known.
+    /// Adds this server's new spans. They normally overwrite the old ones, so that a server can correct itself.
+    ///
+    /// They are merged instead in two cases. After the clock was set back, it passes through the same time again, and the
+    /// outages of the first time must not be erased. And a span with a measured share of failed requests only adds to what
+    /// is known.
     fn add_own_spans(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
         let repeats_time = self.lead_over(pending).is_some();
 

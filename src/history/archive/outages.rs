@@ -1,4 +1,13 @@
-//! Joins the spans of the history into the outages that a report lists.
+//! Turns the history into the outages that a report lists.
+//!
+//! The history has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are
+//! stretches of time with one observation. Troubled spans that follow each other without a gap (a `run` here) are one
+//! outage. A *fault* is a state in which every request fails. In a *partial* failure only some do: a server is then flaky,
+//! and a site overloaded. The *loss* is the time for which the whole site would have had to be down to fail as many
+//! visitors.
+//!
+//! There are two lists. If a site goes down with its three servers, `outages` has three entries, and `incidents` has one
+//! for the site. In both, the apps that failed together on one server share an entry.
 
 use serde::Serialize;
 
@@ -7,13 +16,14 @@ use crate::history::row::Row;
 use crate::history::span::{Span, State};
 
 const LISTED_MAX: usize = 20;
-/// The most seconds between the checks of two apps of one server, with the default interval.
+/// The most seconds between the checks of two apps of one server, with the default interval. Two short outages that begin
+/// within this time have one cause, even if they do not overlap.
 const CHECKS_APART: u32 = 10;
 /// The seconds within which overlapping outages must begin to count as having one cause.
 const SAME_CAUSE_WITHIN: u32 = 60;
 /// The extra seconds that it takes to recognise a partial failure, and to declare it over.
 const OVERLOAD_MARGIN: u32 = 600;
-/// The number of spans in a row from which failed checks are listed although they led to no verdict.
+/// A server that stays up but fails single checks is listed only if that goes on for this many consecutive spans.
 const SAMPLES_LISTED_MIN: usize = 3;
 
 /// A time in which a server or a site failed. The apps that failed together are one outage.
@@ -45,7 +55,8 @@ impl<'a> OutageLists<'a> {
             servers => (Vec::new(), servers),
         };
 
-        // The site has a loss of its own only if it had no server.
+        // Lost visitors are normally counted at the server that they were sent to. The site's own row has a loss only if
+        // they were sent to none, and only then does it belong in `outages`.
         for outage in of_site.iter().filter(|outage| outage.lost_ms > 0) {
             insert(&mut self.outages, outage.clone());
         }
@@ -101,6 +112,7 @@ impl<'a> Outage<'a> {
     /// earlier, or for much longer.
     fn is_part_of(&self, site: &Self) -> bool {
         let margin = if site.state == State::Overloaded { OVERLOAD_MARGIN } else { SAME_CAUSE_WITHIN };
+        // Overload makes a server fail some requests. One that fails all of them for over a minute has another problem.
         let is_own_fault =
             site.state == State::Overloaded && self.state.fails() && self.secs > SAME_CAUSE_WITHIN;
 
@@ -177,7 +189,8 @@ fn times_on_standby(site: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     times
 }
 
-/// Splits a long partial failure at each lasting total fault, which is an outage of its own.
+/// Splits a long partial failure at each fault of over a minute. A server that is flaky for an hour, and down for five
+/// minutes in the middle of it, has three outages. Some of the returned parts may be empty.
 fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
     if !has_lasting_strain(run) {
         return vec![run];
@@ -198,8 +211,8 @@ fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
     parts
 }
 
-/// Whether the spans were flaky or overloaded for over two minutes. Less proves nothing, because a repeated outage
-/// counts as partial for its first minute.
+/// Whether the spans were flaky or overloaded for over two minutes in all. A shorter time proves nothing: a server that
+/// goes down again soon after an outage is at first taken for flaky, for up to a minute.
 fn has_lasting_strain(spans: &[Span]) -> bool {
     let strained =
         spans.iter().filter(|span| matches!(span.observation.state, State::Flaky | State::Overloaded));
@@ -231,5 +244,6 @@ fn main_state(row: &Row, spans: &[Span]) -> State {
     }
 
     let faults = spans.iter().map(|span| span.observation.state).filter(|state| state.fails());
+    // A fault outside maintenance is preferred to `Off`.
     faults.min_by_key(|state| state.is_planned()).unwrap_or(State::Down)
 }

@@ -1,6 +1,11 @@
 //! The data of the status page, `status.json`, which `etc/status/picored.js` draws.
 //!
-//! Operators keep edited pages of version 0.4. So a row's `state` and `spans` have only the states that those can draw.
+//! The history has a *row* for each app on each server, and one for each site. The page draws each row as a *bar*. Recent
+//! time comes as *spans*, which are stretches with one state, and older time as *sums* for an hour or a day. A server's
+//! *loss* is what its failures have cost the visitors, as the time for which the whole site would have been down. A site's
+//! bar shows that too.
+//!
+//! Operators keep edited pages of version 0.4. So a bar's `state` and `spans` have only the states that those can draw.
 
 use serde::{Serialize, Serializer};
 
@@ -29,6 +34,7 @@ impl<'a> PageData<'a> {
     pub fn new(history: &'a History, now: u32, written: u64) -> Self {
         let mut report = UptimeReport::new(history, now);
         for list in [&mut report.outages, &mut report.incidents] {
+            // The outage of a removed server is listed only if it is over and has cost visitors.
             list.retain(|outage| outage.node != FORMER_SERVER || (outage.lost_ms > 0 && !outage.ongoing));
         }
         Self { written, report, rows: Bars { history, now } }
@@ -113,8 +119,8 @@ impl<'a> Bar<'a> {
         }
     }
 
-    /// Adds what visitors lost at the servers in one hour or day as downtime, apart from what the site's own row
-    /// already shows.
+    /// Shows the servers' loss in the hour or day from `start` as downtime of the site. While the whole site was down, its
+    /// own row already shows that time, in a sum or in spans. So only the rest is added.
     fn add_loss(&mut self, site: &Row, start: u32, lost_ms: u32, now: u32) {
         let (_, end) = period(start, now);
         let in_sum = site.sums.iter().find(|sum| sum.start == start).map_or(0, |sum| sum.down);
@@ -151,6 +157,7 @@ fn is_fault(state: State) -> bool {
     state.fails() || state == State::Flaky
 }
 
+/// The nearest state that the page of version 0.4 can draw.
 fn drawn_state(state: State) -> State {
     match state {
         State::Recovered | State::OnStandby => State::Up,

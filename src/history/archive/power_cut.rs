@@ -2,6 +2,9 @@
 //!
 //! Each machine that has rebooted adds the time for which it was off. Once that explains the gap for every published
 //! server, the site was down. All of this is [`Authority::Inferred`], so any node that was running overrules it.
+//!
+//! A *row* is the history of one app on one server, or of the whole site. It consists of *spans*, which are stretches of
+//! time with one observation. A *gap* is a time between two spans, of which nothing is known.
 
 use core::ops::Range;
 
@@ -50,10 +53,13 @@ fn all_off_until(servers: &[Row], start: u32) -> Option<u32> {
     boots.into_iter().min()
 }
 
+/// Whether the server was published just before `at`, or was observed without a note of whether it was.
 fn may_have_had_visitors(server: &Row, at: u32) -> bool {
     server.observation_before(at).is_some_and(|last| last.published != Some(0))
 }
 
+/// Adds an inferred span. `published` decides who is charged with the lost visitors: 1 gives this row all of them, and 0
+/// none.
 fn infer(row: &mut Row, time: Range<u32>, state: State, published: u16) {
     let observation =
         Observation { published: Some(published), ..Observation::new(Authority::Inferred, state) };

@@ -1,4 +1,11 @@
 //! The figures of `picored uptime`, of the metrics and of the status page.
+//!
+//! They come from the history's *rows*: one for each app on each server, and one for each site as a whole. A row gives
+//! *sums* of its seconds up, down and in maintenance. Time is *seen* if some node has observed it, and unseen time counts
+//! neither way.
+//!
+//! There are two kinds of uptime. The site's is what visitors got: ten seconds in which half of them were sent to a dead
+//! server count as five seconds down. The average server's takes no account of DNS, and leaves out maintenance.
 
 use serde::Serialize;
 
@@ -119,7 +126,8 @@ fn oldest_shown(now: u32) -> u32 {
     now.saturating_sub(90 * DAY)
 }
 
-/// When an app's history begins. A site's own row is seldom summed, so it has the exact time.
+/// When an app's history begins. Summing rounds a row's start down to the hour or day. A site's own row changes seldom and
+/// so is seldom summed, which is why it is preferred.
 fn start_of(rows: &[Row]) -> u32 {
     let rows = if rows[0].is_site() { &rows[..1] } else { rows };
     rows.iter().filter_map(|row| Some(row.sums_since(0, u32::MAX).next()?.start)).min().unwrap_or(0)

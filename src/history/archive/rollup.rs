@@ -1,4 +1,8 @@
 //! Keeps a row small: old spans become sums for an hour, and those become sums for a day.
+//!
+//! A *row* is the history of one app on one server. A *span* is a stretch of time with one observation, and a *sum* only
+//! counts the seconds up, down and in maintenance, and what visitors lost. The field `summed` is the border: sums cover the
+//! time before it, and spans the time after it.
 
 use super::loss::lost_ms;
 use crate::history::format::weight;
@@ -7,7 +11,8 @@ use crate::history::span::Span;
 use crate::limits::{HISTORY_DNS_CHANGES_MAX, HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
 
 impl Row {
-    /// Adds another server's copy of this row. Sums cannot be taken apart, so both are first summed to the same time.
+    /// Adds another server's copy of this row. A sum cannot be turned back into spans, so both copies are first summed up
+    /// to the later of their two borders. Of two sums for the same period, the one with the greater weight stays.
     pub(super) fn merge(&mut self, mut other: Self, now: u32) {
         self.sum_until(other.summed, now);
         other.sum_until(self.summed, now);
@@ -40,6 +45,8 @@ impl Row {
         stored.copied().chain(self.spans_between(from, now).map(|span| self.sum_of(span)))
     }
 
+    /// Moves the border forward to `until`, if that is later. It also joins the hourly sums that have become old into daily
+    /// ones.
     fn sum_until(&mut self, until: u32, now: u32) {
         let mut sums = Vec::with_capacity(self.sums.len());
         for &sum in &self.sums {
@@ -60,13 +67,15 @@ impl Row {
         self.drop_summed_spans();
     }
 
-    /// Drops the spans that are now in the sums. It keeps the last second before each of the latest changes of DNS,
-    /// because the loss of later spans depends on them.
+    /// Drops the spans that are now in the sums, except for the last second before each of the latest changes of DNS.
+    /// Resolvers cache the old answer for a while, so those seconds are needed to work out how many visitors a later
+    /// failure has hit.
     fn drop_summed_spans(&mut self) {
         let in_dns = |span: &Span| (span.observation.published, span.observation.ttl);
 
         let mut kept = Vec::with_capacity(self.spans.len());
         for span in self.spans.iter().filter_map(|span| span.within(0, self.summed)) {
+            // Of consecutive spans with the same state of DNS, only the last one leaves its second.
             kept.pop_if(|last| in_dns(last) == in_dns(&span));
             kept.push(Span { from: span.to - 1, ..span });
         }

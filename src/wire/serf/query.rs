@@ -1,4 +1,8 @@
 //! Serf's user events and queries, and the responses about keys and name conflicts.
+//!
+//! A *query* is gossiped to all members, and those that match its *filters* answer its sender directly. Serf itself uses
+//! queries to change the encryption keys, and to ask who owns a name that two members claim. An `ltime` is a Lamport time:
+//! a counter that orders messages without a clock.
 
 use super::{Error, tags};
 use crate::wire::crypt::Key;

@@ -1,4 +1,9 @@
 //! The messages of a TCP exchange.
+//!
+//! In a *push/pull*, two members send each other their whole member lists. Each list is followed by the *user state*, which
+//! belongs to Serf and is only bytes here. A *user* message is Serf's too. A *records* message carries picored's own data,
+//! such as what a runner has published, or the history of uptime. The names in brackets are those of memberlist's Go
+//! source.
 
 use crate::limits::{STREAM_MAX, STREAM_NODES_MAX};
 use crate::wire::msgpack::{self, Reader};
@@ -26,7 +31,8 @@ go_struct! {
         pub name as "Name": &'a str,
         pub port as "Port": u16,
         pub state as "State": WireState,
-        /// Only picored knows this field. It is empty if the sender lacks the long tags that `meta` announces.
+        /// All of the member's tags, if they do not fit into `meta`. Only picored knows this field. It is empty if `meta`
+        /// announces such tags and the sender lacks them.
         pub long_tags as "Tags": Option<&'a [u8]>,
         /// Six bytes, or empty.
         pub vsn as "Vsn": &'a [u8] where checked_vsn,
