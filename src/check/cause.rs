@@ -5,8 +5,14 @@ use core::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause<'a> {
     /// A check has failed `fails` times in a row, and `fall` failures take it down: `2/3 failed: connection refused`.
-    Check { fails: u16, fall: u16, outcome: &'a str },
-    Maintenance { reason: &'a str },
+    Check {
+        fails: u16,
+        fall: u16,
+        outcome: &'a str,
+    },
+    Maintenance {
+        reason: &'a str,
+    },
 }
 
 const CHECK: &str = "failed";

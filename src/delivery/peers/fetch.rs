@@ -59,7 +59,9 @@ enum FetchState {
     New,
     Answered,
     /// The request has failed. This has nothing to do with a silent member.
-    Silent { retry_at: Instant },
+    Silent {
+        retry_at: Instant,
+    },
 }
 
 impl Fetcher {
