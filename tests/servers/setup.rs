@@ -47,6 +47,8 @@ situations! {
         its_web_server_gets_the_files_before_the_tests_pass;
     a_site_is_broken, "fra1=203.0.113.10" =>
         it_holds_up_no_other_change;
+    a_server_is_dead, NODES =>
+        its_port_and_its_site_fail_no_test;
     dns_ignores_the_handler, "fra1=203.0.113.10" =>
         dns_that_does_not_follow_is_named;
 }
@@ -266,6 +268,17 @@ fn it_holds_up_no_other_change(operator: &Operator) {
     assert!(fra1.run("cat /etc/picored.json").contains("osa1"));
 }
 
+fn its_port_and_its_site_fail_no_test(operator: &Operator) {
+    let fra1 = operator.net.at("fra1");
+    operator.net.at("nyc1").run("ip link set eth0 down");
+    wait_for("fra1 to miss nyc1", || fra1.run("picored members").contains("failed").then_some(()));
+
+    operator.edit(|file| file["safety"]["retired"] = json!(["osa1"]));
+    let (code, said) = operator.sets_up_without(Some("nyc1"));
+    assert!(code == 0 && !said.contains("FAIL"), "{said}");
+    assert!(fra1.run("cat /etc/picored.json").contains("osa1"));
+}
+
 /// Only the exit codes differ, which both have released.
 fn dns_that_does_not_follow_is_named(operator: &Operator) {
     operator.net.at("fra1").run("sed -i '2i exit 0' /etc/picored/handlers/nsupdate");
@@ -288,14 +301,22 @@ impl Operator {
 
     /// Brings the file to all of its servers, and stops at the first that fails.
     fn sets_up(&self) -> (i32, String) {
+        self.sets_up_without(None)
+    }
+
+    fn sets_up_without(&self, skipped: Option<&str>) -> (i32, String) {
         let desk = self.net.at("desk");
         if self.way == Way::Deploy {
-            return desk.code(&format!("{DEPLOY} 2>&1"));
+            let skip = skipped.map(|name| format!("--skip {name}")).unwrap_or_default();
+            return desk.code(&format!("{DEPLOY} {skip} 2>&1"));
         }
 
         let file: Value = serde_json::from_str(&desk.run("cat ~/picored.json")).expect("JSON");
         let mut all = String::new();
         for (name, entry) in file["nodes"].as_object().expect("an object") {
+            if skipped == Some(name) {
+                continue;
+            }
             desk.run(&format!("cd; scp picored picored.json *.env {}:", entry["publish"][0]));
             let (code, said) = self.net.at(name).code(INSTALL);
             all += &said;
