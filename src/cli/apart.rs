@@ -14,7 +14,7 @@ use super::arguments::{self, Action, Invocation};
 use super::usage;
 use crate::check::version::READ_FILE;
 use crate::daemon;
-use crate::driver::children::{AUDIT, COPY, HAND_OVER, PARSE, RESOLVE, STORE};
+use crate::driver::children::{AUDIT, COPY, PARSE, RESOLVE, STORE};
 use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::driver::parsers::Parsers;
@@ -25,9 +25,7 @@ use crate::tools::setup::{
 };
 use crate::tools::standby;
 use crate::tools::visit;
-use crate::tools::web::{
-    RENEWALS, WEB_FILES, WEB_SERVER, list_renewals, render_files, run_hand_over_step, run_web_server_step,
-};
+use crate::tools::web::WebCommand;
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 
 /// Returns the files that are built into the program for `install` to write (`src/shipped.rs`). It is a function, so that
@@ -54,7 +52,6 @@ pub enum Internal {
     Parse,
     Resolve,
     Audit,
-    HandOver,
     Copy,
     Visit,
     Store,
@@ -62,9 +59,7 @@ pub enum Internal {
     List,
     Records,
     LastRun,
-    Renewals,
-    WebFiles,
-    WebServer,
+    Web(WebCommand),
     TryHandler,
     Setup,
     Uninstall,
@@ -132,7 +127,6 @@ impl Internal {
             PARSE => Self::Parse,
             RESOLVE => Self::Resolve,
             AUDIT => Self::Audit,
-            HAND_OVER => Self::HandOver,
             COPY => Self::Copy,
             visit::VISIT => Self::Visit,
             STORE => Self::Store,
@@ -140,13 +134,10 @@ impl Internal {
             LIST => Self::List,
             RECORDS => Self::Records,
             LAST_RUN => Self::LastRun,
-            RENEWALS => Self::Renewals,
-            WEB_SERVER => Self::WebServer,
-            WEB_FILES => Self::WebFiles,
             TRY_HANDLER => Self::TryHandler,
             SETUP => Self::Setup,
             UNINSTALL => Self::Uninstall,
-            _ => return None,
+            _ => Self::Web(WebCommand::named(word)?),
         })
     }
 
@@ -155,7 +146,6 @@ impl Internal {
             Self::Parse => parse::run(args),
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
-            Self::HandOver => run_hand_over_step(args),
             Self::Copy => standby::run_internal(args),
             Self::Visit => visit::run(args),
             Self::Store => store::run(args),
@@ -163,14 +153,12 @@ impl Internal {
             Self::List => print_or_fail(list_config(&path(args)), exit::CONFIGURATION),
             Self::Records => print_or_fail(list_records(&path(args)), exit::CONFIGURATION),
             Self::LastRun => print_or_fail(last_run(&path(args)), exit::SYSTEM),
-            Self::WebServer => print_or_fail(run_web_server_step(args), exit::REFUSED),
-            Self::WebFiles => print_or_fail(render_files(), exit::REFUSED),
+            Self::Web(command) => command.run(args),
             Self::Setup => {
                 print_or_fail(run_phase(&args.next().unwrap_or_default().to_string_lossy()), exit::REFUSED)
             }
             Self::Uninstall => print_or_fail(run_uninstall_step(args), exit::REFUSED),
             Self::TryHandler => try_handler(args),
-            Self::Renewals => print_or_fail(list_renewals(&path(args)), exit::CONFIGURATION),
         }
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::control::{App, Status};
 use crate::safety::hand_over::Protection;
 use crate::text::duration;
-use crate::tools::web::{HandOverPlan, Tester};
+use crate::tools::web::HandOverPlan;
 
 /// The time from the beginning of a turn until the daemon has set the mark.
 const MARKING_TIME: Duration = Duration::from_secs(2);
@@ -47,7 +47,7 @@ impl Quick {
     /// Says why the command must still wait, if it must. `spent` is the time since the turn began.
     pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
         if let Ok(Some(plan)) = HandOverPlan::read(config) {
-            let mut tester = Tester::new(&plan);
+            let mut tester = plan.tester();
             for site in plan.sites.iter().filter(|site| self.awaited.contains(&site.app)) {
                 self.delay = self.delay.max(tester.mark_delay(site));
             }

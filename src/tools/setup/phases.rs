@@ -15,7 +15,7 @@ use super::web_ahead::{self, PendingUpdate};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
 use crate::tools::host::file::Files;
-use crate::tools::web::{HandOverReport, WebSurvey, WebUpdate, report_for_deploy};
+use crate::tools::web::{HandOverReport, WebSurvey, WebUpdate};
 
 pub const SETUP: &str = "__setup";
 /// It changes with each release in which a step or its JSON changes.
@@ -82,7 +82,7 @@ pub fn run(step: &str) -> Result<String, String> {
         "web-ahead" => serve(|servers: Vec<PendingUpdate>| Ok(web_ahead::for_deploy(&servers))),
         "web-apply" => serve(|update: WebUpdate| Ok(update.apply())),
         "web-test" => serve(|request| Ok(hand_over::test(request))),
-        "web-report" => serve(|reports: Vec<HandOverReport>| Ok(report_for_deploy(&reports))),
+        "web-report" => serve(|reports: Vec<HandOverReport>| Ok(HandOverReport::for_deploy(&reports))),
         _ => Err(format!("there is no step {step}")),
     }
 }

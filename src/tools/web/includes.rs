@@ -15,6 +15,7 @@ use super::facts::survey::WebSurvey;
 use super::render::hand_over::HandOverInput;
 use super::render::relay::{self, RelayInput};
 use super::servers::ADAPTERS;
+use super::update::WebUpdate;
 use crate::encoding::json;
 use crate::tools::host::file::Files;
 
@@ -61,9 +62,11 @@ fn with_cluster(request: &Request) -> Files {
     files
 }
 
-/// The files of this server, without asking the others.
-pub fn alone(renewals: &Renewals, sites: Option<&WebSurvey>) -> Files {
-    with_learned(renewals, sites, Learned::stored())
+impl WebUpdate {
+    /// The files that this server should have, made without asking the others.
+    pub fn own_files(renewals: &Renewals, sites: Option<&WebSurvey>) -> Files {
+        with_learned(renewals, sites, Learned::stored())
+    }
 }
 
 /// The files of this server, made from its own surveys and from what the last deploy has `stored`.

@@ -180,12 +180,16 @@ pub fn unlink_unknown_names(plan: &HandOverPlan) -> io::Result<()> {
     keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
 }
 
-pub fn is_read_only(plan: &HandOverPlan, site: &SharedSite) -> bool {
-    site.names.iter().any(|name| plan.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
-}
+impl HandOverPlan {
+    /// Whether the daemon has told the web server to refuse this site's writes.
+    pub fn is_marked_read_only(&self, site: &SharedSite) -> bool {
+        site.names.iter().any(|name| self.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
+    }
 
-pub fn is_primary(plan: &HandOverPlan, site: &SharedSite) -> bool {
-    plan.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+    /// Whether the daemon has marked this server as the site's primary.
+    pub fn is_marked_primary(&self, site: &SharedSite) -> bool {
+        self.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+    }
 }
 
 /// Whether this server is the app's primary. This works for a user who can read neither the configuration nor the plan. It
@@ -221,7 +225,7 @@ pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks 
     let has = |entry: &str| folder_of(plan, name).join(entry).is_file();
     let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
     NameMarks {
-        is_read_only: is_read_only(plan, site),
+        is_read_only: plan.is_marked_read_only(site),
         is_out: has(OUT),
         passes_writes: has(WRITES),
         passes_all: has(PASS),

@@ -13,7 +13,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::check::attempt::{Body, HttpTarget, Outcome, Target, Tls};
 use crate::config::{Config, Server};
@@ -23,10 +23,11 @@ use crate::encoding::json;
 use crate::safety::Waiver;
 use crate::tools::host::page::Page;
 use crate::tools::host::program;
-use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::facts::learned::{Renewal, Renewals};
 use crate::tools::web::facts::plan::answer_of;
 use crate::tools::web::names::names_of_app;
 use crate::tools::web::render::relay::{FOLDER, PEERS_MAX, TOKEN_CONTENT};
+use crate::tools::web::report::warning;
 use crate::tools::web::request::is_from;
 use crate::tools::web::servers::{LineAdvice, WebServers};
 
@@ -52,7 +53,7 @@ pub struct RenewalSurvey<'a> {
 }
 
 /// A reason why this server's certificates might not renew.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 pub struct RenewalFault {
     /// The server on which to fix the fault.
     pub server: String,
@@ -117,6 +118,25 @@ pub fn failing_servers(path: &Path) -> Vec<String> {
 pub fn list(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     Ok(json::text(&survey(&config, &find())) + "\n")
+}
+
+impl Renewals {
+    /// Surveys this server with the configuration at `path`, as `__renewals` does for deploy.
+    pub fn of(path: &Path) -> Result<Self, String> {
+        Ok(json::read(&list(path)?).unwrap_or_default())
+    }
+
+    /// Tests the relay, and returns the result for the operator. It is `None` if this server shares no name.
+    pub fn test_relay(path: &Path) -> Option<String> {
+        let (config, _) = files::load_staged(path).ok()?;
+        let faults = survey(&config, &find())?.faults;
+        let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
+
+        let heading =
+            "certificates may fail to renew. See certificates.md for what each server needs at port 80.";
+        let success = "Certificates can renew: every server passes the CA's request on to this one.";
+        Some(warning(heading, &faults).unwrap_or_else(|| success.into()))
+    }
 }
 
 /// Collects what this server's relay is made from, and tests the relay. Returns `None` if this server shares no name.

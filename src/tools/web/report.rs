@@ -1,4 +1,4 @@
-//! Whether the hand-over works: the tests of a server's sites, and what `install`, `doctor` and deploy say about them.
+//! Whether the hand-over works: the tests of a server's sites, and what `install` and deploy say about them.
 //!
 //! Each server's tests give a [`HandOverReport`]. A *fault* is the text of any problem that they have found. A *flaw* is a
 //! problem that shows in the web server's configuration, and so can be found without a second server.
@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::facts::plan::{HandOverPlan, SharedSite};
-use super::hand_over::proof::{Proof, Tester};
+use super::facts::plan::HandOverPlan;
+use super::hand_over::proof::Proof;
 use super::servers::WebServers;
+use crate::control::App;
 use crate::safety::hand_over::Protection;
 
 const FAULTS_SHOWN_MAX: usize = 6;
@@ -61,15 +62,15 @@ enum Conclusion {
     Faulty(Vec<String>),
 }
 
-/// Tests the sites with real requests, each when the iterator reaches it.
-pub fn proofs(plan: &HandOverPlan) -> impl Iterator<Item = (&SharedSite, Proof)> {
-    let mut tester = Tester::new(plan);
-    plan.sites.iter().map(move |site| (site, tester.test(site)))
-}
-
-/// Tests all sites of this server.
-pub fn test(plan: &HandOverPlan) -> Vec<SiteResult> {
-    proofs(plan).map(|(_, proof)| proof.into()).collect()
+impl SiteResult {
+    /// What the daemon reports about the site, if that differs from this result.
+    fn disputed_as<'a>(&self, apps: &'a [App]) -> Option<&'a str> {
+        match apps.iter().find(|app| app.name == self.app) {
+            Some(app) if app.hand_over == self.protection => None,
+            Some(app) if !app.hand_over.is_empty() => Some(&app.hand_over),
+            _ => Some("nothing"),
+        }
+    }
 }
 
 impl From<Proof> for SiteResult {
@@ -79,6 +80,30 @@ impl From<Proof> for SiteResult {
 }
 
 impl HandOverReport {
+    /// Tests all sites of the `plan` with real requests.
+    pub fn test(node: String, plan: &HandOverPlan, advice: OperatorAdvice) -> Self {
+        let mut tester = plan.tester();
+        let sites = plan.sites.iter().map(|site| tester.test(site).into()).collect();
+        Self { node, sites, advice }
+    }
+
+    /// Whether the daemon's own test, as its status shows it in `apps`, has found the same.
+    pub fn agrees_with(&self, apps: &[App]) -> bool {
+        self.sites.iter().all(|site| site.disputed_as(apps).is_none())
+    }
+
+    /// Adds a fault to each faultless site for which the daemon has found something else.
+    pub fn note_disputes(&mut self, apps: &[App]) {
+        for site in self.sites.iter_mut().filter(|site| site.faults.is_empty()) {
+            if let Some(found) = site.disputed_as(apps) {
+                let app = &site.app;
+                site.faults.push(format!(
+                    "{app}: picored itself reports `{found}`; see `picored doctor` and its log"
+                ));
+            }
+        }
+    }
+
     /// Whether a site lacks picored's line, and picored can say where it belongs.
     pub fn asks_for_line(&self) -> bool {
         self.sites.iter().any(|site| site.lacks_line) && !self.advice.lines.is_empty()
@@ -122,37 +147,40 @@ impl HandOverReport {
         }
         text
     }
-}
 
-/// The lines that deploy prints about all servers.
-pub fn for_deploy(reports: &[HandOverReport]) -> Vec<String> {
-    let mut text = Vec::new();
-    match conclude(reports, |node, fault| format!("{node}: {fault}")) {
-        Conclusion::Unused => {}
-        Conclusion::Works => text.push(
-            "The hand-over works: if an application fails, its visitors are served by another server.".into(),
-        ),
-        Conclusion::WorksOnceNoticed => text.push(APACHE_CAVEAT.into()),
-        Conclusion::Faulty(faults) => text.extend(warning(FAULTS_HEADING, &faults)),
-    }
-    text.extend(notices_about_writes(reports));
-
-    for HandOverReport { node, advice, .. } in reports {
-        if !advice.preparations.is_empty() {
-            text.push(format!("\nOn {node}:\n  {}", advice.preparations.join("\n  ")));
+    /// The lines that deploy prints about all servers.
+    pub fn for_deploy(reports: &[Self]) -> Vec<String> {
+        let mut text = Vec::new();
+        match conclude(reports, |node, fault| format!("{node}: {fault}")) {
+            Conclusion::Unused => {}
+            Conclusion::Works => text.push(
+                "The hand-over works: if an application fails, its visitors are served by another server."
+                    .into(),
+            ),
+            Conclusion::WorksOnceNoticed => text.push(APACHE_CAVEAT.into()),
+            Conclusion::Faulty(faults) => text.extend(warning(FAULTS_HEADING, &faults)),
         }
-    }
+        text.extend(notices_about_writes(reports));
 
-    let lacking = Vec::from_iter(reports.iter().filter(|report| report.asks_for_line()));
-    if !lacking.is_empty() {
-        let nodes = Vec::from_iter(lacking.iter().map(|report| &*report.node)).join(", ");
-        text.push(format!("\nTo lose no request when an application fails, add picored's line on {nodes}."));
-        text.push("Then reload the web server, and deploy again.".into());
-        for advice in without_repeats(lacking.iter().flat_map(|report| report.advice.lines.clone())) {
-            text.extend(advice.lines().map(indented));
+        for Self { node, advice, .. } in reports {
+            if !advice.preparations.is_empty() {
+                text.push(format!("\nOn {node}:\n  {}", advice.preparations.join("\n  ")));
+            }
         }
+
+        let lacking = Vec::from_iter(reports.iter().filter(|report| report.asks_for_line()));
+        if !lacking.is_empty() {
+            let nodes = Vec::from_iter(lacking.iter().map(|report| &*report.node)).join(", ");
+            text.push(format!(
+                "\nTo lose no request when an application fails, add picored's line on {nodes}."
+            ));
+            text.push("Then reload the web server, and deploy again.".into());
+            for advice in without_repeats(lacking.iter().flat_map(|report| report.advice.lines.clone())) {
+                text.extend(advice.lines().map(indented));
+            }
+        }
+        text
     }
-    text
 }
 
 /// A warning that lists the first of the `faults`. It is `None` if there are none.
@@ -227,8 +255,26 @@ mod tests {
     #[test]
     fn a_missing_line_is_a_fault_only_once_another_server_has_it() {
         let lacking = || report("a", Protection::Off, &["no line"]);
-        assert_eq!(for_deploy(&[lacking()]), [""; 0]);
-        assert!(for_deploy(&[lacking(), report("b", Protection::On, &[])])[0].ends_with("\n  a: no line"));
+        assert_eq!(HandOverReport::for_deploy(&[lacking()]), [""; 0]);
+        assert!(
+            HandOverReport::for_deploy(&[lacking(), report("b", Protection::On, &[])])[0]
+                .ends_with("\n  a: no line")
+        );
+    }
+
+    #[test]
+    fn it_works_only_if_the_daemon_agrees() {
+        let faults = |by_daemon: Protection| {
+            let mut report = report("a", Protection::On, &[]);
+            report.note_disputes(&[App {
+                name: "web".into(),
+                hand_over: by_daemon.into(),
+                ..App::default()
+            }]);
+            report.sites[0].faults.join("\n")
+        };
+        assert_eq!(faults(Protection::On), "");
+        assert!(faults(Protection::Broken).contains("reports `broken`"));
     }
 
     #[test]
@@ -237,6 +283,6 @@ mod tests {
         let mut apache = report("a", Protection::On, &[]);
         apache.sites[0].needs_mark = true;
         assert_eq!(apache.for_install(&crate::encoding::json::read(plan).unwrap(), false), [APACHE_CAVEAT]);
-        assert_eq!(for_deploy(&[apache]), [APACHE_CAVEAT]);
+        assert_eq!(HandOverReport::for_deploy(&[apache]), [APACHE_CAVEAT]);
     }
 }

@@ -26,18 +26,18 @@ use crate::tools::lookup::DnsClient;
 use crate::tools::lookup::limits::slow_failovers;
 
 #[derive(Clone, Copy)]
-pub struct DryRunOptions {
+pub struct DryRunOptions<'a> {
     /// How many servers make the dry runs at the same time, as they do for deploy. They share the provider's rate
     /// limits.
     pub servers: usize,
     /// Whether a handler for alerts sends a real message.
     pub sends: bool,
+    /// The servers whose addresses are left out.
+    pub absent_nodes: &'a [String],
 }
 
 /// Makes a dry run of each handler, for each of its apps.
-pub fn dry_runs(report: &mut DoctorReport, config: &Config, options: DryRunOptions) {
-    // deploy lists here the servers that it skips and that the cluster does not know. Their addresses are left out.
-    let absent = std::env::var("PICORED_ABSENT_NODES").unwrap_or_default();
+pub fn dry_runs(report: &mut DoctorReport, config: &Config, options: DryRunOptions<'_>) {
     let mut client = DnsClient::default();
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
     let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
@@ -53,7 +53,7 @@ pub fn dry_runs(report: &mut DoctorReport, config: &Config, options: DryRunOptio
         let apps = if is_per_app { &handler.apps[..] } else { &["".into()] };
         for app in apps {
             let mut set = addresses_to_publish(config, status.as_ref(), app);
-            set.retain(|address| absent.lines().all(|node| *node != *address.node));
+            set.retain(|address| options.absent_nodes.iter().all(|node| **node != *address.node));
             if set.is_empty() && handler.mode.publishes() {
                 let advice = "list the servers in \"nodes\"";
                 report.note(&format!("not tried for {app}, because no address is known; {advice}"));
@@ -119,7 +119,7 @@ fn dry_run(
     handler: &delivery::Config,
     app: &str,
     set: &[Address],
-    options: DryRunOptions,
+    options: DryRunOptions<'_>,
 ) {
     let own = &config.agent.membership;
     let sends = options.sends && handler.mode == Mode::Event;

@@ -77,16 +77,15 @@ fn ask(command: &str) -> String {
     program::script_output(&script).lines().next().unwrap_or_default().into()
 }
 
-/// Checks the permissions of the folder into which deploy will install the programs. deploy names it in a variable,
-/// because during the tests the programs are still in a temporary folder.
-pub fn install_folder(report: &mut DoctorReport, config: &Config) {
-    let Ok(folder) = std::env::var("PICORED_INSTALL_FOLDER") else { return };
+/// Checks the permissions of the folder into which deploy will install the programs.
+pub fn install_folder(report: &mut DoctorReport, config: &Config, folder: &Path) {
     let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
 
     if is_used
         && geteuid().is_root()
-        && let Err(why) = files::check_program_folder(Path::new(&folder))
+        && let Err(why) = files::check_program_folder(folder)
     {
+        let folder = folder.display();
         report.fail(&why, &format!("Run `chown root:root {folder}; chmod 755 {folder}` there."));
     }
 }

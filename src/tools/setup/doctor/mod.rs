@@ -2,15 +2,14 @@
 
 mod address;
 mod aliases;
+mod circumstances;
 mod copies;
-mod hand_over;
 mod handlers;
 mod host;
 mod names;
 pub mod pages;
 mod ports;
 mod protections;
-mod renewals;
 mod report;
 mod verify;
 
@@ -27,7 +26,8 @@ use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
 use crate::tools::standby::awaits_first_copy;
 use crate::tools::visit::PublishedFolder;
-use crate::tools::web::find_renewals;
+use crate::tools::web::WebCheckup;
+use circumstances::Circumstances;
 use handlers::DryRunOptions;
 use ports::PeerState;
 pub use report::{DoctorFinding, DoctorVerdict, Test};
@@ -36,12 +36,6 @@ use report::{DoctorReport, FAILURES_MAX};
 /// The internal command `__try-handler FILE NAME`, with which `install` tests one handler of a staged file. A handler
 /// for alerts sends a real message.
 pub const TRY_HANDLER: &str = "__try-handler";
-/// The variable that `install` sets. Unlike deploy, it cannot make the other servers listen at their gossip ports, so a
-/// closed port there need not be a fault.
-const ALONE: &str = "PICORED_ALONE";
-
-/// The variable in which `scripts/deploy` lists the apps that fail with the old file too.
-const BROKEN_APPS: &str = "PICORED_BROKEN_APPS";
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq)]
@@ -61,34 +55,35 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
         return ports::listen(path, options.is_staged);
     }
     let mut report = DoctorReport::new(json);
+    let circumstances = Circumstances::from_environment();
     let peers = match options.is_staged {
         false => PeerState::Installed,
-        true if std::env::var_os(ALONE).is_some() => PeerState::Unknown,
+        true if circumstances.is_alone => PeerState::Unknown,
         true => PeerState::Listening,
     };
     // deploy tests the relay and the hand-over by itself, once it has written them.
-    let renewals = (!options.is_staged).then(find_renewals);
+    let web = if options.is_staged { None } else { Some(WebCheckup::prepare()) };
     // The supervisor's files may be readable only by root.
     if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
-        && let Some(config) = file(&mut report, path, options.is_staged, &user)
+        && let Some(config) = file(&mut report, path, options.is_staged, &user, &circumstances)
     {
         host::rights(&mut report, &config, &user);
         address::own(&mut report, path, &config, options.is_staged);
         copies::test(&mut report, path, &config, options.is_staged);
-        let passed = checks(&mut report, &config);
+        let passed = checks(&mut report, &config, &circumstances.broken_apps);
         pages::all(&mut report, &config, &passed);
         names::all(&mut report, &config, &passed, options.is_staged);
         // How many servers make their dry runs at once and share the provider's rate limit. Under deploy, all do.
         let servers = if peers == PeerState::Listening { config.servers.len().max(1) } else { 1 };
-        handlers::dry_runs(&mut report, &config, DryRunOptions { servers, sends: false });
+        let absent_nodes = &circumstances.absent_nodes;
+        handlers::dry_runs(&mut report, &config, DryRunOptions { servers, sends: false, absent_nodes });
         handlers::name_servers(&mut report, &config, options.is_staged);
         handlers::limits(&mut report, &config);
         witnesses(&mut report, &config);
         ports::peers(&mut report, &config, peers);
         verify::others(&mut report, &config);
-        if let Some(renewals) = &renewals {
-            renewals::test(&mut report, &config, renewals);
-            hand_over::test(&mut report, path, &config);
+        if let Some(web) = web {
+            web.run(&mut report, path, &config);
             protections::missing(&mut report, path, &config);
         }
     }
@@ -101,7 +96,8 @@ pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
     match files::load_staged(path.as_ref()) {
         Ok((mut config, _)) => {
             config.agent.handlers.retain(|handler| name == *handler.name);
-            handlers::dry_runs(&mut report, &config, DryRunOptions { servers: 1, sends: true });
+            let absent_nodes = &Circumstances::from_environment().absent_nodes;
+            handlers::dry_runs(&mut report, &config, DryRunOptions { servers: 1, sends: true, absent_nodes });
         }
         Err(error) => report.fail(&error.text(""), ""),
     }
@@ -109,7 +105,13 @@ pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
 }
 
 /// Loads the configuration, and reports its problems and warnings. Returns `None` if the tests cannot go on.
-fn file(report: &mut DoctorReport, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
+fn file(
+    report: &mut DoctorReport,
+    path: &Path,
+    is_staged: bool,
+    user: &str,
+    circumstances: &Circumstances,
+) -> Option<Config> {
     report.begin(Test::File, "");
     let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
     let (mut config, programs) = match loaded.map_err(|error| error.kind) {
@@ -135,15 +137,20 @@ fn file(report: &mut DoctorReport, path: &Path, is_staged: bool, user: &str) -> 
     }
     report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
     programs.iter().flatten().for_each(|problem| report.fail(problem.to_string().trim(), ""));
-    host::install_folder(report, &config);
+    if let Some(folder) = &circumstances.install_folder {
+        host::install_folder(report, &config, folder);
+    }
     check_config::add_notes(&mut config, path);
     config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
     Some(config)
 }
 
 /// Runs each app's checks. Returns the apps that had no failure.
-fn checks<'a>(report: &mut DoctorReport, config: &'a Config) -> Vec<&'a check::Config> {
-    let broken = std::env::var(BROKEN_APPS).unwrap_or_default();
+fn checks<'a>(
+    report: &mut DoctorReport,
+    config: &'a Config,
+    broken_apps: &[String],
+) -> Vec<&'a check::Config> {
     let mut still_broken = 0;
     let mut passed = Vec::new();
     for app in &config.agent.apps {
@@ -153,7 +160,7 @@ fn checks<'a>(report: &mut DoctorReport, config: &'a Config) -> Vec<&'a check::C
             report.note("not tried, because its data has not been copied yet");
             continue;
         }
-        if broken.split(' ').any(|name| *name == *app.check.name) {
+        if broken_apps.iter().any(|name| **name == *app.check.name) {
             if is_repaired(report, &app.check, still_broken) {
                 passed.push(&app.check);
             } else {

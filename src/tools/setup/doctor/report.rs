@@ -10,6 +10,7 @@ use crate::encoding::names::names;
 use crate::text::{passwords, visible};
 use crate::tools::commands::screen::padded;
 use crate::tools::commands::table::Tone;
+use crate::tools::web::CheckupReport;
 
 /// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
 pub const FAILURES_MAX: usize = 8;
@@ -173,5 +174,27 @@ impl DoctorReport {
         if !advice.is_empty() {
             row("", "", advice);
         }
+    }
+}
+
+impl CheckupReport for DoctorReport {
+    fn begin_relay(&mut self, server: &str) {
+        self.begin(Test::Renewal, server);
+    }
+
+    fn begin_hand_over(&mut self, app: &str) {
+        self.begin(Test::HandOver, app);
+    }
+
+    fn ok(&mut self, text: &str) {
+        Self::ok(self, text);
+    }
+
+    fn note(&mut self, text: &str) {
+        Self::note(self, text);
+    }
+
+    fn fail(&mut self, text: &str, advice: &str) {
+        Self::fail(self, text, advice);
     }
 }

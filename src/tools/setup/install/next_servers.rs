@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
 use crate::config::Config;
-use crate::tools::web::in_url;
 
 pub const SSH_PORT: u16 = 22;
 /// How many processes [`ssh_port`] searches. sudo and a shell or two stand between sshd and this program.
@@ -115,7 +114,11 @@ impl SshLogin {
     }
 
     fn for_scp(&self) -> String {
-        format!("{}@{}:", self.user, in_url(self.addr))
+        if self.addr.is_ipv6() {
+            format!("{}@[{}]:", self.user, self.addr)
+        } else {
+            format!("{}@{}:", self.user, self.addr)
+        }
     }
 
     fn sudo(&self) -> &'static str {

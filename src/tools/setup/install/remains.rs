@@ -2,13 +2,12 @@
 //!
 //! `uninstall` cannot remove picored's line from the web server without consent. While the line stays, the web server keeps
 //! relaying a CA's challenges to the other servers' addresses, so whoever holds one of those can get a certificate for the
-//! site. That is what *trust* means here. A `Leftover` is what one web server's configuration still has of picored.
+//! site. That is what *trust* means here. A *leftover* is what one web server's configuration still has of picored.
 
 use core::net::IpAddr;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::path::Path;
 
 use crate::config::{Config, Server};
 use crate::control::{App, Instance};
@@ -19,7 +18,7 @@ use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient};
 use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::web::{HandOverPlan, Learned, Leftover, RELAY_FOLDER, WEB_FOLDER, WebServers};
+use crate::tools::web::{HandOverPlan, WebServers};
 
 /// The internal command `picored __uninstall STEP`, which prints this file's notes for `scripts/lib/uninstall-here`.
 pub const UNINSTALL: &str = "__uninstall";
@@ -97,7 +96,7 @@ fn fails(server: &Instance) -> bool {
 impl Remains {
     pub fn read() -> Self {
         let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
-        Self { config, plan: HandOverPlan::read_in(WEB_FOLDER).unwrap_or_default() }
+        Self { config, plan: HandOverPlan::installed() }
     }
 
     pub fn web_servers(&self) -> WebServers {
@@ -106,8 +105,9 @@ impl Remains {
 
     /// Returns a note if certificate renewals still need picored's relay in the web server.
     pub fn about_renewals(&self) -> Option<String> {
-        let has_line = |leftover: &Leftover| !leftover.traces.with_line.is_empty();
-        if self.trusted().is_empty() || !self.web_servers().leftovers().iter().any(has_line) {
+        if self.trusted().is_empty()
+            || !self.web_servers().leftovers().iter().any(|leftover| leftover.has_line())
+        {
             return None;
         }
 
@@ -136,15 +136,14 @@ impl Remains {
 
     /// Returns notes that name the files that stay, and say when they can be deleted.
     pub fn about_files(&self) -> Vec<String> {
-        let folders = [WEB_FOLDER, RELAY_FOLDER].into_iter().filter(|folder| Path::new(folder).exists());
-        let mut own = Vec::from_iter(folders.map(String::from));
+        let mut own = WebServers::installed_folders();
         let web_servers = self.web_servers();
 
         let mut notes = Vec::new();
         for leftover in web_servers.leftovers() {
             own.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
-            if !leftover.traces.with_line.is_empty() {
-                notes.push(self.about_leftover(&leftover));
+            if leftover.has_line() {
+                notes.push(leftover.warning(&self.about_trust(&leftover.web_server)));
             }
         }
         if own.is_empty() {
@@ -162,28 +161,11 @@ impl Remains {
         notes
     }
 
-    fn about_leftover(
-        &self,
-        Leftover { web_server, traces, is_whole_file, is_in_container }: &Leftover,
-    ) -> String {
-        let files = Vec::from_iter(traces.with_line.iter().map(|path| path.display().to_string())).join(", ");
-        let trust = self.about_trust(web_server);
-        if *is_whole_file {
-            return format!("\nWARNING: {files} stays. {trust} Delete that file first; see docker.md.");
-        }
-
-        let place = if *is_in_container { " in the container" } else { "" };
-        format!(
-            "\nWARNING: picored's line stays in {files}{place}. {trust} To end that, take the line out, and reload {web_server}.{}",
-            traces.advice()
-        )
-    }
-
     /// The other servers' addresses that the web server's files may trust.
     fn trusted(&self) -> BTreeSet<IpAddr> {
         let mut addrs =
             BTreeSet::from_iter(self.plan.iter().flat_map(|plan| &plan.peers).map(|peer| peer.addr));
-        addrs.extend(Learned::stored().iter().flat_map(|learned| &learned.sources).map(|source| source.addr));
+        addrs.extend(WebServers::learned_addresses());
         if let Some(config) = &self.config {
             addrs.extend(config.servers.iter().filter(|server| !is_own(config, server)).flat_map(addresses));
         }

@@ -2,8 +2,6 @@
 
 use core::time::Duration;
 
-use serde::Deserialize;
-
 use super::shell::{Shell, command_line};
 use super::terminal::{self, say};
 use crate::config::Config;
@@ -11,10 +9,7 @@ use crate::encoding::json;
 use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
-use crate::tools::web::{
-    AppliedUpdate, HandOverPlan, OperatorAdvice, RenewalFault, Renewals, WebSurvey, WebUpdate, list_renewals,
-    own_files, survey_sites, warning,
-};
+use crate::tools::web::{AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebSurvey, WebUpdate};
 
 /// Some web servers finish a reload after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
@@ -29,19 +24,13 @@ pub struct WebFiles {
     pub update: WebUpdate,
 }
 
-/// The part of `__renewals` with the result of its test.
-#[derive(Default, Deserialize)]
-struct RelayTest {
-    faults: Vec<RenewalFault>,
-}
-
 impl WebFiles {
     /// Finds out which files must change, and changes nothing. `file` is the path from which `config` was read. With
     /// `may_ask`, the operator can be asked whether to use the hand-over.
     pub fn plan(config: &Config, file: &str, may_ask: bool) -> Result<Self, String> {
-        let sites = survey_sites(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
-        let renewals: Renewals = json::read(&list_renewals(file.as_ref())?).unwrap_or_default();
-        let wanted = own_files(&renewals, sites.as_ref());
+        let sites = WebSurvey::of(config, &|caveat| may_ask.then(|| choose_hand_over(caveat)));
+        let renewals = Renewals::of(file.as_ref())?;
+        let wanted = WebUpdate::own_files(&renewals, sites.as_ref());
         let update = WebUpdate::plan(&wanted, sites.as_ref(), &renewals.token);
         Ok(Self { sites, renewals, wanted, update })
     }
@@ -104,8 +93,12 @@ impl WebFiles {
         for line in report.for_install(plan, awaits_peer) {
             say(&line);
         }
-        if self.renews() && !report.asks_for_line() && !awaits_peer {
-            report_relay();
+        if self.renews()
+            && !report.asks_for_line()
+            && !awaits_peer
+            && let Some(result) = Renewals::test_relay(CONFIG.as_ref())
+        {
+            say(&result);
         }
     }
 }
@@ -124,19 +117,4 @@ pub fn show_applied(output: &str) -> Result<(), String> {
 fn choose_hand_over(caveat: &str) -> bool {
     say(&format!("\n{caveat}"));
     terminal::confirm("Hand visitors over?").is_ok()
-}
-
-/// Tests the relay for certificates, and prints the result.
-fn report_relay() {
-    let Ok(Ok(RelayTest { faults })) = list_renewals(CONFIG.as_ref()).map(|text| json::read(&text)) else {
-        return;
-    };
-    let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
-
-    let heading =
-        "certificates may fail to renew. See certificates.md for what each server needs at port 80.";
-    match warning(heading, &faults) {
-        Some(warning) => say(&warning),
-        None => say("Certificates can renew: every server passes the CA's request on to this one."),
-    }
 }

@@ -14,7 +14,7 @@ use crate::tools::host::place::front::{self, Front};
 use crate::tools::host::place::network::Network;
 use crate::tools::host::place::process::Process;
 use crate::tools::standby::site::StandbyApp;
-use crate::tools::web::{Container, SharedSite};
+use crate::tools::web::{HandOverPlan, SharedSite};
 
 const HTTPS: u16 = 443;
 const HTTP: u16 = 80;
@@ -41,7 +41,7 @@ pub struct Entrances {
 }
 
 impl Ports {
-    pub fn of(site: &StandbyApp<'_>, web_site: &SharedSite, container: Option<&Container>) -> Self {
+    pub fn of(site: &StandbyApp<'_>, web_site: &SharedSite, plan: &HandOverPlan) -> Self {
         // Besides the usual ports, take that of each HTTP check which goes to the site's public address.
         let mut public = BTreeSet::from([HTTPS, HTTP]);
         let apps = site.config.agent.apps.iter().filter(|app| *app.check.name == *site.app);
@@ -52,7 +52,11 @@ impl Ports {
                 public.insert(http.addr.port());
             }
         }
-        Self { addr: web_site.addr, public, in_container: container.map(|container| container.port) }
+        Self {
+            addr: web_site.addr,
+            public,
+            in_container: plan.container.as_ref().map(|container| container.port),
+        }
     }
 }
 

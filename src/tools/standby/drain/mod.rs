@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::site::StandbyApp;
 use crate::safety::ranking::position::Stage;
-use crate::tools::web::{HandOverPlan, SharedSite, takes_test_write};
+use crate::tools::web::{HandOverPlan, SharedSite};
 use entrances::Ports;
 use obstacle::DrainObstacle;
 use watch::ConnectionWatch;
@@ -54,7 +54,7 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
     let web_site = plan.sites.iter().find(|web_site| web_site.app == site.app).ok_or(LACKS_LINE)?;
     let freeze = retry(REFUSAL_MAX, || require_refusal(site, web_site))?;
     let deadline = Instant::now() + REQUESTS_MAX;
-    let ports = Ports::of(site, web_site, plan.container.as_ref());
+    let ports = Ports::of(site, web_site, &plan);
 
     // If some connections cannot be seen, give up after a short search. A longer wait would not make them visible, and would
     // only keep the site from taking writes.
@@ -108,7 +108,7 @@ fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Re
 /// Returns the number of the freeze, if the web server refuses new writes.
 fn require_refusal(site: &StandbyApp<'_>, web_site: &SharedSite) -> Result<u64, String> {
     let freeze = current_freeze(site)?;
-    if takes_test_write(web_site) { Err(LACKS_LINE.into()) } else { Ok(freeze) }
+    if web_site.takes_test_write() { Err(LACKS_LINE.into()) } else { Ok(freeze) }
 }
 
 fn current_freeze(site: &StandbyApp<'_>) -> Result<u64, String> {

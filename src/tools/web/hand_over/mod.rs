@@ -27,7 +27,6 @@ use crate::control::children::proof::{FailingServer, SiteProof};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
-use proof::Tester;
 
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let step = args.next().unwrap_or_default();
@@ -59,13 +58,13 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
 
 /// Tests each site, and returns a line of JSON for each. It changes nothing.
 fn test(plan: &HandOverPlan) -> String {
-    let mut tester = Tester::new(plan);
+    let mut tester = plan.tester();
     plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
 }
 
 /// Tests each site and the relay, updates the names' links, and returns the message for the daemon.
 fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
-    let mut tester = Tester::new(plan);
+    let mut tester = plan.tester();
     let mut output = String::new();
 
     marks::unlink_unknown_names(plan)?;

@@ -122,12 +122,21 @@ struct HomePageRequests {
     through: HttpTarget,
 }
 
-impl<'a> Tester<'a> {
-    pub fn new(plan: &'a HandOverPlan) -> Self {
-        let addr = plan.addr();
-        Self { plan, web_servers: WebServers::find(addr), addr, silent: Vec::new(), hanging: Vec::new() }
+impl HandOverPlan {
+    /// Finds the web server, so that the plan's sites can be tested.
+    pub fn tester(&self) -> Tester<'_> {
+        let addr = self.addr();
+        Tester {
+            plan: self,
+            web_servers: WebServers::find(addr),
+            addr,
+            silent: Vec::new(),
+            hanging: Vec::new(),
+        }
     }
+}
 
+impl Tester<'_> {
     pub fn test(&mut self, site: &SharedSite) -> Proof {
         if self.addr != Some(site.addr) {
             self.addr = Some(site.addr);

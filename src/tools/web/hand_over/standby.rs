@@ -2,7 +2,6 @@
 
 use crate::tools::host::page::Page;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
-use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, fetch_at_any_port, request};
 
 /// What a standby does with writes.
@@ -38,7 +37,7 @@ pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
     };
     // `writer` is the primary that the configuration names, but a promotion may have changed the roles. So a server is
     // tested whenever it is marked read-only.
-    if (*writer == plan.node || marks::is_primary(plan, site)) && !marks::is_read_only(plan, site) {
+    if (*writer == plan.node || plan.is_marked_primary(site)) && !plan.is_marked_read_only(site) {
         return None;
     }
 
@@ -57,10 +56,12 @@ pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
     Some(writes)
 }
 
-/// Whether any of the site's names lets a test write through. A name that redirects or does not answer lets none through.
-pub fn takes_test_write(site: &SharedSite) -> bool {
-    let mut pages = site.names.iter().filter_map(|name| post(site, name).ok());
-    pages.any(|page| !is_refusal(&page) && page.status / 100 != 3)
+impl SharedSite {
+    /// Whether any of the site's names lets a test write through. A name that redirects or does not answer lets none through.
+    pub fn takes_test_write(&self) -> bool {
+        let mut pages = self.names.iter().filter_map(|name| post(self, name).ok());
+        pages.any(|page| !is_refusal(&page) && page.status / 100 != 3)
+    }
 }
 
 fn is_refusal(page: &Page) -> bool {

@@ -35,13 +35,19 @@ const PEERS_MAX: usize = 4;
 /// The survey as a line of JSON. It is empty if this server has never shared a site.
 pub fn text(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
-    Ok(survey(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
+    Ok(WebSurvey::of(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
 }
 
-/// Surveys this server. Returns `None` if it has never shared a site.
-///
-/// `choose` is called with the web server's caveat if the operator must choose the hand-over, and no choice is stored.
-pub fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
+impl WebSurvey {
+    /// Surveys this server. Returns `None` if it has never shared a site.
+    ///
+    /// `choose` is called with the web server's caveat if the operator must choose the hand-over, and no choice is stored.
+    pub fn of(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<Self> {
+        survey(config, choose)
+    }
+}
+
+fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut plan = plan(config, own);
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() {

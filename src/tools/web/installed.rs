@@ -1,0 +1,56 @@
+//! What an earlier set-up has left on this server. `uninstall` asks, so that it can tell the operator what stays.
+
+use core::net::IpAddr;
+use std::path::Path;
+
+use super::facts::FOLDER;
+use super::facts::learned::Learned;
+use super::facts::plan::HandOverPlan;
+use super::render::relay;
+use super::servers::{Leftover, WebServers};
+
+impl HandOverPlan {
+    /// The plan in `/etc/picored-web`, if there is a readable one.
+    pub fn installed() -> Option<Self> {
+        Self::read_in(FOLDER).unwrap_or_default()
+    }
+}
+
+impl WebServers {
+    /// The folders with picored's files for the web servers, as far as they exist.
+    pub fn installed_folders() -> Vec<String> {
+        [FOLDER, relay::FOLDER]
+            .into_iter()
+            .filter(|folder| Path::new(folder).exists())
+            .map(String::from)
+            .collect()
+    }
+
+    /// The addresses that picored's files trust although no configuration has them. Deploy has seen the other servers
+    /// connect from there.
+    pub fn learned_addresses() -> Vec<IpAddr> {
+        Learned::stored().iter().flat_map(|learned| &learned.sources).map(|source| source.addr).collect()
+    }
+}
+
+impl Leftover {
+    /// Whether the operator's files still include picored's.
+    pub fn has_line(&self) -> bool {
+        !self.traces.with_line.is_empty()
+    }
+
+    /// Tells the operator where picored's line stays, and how to remove it. `consequence` says why that matters.
+    pub fn warning(&self, consequence: &str) -> String {
+        let Self { web_server, traces, is_whole_file, is_in_container } = self;
+        let files = Vec::from_iter(traces.with_line.iter().map(|path| path.display().to_string())).join(", ");
+        if *is_whole_file {
+            return format!("\nWARNING: {files} stays. {consequence} Delete that file first; see docker.md.");
+        }
+
+        let place = if *is_in_container { " in the container" } else { "" };
+        format!(
+            "\nWARNING: picored's line stays in {files}{place}. {consequence} To end that, take the line out, and reload {web_server}.{}",
+            traces.advice()
+        )
+    }
+}
