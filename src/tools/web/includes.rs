@@ -1,4 +1,4 @@
-//! Makes the files that web servers include from the servers' surveys. `update.rs` puts them into effect.
+//! Makes the files that web servers include from the servers' surveys. `update` puts them into effect.
 //!
 //! A *survey* is what was found on one server. There are two: `sites` for the hand-over, and `renewals` for the relay. A
 //! server's files also depend on the others' surveys, which only deploy has. So deploy stores a summary, [`Learned`], on

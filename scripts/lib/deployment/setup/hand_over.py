@@ -1,4 +1,4 @@
-"""Has each server test its hand-over after a deploy. src/tools/web/report.rs words the result."""
+"""Has each server test its hand-over after a deploy. src/tools/web/report/ words the result."""
 
 from __future__ import annotations
 

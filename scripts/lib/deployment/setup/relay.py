@@ -1,7 +1,7 @@
 """Keeps the files that web servers include current, and tells the operator if renewals would fail.
 
 `picored __renewals` finds a server's ACME clients, and tests the relay with real requests. `picored __web-files` makes
-the files. src/tools/web/update.rs finds out what changes, and puts that into effect.
+the files. src/tools/web/update/ finds out what changes, and puts that into effect.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Update:
     server: Server
     # The files that change.
     files: Files
-    # `WebUpdate` in src/tools/web/update.rs.
+    # `WebUpdate` in src/tools/web/update/.
     planned: Any
     # The line for the operator. It is `None` if nothing changes.
     step: str | None

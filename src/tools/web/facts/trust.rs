@@ -62,7 +62,7 @@ impl Trust {
     }
 }
 
-/// The certificates in a PEM file. The rest is dropped, because the file may hold a key, and everyone can read our copies.
+/// The certificates in a PEM file. The rest is dropped, because the file may contain a key, and everyone can read our copies.
 fn certificates(path: &Path) -> Vec<String> {
     let text = fs::read_to_string(path).unwrap_or_default();
     let bodies = text.split(PEM_BEGIN).skip(1).filter_map(|rest| rest.split_once(PEM_END));

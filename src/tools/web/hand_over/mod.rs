@@ -11,6 +11,7 @@
 mod comparison;
 pub mod proof;
 mod selinux;
+mod sites;
 pub mod standby;
 pub mod survey;
 
@@ -70,8 +71,8 @@ fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
     marks::unlink_unknown_names(plan)?;
     for site in &plan.sites {
         let proof = tester.test(site);
-        for (name, ways) in &proof.links {
-            marks::link(plan, site, name, ways.as_deref())?;
+        for (name, peers) in &proof.links {
+            marks::link(plan, site, name, peers.as_deref())?;
         }
         let result = SiteProof {
             app: &site.app,

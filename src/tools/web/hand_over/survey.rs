@@ -1,36 +1,30 @@
-//! Finds what this server's files are made from.
+//! Finds the facts from which picored's files for this server's web server are made.
 //!
 //! The result is a *survey*, from which `install` and deploy render the files that the web server includes. Its main part
 //! is the *plan*: the sites that this server shares with other servers, their host names, and their *peers*, which are the
 //! servers that visitors can be handed over to. The rest is read from the web server's own configuration.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
 
-use crate::check::redirect;
+use super::sites;
 use crate::config::{Config, Server};
 use crate::driver::disk::files;
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::net::advertise;
 use crate::encoding::json;
-use crate::safety::{AppPolicy, Waiver};
-use crate::tools::lookup;
+use crate::safety::Waiver;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Container, Copied, HandOverPlan, Peer, SharedSite, answer_of};
+use crate::tools::web::facts::plan::{Container, HandOverPlan, SharedSite, answer_of};
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::facts::trust::Trust;
-use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
-use crate::tools::web::names::{https_checks, names_of_app};
+use crate::tools::web::names::https_checks;
 use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
-
-/// The most peers that one site can have. Each takes one of nginx's ten internal redirects.
-const PEERS_MAX: usize = 4;
 
 /// The survey as a line of JSON. It is empty if this server has never shared a site.
 pub fn text(path: &Path) -> Result<String, String> {
@@ -49,7 +43,7 @@ impl WebSurvey {
 
 fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
-    let mut plan = plan(config, own);
+    let mut plan = sites::plan(config, own);
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
         return None;
     }
@@ -59,21 +53,16 @@ fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebS
     describe_web_server(&mut plan, &web_servers);
 
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
-    let own_ipv4 = all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr));
-    // The address at which the web server can send a request to itself. A container does not have the host's address.
-    let local = match own_ipv4 {
-        Some(addr) if plan.container.is_none() => addr,
-        _ => Ipv4Addr::LOCALHOST.into(),
-    };
+    let local = local_address(own, &plan);
     let mut survey = WebSurvey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().flat_map(all_addresses).collect(),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
         local,
-        challenges: plan
-            .container
-            .as_ref()
-            .map_or_else(|| web_servers.challenges(), |own| own.challenges.clone()),
+        challenges: match &plan.container {
+            Some(container) => container.challenges.clone(),
+            None => web_servers.challenges(),
+        },
         pools_file: web_servers.pools_file(),
         trust: Trust::new(&ca_files, plan.container.is_some()),
         lines: Vec::new(),
@@ -82,17 +71,36 @@ fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebS
         warnings: Vec::new(),
         plan,
     };
-    survey.lines = web_servers.line_advice(&survey);
-    let needs_relay = !config.agent.safety.without.contains(&Waiver::Relay);
-    if !survey.plan.sites.is_empty() && (needs_relay || !survey.plan.is_waived) {
-        survey.preparations = web_servers.preparations(&survey);
-    }
-    if !survey.plan.sites.is_empty() && needs_relay {
-        survey.warnings = web_servers.warnings(&survey);
-    }
+    add_advice(&mut survey, config, &web_servers);
     Some(survey)
 }
 
+/// Adds what the operator should change in the web server. `safety.without` can turn the relay and the hand-over off.
+fn add_advice(survey: &mut WebSurvey, config: &Config, web_servers: &WebServers) {
+    survey.lines = web_servers.line_advice(survey);
+    if survey.plan.sites.is_empty() {
+        return;
+    }
+
+    let needs_relay = !config.agent.safety.without.contains(&Waiver::Relay);
+    let needs_hand_over = !survey.plan.is_waived;
+    if needs_relay || needs_hand_over {
+        survey.preparations = web_servers.preparations(survey);
+    }
+    if needs_relay {
+        survey.warnings = web_servers.warnings(survey);
+    }
+}
+
+/// The address at which the web server can send a request to itself. A container does not have the host's address.
+fn local_address(own: &Server, plan: &HandOverPlan) -> IpAddr {
+    match all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr)) {
+        Some(addr) if plan.container.is_none() => addr,
+        _ => Ipv4Addr::LOCALHOST.into(),
+    }
+}
+
+/// Whether the operator has chosen the hand-over in an earlier set-up.
 fn stored_choice() -> Option<bool> {
     Some(fs::read_to_string(format!("{FOLDER}/{CHOICE_FILE}")).ok()?.trim().eq_ignore_ascii_case("yes"))
 }
@@ -104,7 +112,7 @@ fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
     plan.has_other_proxy = web_servers.has_other_proxy()
         && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
 
-    // A container that is down shows nothing, so the last survey of it still holds.
+    // A container that is down shows nothing, so the last survey of it still applies.
     if let Some(stored) = stored.filter(|stored| stored.container.is_some() && web_servers.is_silent()) {
         plan.container = stored.container;
         plan.copied = stored.copied;
@@ -118,110 +126,13 @@ fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
     plan.container = web_servers.container().or(awaited);
     plan.copied = web_servers.copied();
 
-    let is_safe = |name: &&String| {
-        web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
-    };
-    plan.forbidden =
-        plan.sites.iter().flat_map(SharedSite::all_names).filter(|name| !is_safe(name)).cloned().collect();
+    let names = plan.sites.iter().flat_map(SharedSite::all_names);
+    plan.forbidden = names.filter(|name| !is_safe_to_hand_over(plan, web_servers, name)).cloned().collect();
 }
 
-/// The part of the plan that follows from picored's configuration.
-fn plan(config: &Config, own: &Server) -> HandOverPlan {
-    let mut plan = HandOverPlan {
-        node: own.name.to_string(),
-        marks: MARKS.into(),
-        marks_in_memory: Some(MARKS_IN_MEMORY.into()),
-        has_real_tests: true,
-        forbidden: Vec::new(),
-        is_waived: config.agent.safety.without.contains(&Waiver::HandOver),
-        has_other_proxy: false,
-        peers: Vec::new(),
-        sites: Vec::new(),
-        container: None,
-        copied: Copied::default(),
-    };
-
-    // A name belongs to one app: the one whose handler updates its DNS records, or else the first that checks it.
-    let managed = lookup::managed(config);
-    let mut apps = Vec::from_iter(&own.apps);
-    // `false` sorts first, so the apps with such a handler get their names first.
-    apps.sort_by_key(|(app, _)| !managed.iter().any(|name| name.handler.has_app(app)));
-    let mut taken = BTreeSet::new();
-
-    for (app, addresses) in apps {
-        let mut names = Vec::from_iter(names_of_app(config, app));
-        names.retain(|name| is_tested(config, app, name) && !taken.contains(name));
-        taken.extend(names.iter().cloned());
-        let peers = peers_for(config, own, app);
-        let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
-
-        if !names.is_empty() && !peers.is_empty() {
-            let peers = peers.into_iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
-            let policy = policy_of(config, app);
-            plan.sites.push(SharedSite {
-                app: app.to_string(),
-                addr,
-                names,
-                aliases: Vec::new(),
-                peers,
-                has_primary: policy.is_some_and(AppPolicy::has_primary),
-                only_writer: policy
-                    .filter(|policy| policy.has_read_only_standby())
-                    .and_then(AppPolicy::named_primary)
-                    .map(Into::into),
-            });
-        }
-    }
-
-    for site in &mut plan.sites {
-        site.aliases = site.names.iter().map(|name| redirect::other_name(name)).collect();
-        site.aliases.retain(|alias| taken.insert(alias.clone()));
-    }
-    plan
-}
-
-/// Whether the hand-over covers this name. It must not be among the app's untested names, and must be safe as a folder's
-/// name.
-fn is_tested(config: &Config, app: &str, name: &str) -> bool {
-    let mut apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
-    name.starts_with(char::is_alphanumeric)
-        && !name.contains('/')
-        && !apps.any(|app| app.check.names.untested.contains(&name.into()))
-}
-
-/// The app's peers, in order: the servers in `prefer`, and then those that follow this one in the configuration, as in a
-/// ring.
-fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
-    let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
-    let others = ring.skip(1).take(config.servers.len() - 1);
-    let mut peers = Vec::from_iter(others.filter_map(|other| as_peer(own, other, app)));
-
-    if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
-        peers.sort_by_key(|peer| {
-            backup.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
-        });
-    }
-    peers.truncate(PEERS_MAX);
-    peers
-}
-
-/// The other server as a peer, if it has an address for the app in a family that this server has too. IPv4 is preferred.
-fn as_peer(own: &Server, other: &Server, app: &str) -> Option<Peer> {
-    let has_family = |addr: &&IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
-    let addr = *other.addresses(app).iter().filter(has_family).min_by_key(|addr| addr.is_ipv6())?;
-    Some(Peer { node: other.name.to_string(), addr })
-}
-
-fn policy_of<'a>(config: &'a Config, app: &str) -> Option<&'a AppPolicy> {
-    config.agent.apps.iter().find(|other| *other.check.name == *app).map(|settings| &settings.policy)
-}
-
-/// Returns the peer's position in the list, and appends the peer if it is new.
-fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {
-    peers.iter().position(|known| *known == peer).unwrap_or_else(|| {
-        peers.push(peer);
-        peers.len() - 1
-    })
+/// Whether the web server's configuration can be read, and has nothing that forbids handing this name over.
+fn is_safe_to_hand_over(plan: &HandOverPlan, web_servers: &WebServers, name: &str) -> bool {
+    web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
 }
 
 fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {

@@ -1,10 +1,12 @@
-//! Which of the web servers' files change on this server, and how they are put into effect.
+//! Finds out which of the files that a web server includes must change on this server, and which web servers to reload.
 //!
 //! The caller stages each changed file as `PATH.new` between [`WebUpdate::plan`] and [`WebUpdate::apply`]. So a full disk
-//! stops a set-up before it has changed anything.
+//! stops a set-up before it has changed anything. `preview` describes an update, and `apply` carries it out.
+
+mod apply;
+mod preview;
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -13,8 +15,7 @@ use super::facts::plan::HandOverPlan;
 use super::facts::survey::WebSurvey;
 use super::facts::{FOLDER, learned};
 use super::render::relay;
-use super::servers::{WebServers, command};
-use crate::driver::disk::files::reason;
+use super::servers::WebServers;
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::encoding::json::objects;
 use crate::tools::host::file::Files;
@@ -70,30 +71,6 @@ impl WebUpdate {
         update
     }
 
-    /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
-    pub fn apply(&self) -> AppliedUpdate {
-        let mut notes = Vec::new();
-        let failure = replace_and_reload(self, &mut notes).err();
-
-        for path in &self.paths {
-            if failure.is_some() {
-                // A new file has no old one. It stays, because a web server may include it already.
-                let _ = fs::rename(old_copy(path), path);
-            }
-            let _ = fs::remove_file(old_copy(path));
-        }
-        if let (Some(_), Some(file)) = (&failure, &self.pools_file) {
-            let _ = fs::remove_file(file);
-        }
-
-        if self.changes(relay::FOLDER) {
-            for folder in [format!("{}/webroot", relay::FOLDER), format!("{FOLDER}/tokens")] {
-                remove_other_tokens(folder.as_ref(), &self.token);
-            }
-        }
-        AppliedUpdate { notes, failure }
-    }
-
     /// Also reloads this web server, whether or not one of its files changes.
     pub fn add_reload(&mut self, web_server: &str) {
         if self.reloads.iter().all(|name| name != web_server) {
@@ -104,45 +81,6 @@ impl WebUpdate {
     /// The same update, but it writes only picored's own files, and reloads nothing.
     pub fn files_only(&self) -> Self {
         Self { reloads: Vec::new(), pools_file: None, ..self.clone() }
-    }
-
-    /// The lines for the plan that `install` shows.
-    pub fn steps_for_install(&self) -> Vec<String> {
-        let mut places = Vec::from_iter(self.folders().into_iter().map(String::from));
-        if let Some(file) = &self.pools_file {
-            places.push(file.display().to_string());
-        }
-
-        let mut steps = Vec::new();
-        if !places.is_empty() {
-            steps.push(format!("write {} for the web server", places.join(", ")));
-        }
-        steps.extend(self.reload_steps());
-        steps
-    }
-
-    /// The line for the plan that deploy shows. It is `None` if nothing changes.
-    pub fn step_for_deploy(&self) -> Option<String> {
-        let mut parts = Vec::new();
-        for (folder, purpose) in [(relay::FOLDER, "the relay for certificates"), (FOLDER, "the hand-over")] {
-            if self.changes(folder) {
-                parts.push(format!("{purpose} in {folder}"));
-            }
-        }
-        if let Some(file) = &self.pools_file {
-            parts.push(format!("{}, which keeps connections to the other servers", file.display()));
-        }
-        if parts.is_empty() {
-            return None;
-        }
-
-        let mut steps = vec![format!("write {}", parts.join(" and "))];
-        steps.extend(self.reload_steps());
-        Some(steps.join("; "))
-    }
-
-    fn reload_steps(&self) -> impl Iterator<Item = String> {
-        self.reloads.iter().map(|name| format!("test and reload {name}"))
     }
 
     fn changes(&self, folder: &str) -> bool {
@@ -180,59 +118,6 @@ fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServ
 /// Whether only picored reads this file, so that its change needs no reload.
 fn is_only_for_picored(path: &str) -> bool {
     [PLAN_FILE, learned::FILE].iter().any(|name| Path::new(path) == Path::new(FOLDER).join(name))
-}
-
-fn old_copy(path: &str) -> String {
-    format!("{path}.old")
-}
-
-/// Replaces all files, and then reloads the web servers. It stops at the first failure, and takes nothing back.
-fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(), String> {
-    // An interrupted run may have left copies, which must not come back after a failure.
-    for path in &update.paths {
-        let _ = fs::remove_file(old_copy(path));
-    }
-    for path in &update.paths {
-        replace(path).map_err(|error| format!("cannot write {path}: {}", reason(&error)))?;
-    }
-    if let Some(file) = &update.pools_file
-        && let Err(why) = command::add_pools(file)
-    {
-        notes.push(format!("Note: {why}"));
-    }
-
-    for name in &update.reloads {
-        match command::reload(name) {
-            Ok(note) => notes.extend(note),
-            Err(why) => {
-                return Err(format!("{name} was not reloaded, and keeps its old files: {}", why.trim_end()));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Puts the staged file in place, and keeps the old one as [`old_copy`]. A hard link is preferred, because it needs no room.
-fn replace(path: &str) -> io::Result<()> {
-    if Path::new(path).exists() && fs::hard_link(path, old_copy(path)).is_err() {
-        let copied = fs::copy(path, old_copy(path));
-        // Half a copy must not come back.
-        copied.inspect_err(|_| drop(fs::remove_file(old_copy(path))))?;
-    }
-    fs::rename(format!("{path}.new"), path)
-}
-
-/// Deletes the test tokens of other servers. A folder that was copied from one has its token, which would make its test
-/// pass here.
-fn remove_other_tokens(folder: &Path, own_token: &str) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (name, Ok(kind)) = (entry.file_name(), entry.file_type()) else { continue };
-        if kind.is_dir() {
-            remove_other_tokens(&entry.path(), own_token);
-        } else if kind.is_file() && name.to_string_lossy().starts_with("picored-") && name != own_token {
-            let _ = fs::remove_file(entry.path());
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,80 @@
+//! Tells which marks are set now, by looking at the same files as the web server.
+//!
+//! The hand-over's test, `picored holds --writes` and Traefik's adapter ask here. A *peer* is another server of the site. A
+//! server is *out* while it refuses the visitors that other servers hand over to it.
+
+use core::net::IpAddr;
+use std::fs;
+use std::path::Path;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+
+use super::{MARKS, MARKS_IN_MEMORY, OUT, PASS, PRIMARY_FOLDER, READ_ONLY_FOLDER, WRITES, links_folder};
+use crate::text::typed;
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
+
+/// The marks that are in effect for one name, for a web server that cannot look at the files itself.
+pub struct NameMarks {
+    pub is_read_only: bool,
+    pub is_out: bool,
+    pub passes_writes: bool,
+    pub passes_all: bool,
+    /// The number of the first peer that may get the name's visitors.
+    pub peer: Option<usize>,
+}
+
+pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks {
+    let has = |entry: &str| links_folder(plan, name).join(entry).is_file();
+    let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
+    NameMarks {
+        is_read_only: plan.is_marked_read_only(site),
+        is_out: has(OUT),
+        passes_writes: has(WRITES),
+        passes_all: has(PASS),
+        peer: peer.map(|(number, _)| number),
+    }
+}
+
+/// Whether the web server is told to pass all visitors on, and may choose this peer.
+pub fn passes_to(plan: &HandOverPlan, name: &str, peer: IpAddr) -> bool {
+    [OUT, PASS, &peer.to_string()].iter().all(|entry| links_folder(plan, name).join(entry).is_file())
+}
+
+/// Whether this server is out, and has not chosen this peer for its visitors.
+pub fn is_out_without(plan: &HandOverPlan, site: &SharedSite, peer: IpAddr) -> bool {
+    let has = |entry: &str| plan.marks.join("apps").join(&site.app).join(entry).is_file();
+    has(OUT) && !has(&peer.to_string())
+}
+
+impl HandOverPlan {
+    /// Whether the daemon has told the web server to refuse this site's writes.
+    pub fn is_marked_read_only(&self, site: &SharedSite) -> bool {
+        site.names.iter().any(|name| self.marks.join("apps").join(READ_ONLY_FOLDER).join(name).is_file())
+    }
+
+    /// Whether the daemon has marked this server as the site's primary.
+    pub fn is_marked_primary(&self, site: &SharedSite) -> bool {
+        self.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+    }
+}
+
+/// Whether this server is the app's primary. This works for a user who can read neither the configuration nor the plan. It
+/// reads the marks in memory, because those do not outlast a reboot.
+pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
+    let memory = Path::new(MARKS_IN_MEMORY);
+    if !is_daemon_running() || !memory.join(PRIMARY_FOLDER).is_dir() {
+        return Err("no primary is known, because picored is not running or has just started".into());
+    }
+    if app.contains('/') || app.starts_with('.') || !memory.join(app).is_dir() {
+        return Err(format!("there is no app {}", typed(app)));
+    }
+    Ok(memory.join(PRIMARY_FOLDER).join(app).is_file())
+}
+
+/// Whether the daemon that has set the marks still exists. The link `running` points to its `/proc/PID/stat`.
+fn is_daemon_running() -> bool {
+    let target = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
+    let daemon = target.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
+    daemon.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}

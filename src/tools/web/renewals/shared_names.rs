@@ -1,0 +1,55 @@
+//! The host names that this server shares with other servers, and the addresses at which it reaches those.
+//!
+//! A CA may send its challenge for such a name to any of the servers, so these are the names that need the relay.
+
+use core::net::IpAddr;
+use std::path::Path;
+
+use crate::config::{Config, Server};
+use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::names::names_of_app;
+use crate::tools::web::render::relay::FOLDER;
+
+/// A name that this server shares with others.
+pub struct SharedName<'a> {
+    pub name: String,
+    pub app: &'a str,
+}
+
+/// Finds the shared names of the server `own`. `renewals` are the certificates that it renews.
+pub fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> Vec<SharedName<'a>> {
+    let mut shared = Vec::new();
+    for (app, _) in &own.apps {
+        // A server that is now alone still counts if it has a relay, because the retired servers must be removed from that.
+        let serving = config.servers.iter().filter(|server| !server.addresses(app).is_empty());
+        if serving.count() < 2 && !Path::new(FOLDER).exists() {
+            continue;
+        }
+
+        let mut names = names_of_app(config, app);
+        // A `www` name may be a CNAME of the bare name. No handler lists it then, but it leads to the same servers.
+        for renewal in renewals {
+            if renewal.name.strip_prefix("www.").is_some_and(|bare| names.contains(bare)) {
+                names.insert(renewal.name.clone());
+            }
+        }
+        shared.extend(names.into_iter().map(|name| SharedName { name, app }));
+    }
+    shared
+}
+
+/// The address at which the relay asks the other server. IPv4 is preferred, because a web server more often lacks a
+/// listener for IPv6.
+pub fn relay_address(own: &Server, other: &Server, shared: &[SharedName<'_>]) -> Option<IpAddr> {
+    shared.iter().flat_map(|shared| reachable(own, other, shared.app)).min_by_key(IpAddr::is_ipv6)
+}
+
+/// The other server's addresses in the families that this server has. If there are none, all its addresses.
+pub fn reachable(own: &Server, other: &Server, app: &str) -> Vec<IpAddr> {
+    let has_family = |addr: &IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
+    let mut addresses = other.addresses(app).to_vec();
+    if addresses.iter().any(has_family) {
+        addresses.retain(has_family);
+    }
+    addresses
+}

@@ -1,0 +1,94 @@
+//! Puts the staged files for the web servers into effect, and reloads those servers.
+//!
+//! Each `PATH.new` replaces `PATH`, and the old file is kept as `PATH.old` until the reloads have succeeded. So if a web server
+//! refuses the new files, the old ones can come back.
+
+use std::path::Path;
+use std::{fs, io};
+
+use super::{AppliedUpdate, WebUpdate};
+use crate::driver::disk::files::reason;
+use crate::tools::web::facts::FOLDER;
+use crate::tools::web::render::relay;
+use crate::tools::web::servers::command;
+
+impl WebUpdate {
+    /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
+    pub fn apply(&self) -> AppliedUpdate {
+        let mut notes = Vec::new();
+        let failure = replace_and_reload(self, &mut notes).err();
+
+        for path in &self.paths {
+            if failure.is_some() {
+                // A new file has no old one. It stays, because a web server may include it already.
+                let _ = fs::rename(backup_of(path), path);
+            }
+            let _ = fs::remove_file(backup_of(path));
+        }
+        if failure.is_some()
+            && let Some(file) = &self.pools_file
+        {
+            let _ = fs::remove_file(file);
+        }
+
+        if self.changes(relay::FOLDER) {
+            for folder in [format!("{}/webroot", relay::FOLDER), format!("{FOLDER}/tokens")] {
+                remove_other_tokens(folder.as_ref(), &self.token);
+            }
+        }
+        AppliedUpdate { notes, failure }
+    }
+}
+
+/// Replaces all files, and then reloads the web servers. It stops at the first failure, and takes nothing back.
+fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(), String> {
+    // An interrupted run may have left backups, which must not come back after a failure.
+    for path in &update.paths {
+        let _ = fs::remove_file(backup_of(path));
+    }
+    for path in &update.paths {
+        replace(path).map_err(|error| format!("cannot write {path}: {}", reason(&error)))?;
+    }
+    if let Some(file) = &update.pools_file
+        && let Err(why) = command::add_pools(file)
+    {
+        notes.push(format!("Note: {why}"));
+    }
+
+    for name in &update.reloads {
+        match command::reload(name) {
+            Ok(note) => notes.extend(note),
+            Err(why) => {
+                return Err(format!("{name} was not reloaded, and keeps its old files: {}", why.trim_end()));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Puts the staged file in place, and keeps the old one as [`backup_of`]. A hard link is preferred, because it needs no room.
+fn replace(path: &str) -> io::Result<()> {
+    if Path::new(path).exists() && fs::hard_link(path, backup_of(path)).is_err() {
+        let copied = fs::copy(path, backup_of(path));
+        // Half a backup must not come back.
+        copied.inspect_err(|_| drop(fs::remove_file(backup_of(path))))?;
+    }
+    fs::rename(format!("{path}.new"), path)
+}
+
+fn backup_of(path: &str) -> String {
+    format!("{path}.old")
+}
+
+/// Deletes the test tokens of other servers. A folder that was copied from one has its token, which would make its test
+/// pass here.
+fn remove_other_tokens(folder: &Path, own_token: &str) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let (name, Ok(kind)) = (entry.file_name(), entry.file_type()) else { continue };
+        if kind.is_dir() {
+            remove_other_tokens(&entry.path(), own_token);
+        } else if kind.is_file() && name.to_string_lossy().starts_with("picored-") && name != own_token {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
