@@ -58,3 +58,15 @@ impl SiteUrl {
 fn usual_port(is_https: bool) -> u16 {
     if is_https { 443 } else { 80 }
 }
+
+/// The URL that gets the health check: the one with a path, or else the first. Of the other names, the daemon tests
+/// only the certificates.
+pub fn page_to_check(sites: &[SiteUrl]) -> Result<&SiteUrl, &'static str> {
+    let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
+    let mut pages = plain.clone().filter(|site| site.path != "/");
+    let page = pages.next();
+    if pages.next().is_some() {
+        return Err("give only one URL with a path; you can add further checks to the file");
+    }
+    page.or(plain.next()).ok_or("a wildcard cannot be checked; add a name that it covers")
+}

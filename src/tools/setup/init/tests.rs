@@ -1,4 +1,11 @@
+use std::fs;
+
 use super::*;
+
+/// The text of the new file, and the advice for the operator.
+fn file(options: &InitOptions) -> Result<(String, String), String> {
+    new_file(options).map(|file| (file.text, file.advice))
+}
 
 fn site(name: &str, nodes: &str) -> InitOptions {
     let nodes = nodes::parse(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();

@@ -1,0 +1,109 @@
+//! The settings that `init --output` may replace even in a file that the operator has edited.
+//!
+//! Those are the servers, the values that init has derived from them, and what a released version wrote differently. Each
+//! function removes such settings from the `old` file's JSON. The `new` file must then have all that is left. For example,
+//! `"DNS_TYPES": "A"` is removed if init would have written that for the old servers, and stays if the operator has chosen it.
+
+use serde_json::{Value, json};
+
+use super::remove;
+use crate::encoding::json::{self, is_comment, members};
+use crate::tools::setup::init::families;
+use crate::tools::setup::init::nodes::Node;
+
+/// The one comment that versions 0.3 and 0.4 worded differently.
+const RELEASED_COMMENT: &str = concat!(
+    "All must pass. This one requests the page from the local web server, whatever DNS says. ",
+    r#"A redirect counts as a failure. Other kinds: {"tcp": "127.0.0.1:5432"}, {"unix": "/run/app.sock"}, "#,
+    r#"{"exec": ["/path/program", "argument"]}"#
+);
+
+/// Removes from `old` what `--nodes` or `--join` may replace. If a server stays but would lose an address or its login,
+/// that setting is kept, so that the loss is reported.
+pub fn drop_servers(old: &mut Value, new: &Value) {
+    if new.get("join").is_some_and(|join| *join != json!([])) {
+        remove(old, "", "join");
+    }
+    let Some(nodes) = old.get_mut("nodes").and_then(Value::as_object_mut) else { return };
+    nodes.retain(|name, _| is_comment(name) || new["nodes"].get(name).is_some());
+
+    let address_count = |node: &Value| node["publish"].as_array().map_or(1, Vec::len);
+    for (name, node) in nodes {
+        let given = &new["nodes"][name];
+        if address_count(given) >= address_count(node) {
+            remove(node, "", "publish");
+        }
+        if given.get("ssh").is_some() {
+            remove(node, "", "ssh");
+        }
+    }
+}
+
+/// Removes from `old` the values that init has derived from the file's servers.
+pub fn drop_derived(old: &mut Value) {
+    let nodes = nodes_of(old);
+    for node in &nodes {
+        let advertise = json!(families::advertise(node, &nodes));
+        remove_if_equal(old, &format!("/nodes/{}", node.name), "advertise", &advertise);
+    }
+
+    let mut name_server = None;
+    for handler in ["dns", "dns-{site}"] {
+        let server = old["handlers"][handler]["env"]["DNS_SERVER"].as_str();
+        name_server = name_server.or(server.and_then(|server| server.parse().ok()));
+        let types = families::record_types(&nodes).into();
+        remove_if_equal(old, &format!("/handlers/{handler}/env"), "DNS_TYPES", &types);
+    }
+
+    let list = |entries: String| json::read(&format!("[{entries}]")).unwrap_or_default();
+    remove_if_equal(old, "/safety", "//witness", &list(families::witnesses(&nodes, None)));
+    remove_if_equal(old, "/safety", "//witness", &list(families::released_witnesses(&nodes, None)));
+    remove_if_equal(old, "/safety", "witness", &list(families::witnesses(&nodes, name_server)));
+    remove_if_equal(old, "/safety", "witness", &list(families::released_witnesses(&nodes, name_server)));
+}
+
+/// Removes from `old` what released versions wrote differently for the same options.
+pub fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
+    remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
+    // `door` is the earlier name of the handler `refuse`.
+    remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
+
+    // Version 0.3 checked at localhost, and guessed the zone.
+    let mut checks = new["apps"]["web"]["checks"].clone();
+    remove(&mut checks, "/0", "address");
+    if let Some(Value::String(url)) = checks.pointer_mut("/0/http") {
+        *url = url.replace("{addr}", "127.0.0.1");
+    }
+    let env = &old["handlers"]["dns"]["env"];
+    if old["apps"]["web"]["checks"] == checks && env["DNS_ZONE"].is_string() {
+        let zone = guessed_zone(env["DNS_NAME"].as_str().unwrap_or_default());
+        remove(old, "/apps/web", "checks");
+        remove_if_equal(old, "/handlers/dns/env", "DNS_ZONE", &zone.into());
+    }
+}
+
+/// The zone that version 0.3 guessed for a name.
+fn guessed_zone(name: &str) -> String {
+    let labels: Vec<&str> = name.split('.').collect();
+    let length = match labels[..] {
+        [.., "co" | "com" | "org" | "net" | "ac" | "gov" | "edu", country] if country.len() == 2 => 3,
+        _ => 2,
+    };
+    labels[labels.len().saturating_sub(length)..].join(".")
+}
+
+fn nodes_of(file: &Value) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    for (name, node) in members(&file["nodes"]) {
+        let addrs = node["publish"].as_array().into_iter().flatten();
+        let addrs = addrs.filter_map(|addr| addr.as_str()?.parse().ok()).collect();
+        nodes.push(Node { name: name.into(), addrs, ssh: None });
+    }
+    nodes
+}
+
+fn remove_if_equal(file: &mut Value, parent: &str, key: &str, value: &Value) {
+    if file.pointer(parent).is_some_and(|object| object[key] == *value) {
+        remove(file, parent, key);
+    }
+}
