@@ -1,4 +1,8 @@
-//! Finds the records that will spoil a failover although picored works.
+//! Words the warnings about DNS records that will spoil a failover although picored works.
+//!
+//! For example, picored updates www.example.com, but example.com points to the same servers and has no handler. `install` and
+//! deploy show the warnings with their plan. Each `warn_of_*` method returns a text in which `{name}` and `{handler}` are still
+//! to be filled in, so that names with the same problem can share one warning.
 
 use crate::collections::sorted_set;
 use crate::membership::Cidr;
@@ -37,45 +41,49 @@ pub struct Record {
 /// Fills in each record's `advice`.
 pub fn add(records: &mut [Record]) {
     // The names whose addresses the handlers write. For a managed name that is a CNAME, it is the target.
-    let updated = Vec::from_iter(records.iter().filter(|record| record.managed).map(Record::owner));
-    let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&updated)));
+    let written_names =
+        Vec::from_iter(records.iter().filter(|record| record.managed).map(Record::target_name));
+    let warnings = Vec::from_iter(records.iter().map(|record| record.warnings(&written_names)));
 
-    for (index, own) in warnings.iter().enumerate() {
-        // A warning goes to the first name that has it, and lists the later ones.
-        let (earlier, later) = (&warnings[..index], index + 1..warnings.len());
-        for text in own.iter().filter(|text| !earlier.iter().any(|other| other.contains(text))) {
-            let alike = later.clone().filter(|&other| warnings[other].contains(text));
-            let names = Vec::from_iter(alike.map(|other| &*records[other].name)).join(", ");
-            let more = if names.is_empty() { names } else { format!(" The same goes for {names}.") };
+    for index in 0..records.len() {
+        for text in &warnings[index] {
+            // A warning goes to the first name that has it, and lists the later ones.
+            if warnings[..index].iter().any(|earlier| earlier.contains(text)) {
+                continue;
+            }
+            let later = (index + 1..records.len()).filter(|&later| warnings[later].contains(text));
+            let later_names = Vec::from_iter(later.map(|later| &*records[later].name)).join(", ");
 
             let record = &mut records[index];
-            record
-                .advice
-                .push(text.replace("{name}", &record.name).replace("{handler}", &record.handler) + &more);
+            let mut advice = text.replace("{name}", &record.name).replace("{handler}", &record.handler);
+            if !later_names.is_empty() {
+                advice += &format!(" The same goes for {later_names}.");
+            }
+            record.advice.push(advice);
         }
     }
 }
 
 impl Record {
     /// The name that has the addresses, after any CNAME.
-    fn owner(&self) -> &str {
+    fn target_name(&self) -> &str {
         self.answer.as_ref().and_then(|answer| answer.alias.as_ref()).unwrap_or(&self.name)
     }
 
-    /// The warnings about this name, with `{name}` and `{handler}` left to fill in. `updated` has the names whose
+    /// The warnings about this name, with `{name}` and `{handler}` left to fill in. `written_names` has the names whose
     /// addresses the handlers write.
-    fn warnings(&self, updated: &[&str]) -> Vec<String> {
+    fn warnings(&self, written_names: &[&str]) -> Vec<String> {
         let is_proxied = self.answer.as_ref().is_some_and(|answer| answer.is_proxied);
         let mut found = Vec::new();
 
         if !self.managed {
-            found.extend(self.of_unlisted_name(updated));
+            found.extend(self.warn_of_unlisted_name(written_names));
         } else if !is_proxied {
-            found.extend(self.of_answer());
-            found.extend(self.of_new_ttl());
+            found.extend(self.warn_of_answer());
+            found.extend(self.warn_of_new_ttl());
         }
-        if updated.contains(&&*self.name) && !is_proxied {
-            found.extend(self.of_other_family());
+        if written_names.contains(&&*self.name) && !is_proxied {
+            found.extend(self.warn_of_other_family());
         }
         if let Some(hints) = self.server_addresses_among(&self.others.hints) {
             found.push(format!(
@@ -84,13 +92,13 @@ impl Record {
             ));
         }
         for server in &self.others.mail_servers {
-            found.extend(self.of_mail_server(&server.name, &server.addresses, updated));
+            found.extend(self.warn_of_mail_server(&server.name, &server.addresses, written_names));
         }
-        found.extend(self.of_spf());
+        found.extend(self.warn_of_spf());
         found
     }
 
-    fn of_answer(&self) -> Option<String> {
+    fn warn_of_answer(&self) -> Option<String> {
         let Some(NameAnswer { ttl, .. }) = self.answer else {
             return Some(
                 "No name server answers for {name}, so only the handler {handler} can confirm its records."
@@ -105,14 +113,14 @@ impl Record {
         })
     }
 
-    fn of_new_ttl(&self) -> Option<String> {
+    fn warn_of_new_ttl(&self) -> Option<String> {
         let ttl: u64 = self.new_ttl.parse().ok().filter(|ttl| *ttl > TTL_GOOD)?;
         Some(format!("DNS_TTL gives {{name}} a TTL of {ttl} s, which slows a failover by that much."))
     }
 
-    /// The warning for a name that no handler has. If it is a CNAME of an updated name, it fails over with that one.
-    fn of_unlisted_name(&self, updated: &[&str]) -> Option<String> {
-        if !updated.contains(&self.owner()) {
+    /// The warning for a name that no handler has. If it is a CNAME of a name that a handler writes, it fails over with that one.
+    fn warn_of_unlisted_name(&self, written_names: &[&str]) -> Option<String> {
+        if !written_names.contains(&self.target_name()) {
             // A name that points elsewhere needs no failover.
             self.server_addresses_among(&self.answer.as_ref()?.addresses)?;
             return Some(format!("{{name}} points to these servers too, but has no failover. {HOW_TO_ADD}"));
@@ -121,7 +129,7 @@ impl Record {
         if self.name.starts_with('*') { None } else { Some(format!("{text} {HOW_TO_ADD}")) }
     }
 
-    fn of_other_family(&self) -> Option<String> {
+    fn warn_of_other_family(&self) -> Option<String> {
         let addresses = &self.others.other_family;
         let (kind, family) = if addresses.first()?.contains(':') { ("AAAA", "IPv6") } else { ("A", "IPv4") };
         Some(format!(
@@ -131,8 +139,13 @@ impl Record {
         ))
     }
 
-    fn of_mail_server(&self, host: &str, addresses: &[String], updated: &[&str]) -> Option<String> {
-        if updated.contains(&host) {
+    fn warn_of_mail_server(
+        &self,
+        host: &str,
+        addresses: &[String],
+        written_names: &[&str],
+    ) -> Option<String> {
+        if written_names.contains(&host) {
             return Some(format!(
                 "The MX record of {{name}} points to {host}, so its mail goes to any server that is published. Unless \
                  all of them take mail, give the mail server a name of its own."
@@ -143,11 +156,11 @@ impl Record {
     }
 
     /// Warns if the SPF record lists some of the servers, but not all.
-    fn of_spf(&self) -> Option<String> {
+    fn warn_of_spf(&self) -> Option<String> {
         let spf = self.others.spf.to_ascii_lowercase();
         let mut networks = Vec::new();
-        for term in spf.split_whitespace() {
-            if let Some(("ip4" | "ip6", network)) = term.trim_start_matches('+').split_once(':') {
+        for entry in spf.split_whitespace() {
+            if let Some(("ip4" | "ip6", network)) = entry.trim_start_matches('+').split_once(':') {
                 networks.extend(spf_network(network));
             }
         }

@@ -1,0 +1,46 @@
+//! Parses a configuration on a machine that lacks the files of secrets that it names, such as the operator's workstation.
+//!
+//! The parser asks for the content of each such file, and gets a made-up one. `check-config`, `install` and deploy use this.
+
+use std::path::Path;
+
+use crate::config::Config;
+use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
+use crate::encoding::json;
+use crate::tools::setup::init;
+
+/// The internal command for `scripts/deploy`: `__list FILE`.
+pub const LIST: &str = "__list";
+
+/// Reads a file of secrets, or makes up its content if this machine does not have the file.
+pub fn read_or_make_up(path: &Path, secret: &str) -> Result<String, String> {
+    if Path::new(secret).exists() { files::read_secret(secret) } else { stand_in(path, secret) }
+}
+
+/// Makes up valid content for the file `secret`, which the configuration at `path` names.
+pub fn stand_in(path: &Path, secret: &str) -> Result<String, String> {
+    let file = json::read::<serde_json::Value>(&files::read_config(path)?.0).unwrap_or_default();
+    let has_keys = file["keys_file"].as_str() == Some(secret);
+    Ok(if has_keys { format!("[\"{}\"]", init::keygen(None)?) } else { String::new() })
+}
+
+/// Returns a line `server NAME ADDRESS` for each entry of `nodes`, and `secret PATH` for each file of secrets. Those files
+/// are on the servers, so they are not read.
+pub fn list(path: &Path) -> Result<String, String> {
+    let (text, _) = files::read_config(path).map_err(|why| format!("{}: {why}", path.display()))?;
+    let mut secrets = String::new();
+    let mut note_secret = |secret: &str| {
+        secrets += &format!("secret {secret}\n");
+        stand_in(path, secret)
+    };
+    let config = Config::parse(&text, "host", Ok(()), &mut note_secret).map_err(|problems| {
+        LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
+    })?;
+
+    let mut lines = String::new();
+    for server in &config.servers {
+        let addr = server.addrs.first().map_or("-".into(), ToString::to_string);
+        lines += &format!("server {} {addr}\n", server.name);
+    }
+    Ok(lines + &secrets)
+}
