@@ -6,11 +6,11 @@
 
 use core::net::IpAddr;
 
+use super::name_visit::{NameFault, visit};
 use super::report::{DoctorReport, FAILURES_MAX, Test};
-use crate::check::attempt::{Body, HttpTarget, Outcome, Target};
+use crate::check::attempt::HttpTarget;
 use crate::check::{self, names, redirect};
 use crate::config::Config;
-use crate::driver::blocking;
 use crate::tools::lookup::{self, DnsClient, Managed, NameAnswer};
 
 /// How many other servers a fault is compared with.
@@ -19,7 +19,7 @@ const OTHERS_MAX: usize = 3;
 /// Tests the DNS names of the apps in `passed`, whose checks pass. For any other app, each name would only repeat the
 /// check's fault.
 pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config], is_staged: bool) {
-    let mut tester = NameTester { config, is_staged, client: DnsClient::default(), silent: Vec::new() };
+    let mut tester = NameTester { config, is_staged, client: DnsClient::default(), unanswering: Vec::new() };
     for app in passed {
         let Some((_, request)) = app.site_check() else { continue };
         report.begin(Test::Name, &app.name);
@@ -46,14 +46,7 @@ struct NameTester<'a> {
     is_staged: bool,
     client: DnsClient,
     /// The other servers that did not answer. They are not asked again, so each costs only one timeout.
-    silent: Vec<IpAddr>,
-}
-
-/// Why a visit to a DNS name has failed, with the text of the error.
-enum NameFault {
-    Certificate(String),
-    Page(String),
-    NoAnswer(String),
+    unanswering: Vec<IpAddr>,
 }
 
 impl<'a> NameTester<'a> {
@@ -137,7 +130,8 @@ impl<'a> NameTester<'a> {
         let in_file = self.config.servers.iter().flat_map(|server| server.addresses(app)).copied();
         let mut others: Vec<IpAddr> = Vec::new();
         for addr in in_dns.chain(in_file) {
-            if ![&others, &self.silent, self.own_addresses(app)].iter().any(|list| list.contains(&addr)) {
+            let is_own = self.own_addresses(app).contains(&addr);
+            if !is_own && !self.unanswering.contains(&addr) && !others.contains(&addr) {
                 others.push(addr);
             }
         }
@@ -148,52 +142,10 @@ impl<'a> NameTester<'a> {
             match (visit(&there, name), fault) {
                 // A bad page there is still better than a bad certificate here.
                 (Ok(()), _) | (Err(NameFault::Page(_)), NameFault::Certificate(_)) => return Some(addr),
-                (Err(NameFault::NoAnswer(_)), _) => self.silent.push(addr),
+                (Err(NameFault::NoAnswer(_)), _) => self.unanswering.push(addr),
                 (Err(_), _) => {}
             }
         }
         None
     }
-}
-
-/// Tries the TLS handshake and the home page of `name`, at the address of `request`.
-fn visit(request: &HttpTarget, name: &str) -> Result<(), NameFault> {
-    if request.tls.is_some() {
-        match blocking::attempt(&names::handshake(request, name), names::TIMEOUT) {
-            outcome if outcome.passed() => {}
-            Outcome::Fail(why) => return Err(NameFault::Certificate(why.into())),
-            outcome => return Err(NameFault::NoAnswer(outcome.text().into())),
-        }
-    }
-    // No page is known under a wildcard.
-    if name.starts_with('*') {
-        return Ok(());
-    }
-
-    match blocking::attempt(&home_page(request, name), names::TIMEOUT) {
-        outcome if outcome.passed() => Ok(()),
-        Outcome::Wrong(why)
-        | Outcome::Mismatch(why, _)
-        | Outcome::ServerError(why)
-        | Outcome::NoStatus(why) => Err(NameFault::Page(why.into())),
-        outcome => Err(NameFault::NoAnswer(outcome.text().into())),
-    }
-}
-
-/// The request that a visitor would send for the home page, without the check's secrets. A redirect, a request to log
-/// in and a rate limit count as success.
-fn home_page(request: &HttpTarget, name: &str) -> Target {
-    let port = request.host.find(':').map_or("", |at| &request.host[at..]);
-    let mut page = HttpTarget {
-        host: format!("{name}{port}").into(),
-        path: "/".into(),
-        status: (200..400).chain([401, 429]).collect(),
-        body: Body::Any,
-        ..request.clone()
-    };
-    page.extras.headers = "".into();
-    if let Some(tls) = &mut page.tls {
-        tls.credentials = None;
-    }
-    Target::Http(page.into())
 }
