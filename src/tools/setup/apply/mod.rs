@@ -1,0 +1,57 @@
+//! The third phase of a set-up: the steps before and after the change of a server. The change itself is made by the shell
+//! functions `remember`, `run_installer` and `go_live`, which also undo it after a failure.
+//!
+//! Before the change, `notes` stores what is left to do. After it, `last_runs` cleans up the DNS names that have left the
+//! file, and `alerts` sends the test alerts. The short steps are in this file. Both `install` and deploy call them all.
+
+mod alerts;
+mod last_runs;
+mod notes;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::daemon;
+use super::facts::{CONFIG, last_release};
+use super::plan::work::Work;
+use crate::config::Config;
+use crate::control::Request;
+use crate::driver::disk::files;
+use crate::text::visible;
+use crate::tools::standby::{authorize_peers, set_up_copies};
+pub use alerts::test_alerts;
+pub use last_runs::finish_names;
+pub use notes::note;
+
+/// The report of one step for the operator: what it has done, and what has failed.
+#[derive(Default, Serialize)]
+pub struct StepReport {
+    pub lines: Vec<String>,
+    pub faults: Vec<String>,
+}
+
+/// Gives a new server the number of the last release, so that it is not kept out of DNS as an old copy. Call it once the
+/// daemon runs.
+pub fn number_release(work: &Work) {
+    let Some(surveyed) = work.release else { return };
+    let number = surveyed.max(last_release(&daemon::members()));
+    if number > 0 {
+        daemon::ask::<Value>(&Request::Release { number });
+    }
+}
+
+/// Lets the other servers copy this server's data. Call it once the daemon runs.
+pub fn authorize_copy(work: &Work) -> Result<StepReport, String> {
+    let line = authorize_peers(&installed_config()?, CONFIG.as_ref(), &work.program())?;
+    Ok(StepReport { lines: line.into_iter().map(String::from).collect(), faults: Vec::new() })
+}
+
+/// Makes a standby's first copy, and carries out a promotion that the file asks for. Call it after [`authorize_copy`]
+/// has run on the primary.
+pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
+    Ok(set_up_copies(&installed_config()?, CONFIG.as_ref(), &|line| say(&visible(line))))
+}
+
+fn installed_config() -> Result<Config, String> {
+    files::load_parts(CONFIG.as_ref()).map(|(config, _)| config).map_err(|error| error.text(""))
+}
