@@ -1,4 +1,4 @@
-//! Which apps were broken before a set-up. They hold up no other change, and the set-up does not wait for them.
+//! Which apps were broken before a set-up. They block no other change, and the set-up does not wait for them.
 //!
 //! Say that the shop is down on par1, and the operator deploys a change to the blog. The shop's failing check is then
 //! *excused* on par1. If the shop worked with the old file and fails with the new one, it is not.

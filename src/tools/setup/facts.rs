@@ -15,7 +15,7 @@ use crate::membership::{State, Target};
 use crate::tags::Name;
 use crate::tools::host::file::Files;
 
-/// The folder that holds the new program and handlers during the tests. deploy-here has the same path.
+/// The folder that contains the new program and handlers during the tests. deploy-here has the same path.
 pub const UNPACKED: &str = "/etc/picored/.deploy/release/";
 /// The file with the list of [`LastRun`] that an interrupted run has left to do.
 pub const LAST_RUNS: &str = "/etc/picored/.deployed/departures";

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::broken::{self, CheckResults, ServerBefore};
-use super::plan::{self, admission, members};
+use super::plan::{self, admission, excuses, members};
 use super::web_ahead::{self, PendingUpdate};
 use super::{apply, daemon, hand_over, survey, verify, visits};
 use crate::encoding::json::{self, objects};
@@ -54,7 +54,7 @@ pub fn run(step: &str) -> Result<String, String> {
         "former" => serve(|request| members::former(&request)),
         "plan" => serve(|request| plan::make(&request)),
         "broken" => serve(|servers: Vec<ServerBefore>| Ok(broken::find(&servers))),
-        "excuse" => serve(|examination| Ok(admission::excuse(examination))),
+        "excuse" => serve(|examination| Ok(excuses::excuse(examination))),
         "judge" => serve(|trial| Ok(admission::judge(trial))),
 
         "note" => serve(|work| apply::note(&work)),

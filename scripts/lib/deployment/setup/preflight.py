@@ -59,7 +59,7 @@ class Circumstances:
 def examine(
     servers: list[Server], silent: dict[str, bytes], known: Circumstances, broken: dict[str, set[str]]
 ) -> dict[str, list[Line]]:
-    """Each server's `broken` apps need not answer. src/tools/setup/plan/admission.rs excuses what else is expected."""
+    """Each server's `broken` apps need not answer. src/tools/setup/plan/excuses.rs excuses what else is expected."""
 
     def examined(server: Server) -> Any:
         apps = sorted(broken[server.name])

@@ -87,7 +87,9 @@ impl History {
 
         let earlier =
             self.versions.iter().filter(|(path, _)| path == CONFIG).map(|(_, version)| distance(version));
-        earlier.min().is_some_and(|closest| closest < distance(live) && (closest == 0 || !is_working_copy))
+        let Some(closest) = earlier.min() else { return false };
+        let is_closer_than_live = closest < distance(live);
+        if is_working_copy { is_closer_than_live && closest == 0 } else { is_closer_than_live }
     }
 
     /// Adds the replaced and the newly installed files, and stores the history. A failure to store it is ignored,

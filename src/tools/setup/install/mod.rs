@@ -1,13 +1,16 @@
 //! `install` and `uninstall`: all that one server needs, from the program alone.
 //!
-//! `steps.rs` leads through the phases. This folder adds the questions, and what the operator must do on the other servers.
+//! `steps/` leads through the phases. This folder adds the questions, and what the operator must do on the other servers.
 //! `removal.rs` has the order of `uninstall`.
 
 mod history;
 mod identity;
 mod include;
+mod login;
 mod next_servers;
+mod only_server;
 mod outcome;
+mod peers;
 mod preflight;
 mod proposals;
 mod questions;

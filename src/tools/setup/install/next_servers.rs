@@ -1,18 +1,17 @@
-//! The commands with which the operator takes this server's files to the others. They work in any shell, also on Windows.
+//! The commands that `install` prints at its end, with which the operator takes this server's files to the other servers.
+//!
+//! They are run on the operator's own machine: `scp` fetches the folder with the files from here, and for each other server,
+//! `scp` sends it on and `ssh` runs `install`. They work in any shell, also on Windows.
 
 use core::net::IpAddr;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::login::{SSH_PORT, home_of, ssh_port};
 use super::setup_folder::FOLDER;
 use super::wanted::Wanted;
 use crate::config::Config;
-
-pub const SSH_PORT: u16 = 22;
-/// How many processes [`ssh_port`] searches. sudo and a shell or two stand between sshd and this program.
-const PARENTS_MAX: usize = 8;
 
 /// The servers that still need the change.
 pub struct NextServers {
@@ -74,6 +73,10 @@ impl Origin {
 }
 
 impl NextServers {
+    pub fn is_empty(&self) -> bool {
+        self.absent.is_empty() && self.behind.is_empty() && self.unsure.is_empty()
+    }
+
     pub fn commands(&self, wanted: &Wanted, origin: &Origin) -> String {
         let (config, settings) = (&wanted.config, wanted.settings());
         let logins = |names: &[String]| {
@@ -153,13 +156,13 @@ fn lines(
     }
 
     // A browser may have named the download `picored (1)`.
-    let here = quoted(program.as_ref());
-    let there = if is_plain(program) { program.clone() } else { format!("'{program}'") };
+    let local_program = quoted(program.as_ref());
+    let remote_program = if is_plain(program) { program.clone() } else { format!("'{program}'") };
     let argument = if folder == FOLDER { String::new() } else { format!(" {folder}") };
     for login @ SshLogin { user, addr } in absent {
-        lines.push(format!("{scp} {here} {folder} {}", login.for_scp()));
+        lines.push(format!("{scp} {local_program} {folder} {}", login.for_scp()));
         lines.push(format!(
-            "{ssh} {user}@{addr} \"chmod +x {there} && {}./{there} install{argument}\"",
+            "{ssh} {user}@{addr} \"chmod +x {remote_program} && {}./{remote_program} install{argument}\"",
             login.sudo()
         ));
     }
@@ -174,30 +177,6 @@ fn quoted(path: &Path) -> String {
 /// Whether the word needs no quotes in a shell.
 fn is_plain(word: &str) -> bool {
     word.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter))
-}
-
-/// The port at which the operator has logged in, from `SSH_CONNECTION`. sudo drops that variable, so the parent
-/// processes are searched too.
-pub fn ssh_port() -> Option<u16> {
-    let mut process = String::from("self");
-    for _ in 0..PARENTS_MAX {
-        let environment = fs::read(format!("/proc/{process}/environ")).ok()?;
-        let environment = String::from_utf8_lossy(&environment);
-        if let Some(value) = environment.split('\0').find_map(|entry| entry.strip_prefix("SSH_CONNECTION=")) {
-            return value.rsplit(' ').next()?.parse().ok();
-        }
-
-        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-        process = status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().into();
-    }
-    None
-}
-
-/// The user's home folder, where scp's relative paths begin. `HOME` does not help, because sudo replaces it.
-fn home_of(user: &str) -> Option<String> {
-    let passwd = fs::read_to_string("/etc/passwd").ok()?;
-    let entry = passwd.lines().find(|line| line.split(':').next() == Some(user))?;
-    entry.split(':').nth(5).map(String::from)
 }
 
 #[cfg(test)]

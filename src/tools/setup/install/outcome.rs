@@ -1,17 +1,14 @@
-//! After the change: waits until this server works in its cluster, and shows what DNS answers.
+//! The waits of `install` after the change: until this server has joined its cluster, and until DNS has it.
 //!
-//! The operator installs on one server after another, so the others may not be ready. One is *absent* if the file lists it
-//! but it is no member yet. A *former* server is one that the new file no longer lists. A new server whose web port nobody
-//! could test beforehand stays out of DNS until a peer has reached it, which is its *admission*.
+//! A *former* server is one that the new file no longer lists. A new server whose web port nobody could test beforehand stays
+//! out of DNS until a peer has reached it, which is its *admission*.
 
 use core::time::Duration;
 use std::time::Instant;
 
 use super::server::LocalServer;
 use super::terminal::say;
-use super::wanted;
 use crate::check::AppState;
-use crate::config::Config;
 use crate::control::{Member, Request, Status};
 use crate::driver::os::console::{has_colour, print};
 use crate::membership::State;
@@ -38,7 +35,7 @@ pub fn forget(server: &mut LocalServer, former: &[Former]) {
 }
 
 /// Waits until the servers in `answered`, whose picored has answered the tests, are running members.
-pub fn join(answered: &[String]) -> Result<(), String> {
+pub fn wait_to_join(answered: &[String]) -> Result<(), String> {
     retry(SHORT_PATIENCE, || {
         status()?;
         let peers = daemon::peers();
@@ -50,25 +47,8 @@ pub fn join(answered: &[String]) -> Result<(), String> {
     })
 }
 
-/// The file's other servers that are not members of the cluster.
-pub fn absent(config: &Config) -> Vec<String> {
-    let peers = daemon::peers();
-    let others = config.servers.iter().map(|entry| entry.name.to_string());
-    let others = others.filter(|name| **name != *config.agent.membership.node);
-    others.filter(|name| peers.iter().all(|peer| peer.name != *name)).collect()
-}
-
-pub fn note_unlisted(config: &Config) {
-    let peers = daemon::peers();
-    for Member { name, .. } in peers.iter().filter(|peer| !wanted::lists(config, &peer.name)) {
-        say(&format!(
-            "Note: {name} is a member, but not in the file. To retire it, run `picored uninstall --leave` there."
-        ));
-    }
-}
-
 /// Waits until another server has reached this server's web port. It returns at once unless this server is new.
-pub fn be_admitted() -> Result<(), String> {
+pub fn wait_for_admission() -> Result<(), String> {
     let is_waiting =
         |member: &Member| member.is_self && member.tags.get(&Name::Newcomer.to_string()).is_some();
     retry(ADMISSION_PATIENCE, || {
@@ -78,7 +58,7 @@ pub fn be_admitted() -> Result<(), String> {
 
 /// Waits until DNS has what the file asks for. A slow provider is not a failure, because it may take minutes and the
 /// daemon keeps comparing.
-pub fn publish(server: &mut LocalServer, expected: &Expected) -> Result<(), String> {
+pub fn wait_for_dns(server: &mut LocalServer, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
     if wait_for(&has_settled)? == WaitEnd::PeerIsDown {
         return Ok(());
@@ -126,27 +106,6 @@ fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<WaitEnd, String> {
         }
         result => result.map(|()| WaitEnd::Passed),
     })
-}
-
-/// The file's other servers that are running members.
-pub fn running_servers(config: &Config) -> Vec<String> {
-    let running = daemon::peers().into_iter().filter(is_running).map(|peer| peer.name);
-    running.filter(|name| !config.servers.is_empty() && wanted::lists(config, name)).collect()
-}
-
-/// The running servers of the file whose set-up or settings for DNS differ from this one's.
-pub fn with_other_file(config: &Config) -> Vec<String> {
-    let members = daemon::members();
-    let Some(own) = members.iter().find(|member| member.is_self) else { return Vec::new() };
-
-    let differs_in = |member: &Member, tag: Name<'_>| {
-        let name = tag.to_string();
-        own.tags.get(&name).zip(member.tags.get(&name)).is_some_and(|(own, other)| own != other)
-    };
-    let mut others = Vec::from_iter(members.iter().filter(|member| wanted::lists(config, &member.name)));
-    // Both tags are hashes of parts of a member's configuration. A tag that either side lacks shows no difference.
-    others.retain(|member| differs_in(member, Name::Fingerprint) || differs_in(member, Name::Setup));
-    others.into_iter().filter(|member| is_running(member)).map(|member| member.name.clone()).collect()
 }
 
 /// Fails until the daemon may act and has a check result from every live server. `sync` must wait for that, because it

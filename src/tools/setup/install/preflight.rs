@@ -6,7 +6,7 @@ use crate::encoding::json;
 use crate::tools::setup::daemon;
 use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::tools::setup::facts::{UNPACKED, is_running};
-use crate::tools::setup::plan::admission::{self, Examination, Examined};
+use crate::tools::setup::plan::excuses::{self, Examination, Examined};
 
 /// What `doctor --json` has said.
 pub struct Findings(pub Vec<DoctorFinding>);
@@ -25,7 +25,7 @@ impl Findings {
         let own = Examined { name: node.into(), findings, broken_apps, listen_error: None };
         let dead = daemon::peers().into_iter().filter(|peer| !is_running(peer));
         let examination = Examination { servers: vec![own], absent: dead.map(|peer| peer.name).collect() };
-        Ok(Self(admission::excuse(examination).remove(0).findings))
+        Ok(Self(excuses::excuse(examination).remove(0).findings))
     }
 
     /// A dry run, or a test message from a handler for alerts.

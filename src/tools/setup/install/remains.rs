@@ -1,7 +1,7 @@
 //! Says what outlasts picored on this server: its address in DNS, and the web server's trust in the other servers.
 //!
 //! `uninstall` cannot remove picored's line from the web server without consent. While the line stays, the web server keeps
-//! relaying a CA's challenges to the other servers' addresses, so whoever holds one of those can get a certificate for the
+//! relaying a CA's challenges to the other servers' addresses, so whoever gets one of those can get a certificate for the
 //! site. That is what *trust* means here. A *leftover* is what one web server's configuration still has of picored.
 
 use core::net::IpAddr;
@@ -9,14 +9,12 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use super::only_server::why_stay;
 use crate::config::{Config, Server};
-use crate::control::{App, Instance};
 use crate::driver::disk::files;
 use crate::driver::net::advertise;
-use crate::safety::ranking::Rank;
 use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient};
-use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::{HandOverPlan, WebServers};
 
@@ -55,44 +53,6 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> Result<String, String> {
     Ok(notes.iter().flat_map(|note| [note.trim_start(), "\n"]).collect())
 }
 
-/// Returns a note if this server must stop without leaving the cluster, because it is the only one that works. Its
-/// address would stay in DNS anyway, but nobody checks a server that has left, so the site would be reported as down.
-pub fn why_stay() -> Option<String> {
-    let status = daemon::status()?;
-    let node = &status.node;
-    let sole = status.apps.iter().filter(|app| is_only_working_server(app, node));
-    let apps = Vec::from_iter(sole.map(|app| app.name.clone()));
-    if apps.is_empty() {
-        return None;
-    }
-
-    Some(format!(
-        "Note: {node} is the only working server of {}, so it stays in DNS despite --leave. Keep it running until another \
-         server works. Then delete {node} from \"nodes\" on the others, which takes it out of DNS. Until \
-         then, they count it as failed, and may lack a quorum.",
-        alike::few(&apps)
-    ))
-}
-
-fn is_only_working_server(app: &App, node: &str) -> bool {
-    let (own, others): (Vec<_>, Vec<_>) = app.instances.iter().partition(|server| server.node == node);
-
-    own.iter().any(|own| own.published && works(own))
-        && others.iter().any(|other| fails(other))
-        && !others.iter().any(|other| works(other))
-}
-
-/// Whether the instance serves the site, even if badly. Ranks are ordered from best to worst, and `Mismatch` is the first
-/// that does not count as working.
-fn works(server: &Instance) -> bool {
-    server.verdict.known().is_some_and(|verdict| verdict.rank() < Rank::Mismatch)
-}
-
-/// Whether the instance does not work. One that is excluded, or whose verdict is unknown, neither works nor fails.
-fn fails(server: &Instance) -> bool {
-    !works(server) && server.verdict.known().is_some_and(|verdict| verdict.rank() != Rank::Excluded)
-}
-
 impl Remains {
     pub fn read() -> Self {
         let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
@@ -105,9 +65,7 @@ impl Remains {
 
     /// Returns a note if certificate renewals still need picored's relay in the web server.
     pub fn about_renewals(&self) -> Option<String> {
-        if self.trusted().is_empty()
-            || !self.web_servers().leftovers().iter().any(|leftover| leftover.has_line())
-        {
+        if self.trusted().is_empty() || !self.has_include_line() {
             return None;
         }
 
@@ -136,29 +94,33 @@ impl Remains {
 
     /// Returns notes that name the files that stay, and say when they can be deleted.
     pub fn about_files(&self) -> Vec<String> {
-        let mut own = WebServers::installed_folders();
+        let mut our_files = WebServers::installed_folders();
         let web_servers = self.web_servers();
 
         let mut notes = Vec::new();
         for leftover in web_servers.leftovers() {
-            own.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
+            our_files.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
             if leftover.has_line() {
                 notes.push(leftover.warning(&self.about_trust(&leftover.web_server)));
             }
         }
-        if own.is_empty() {
+        if our_files.is_empty() {
             return notes;
         }
 
-        let own = own.join(" ");
+        let our_files = our_files.join(" ");
         notes.push(if !notes.is_empty() {
-            format!("Only after that, delete picored's files: {own}")
+            format!("Only after that, delete picored's files: {our_files}")
         } else if web_servers.is_fully_read() {
-            format!("The web server no longer needs these files, so you can delete them: {own}")
+            format!("The web server no longer needs these files, so you can delete them: {our_files}")
         } else {
-            format!("Delete these files once your web server no longer includes them: {own}")
+            format!("Delete these files once your web server no longer includes them: {our_files}")
         });
         notes
+    }
+
+    fn has_include_line(&self) -> bool {
+        self.web_servers().leftovers().iter().any(|leftover| leftover.has_line())
     }
 
     /// The other servers' addresses that the web server's files may trust.
@@ -174,6 +136,7 @@ impl Remains {
     }
 }
 
+/// Asks DNS for each name that a handler manages. A proxy hides the servers, so its answer tells nothing.
 fn in_dns(config: &Config) -> InDns {
     let names = lookup::managed(config);
     let mut client = DnsClient::for_time(LOOK_UP_TIME_MAX);

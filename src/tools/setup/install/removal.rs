@@ -1,6 +1,7 @@
 //! One uninstall: ask, remove picored, take its line out of the web server, and say what stays.
 
-use super::remains::{self, Remains};
+use super::only_server;
+use super::remains::Remains;
 use super::server::LocalServer;
 use super::shell::Shell;
 use super::sources::Sources;
@@ -26,7 +27,7 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
     }
 
     let remains = Remains::read();
-    let why_stay = if removal.leaves { remains::why_stay() } else { None };
+    let why_stay = if removal.leaves { only_server::why_stay() } else { None };
     let leaves = removal.leaves && why_stay.is_none();
     let about_renewals = if leaves { None } else { remains.about_renewals() };
     why_stay.iter().chain(&about_renewals).for_each(|note| say(note));

@@ -72,7 +72,7 @@ impl LocalServer {
         Ok(())
     }
 
-    /// The apps that the running daemon finds broken already. They hold up no change.
+    /// The apps that the running daemon finds broken already. They block no change.
     pub fn broken_apps(&self) -> Vec<String> {
         let checks = CheckResults::of(self.facts.status.as_ref());
         let own = ServerBefore { checks, ..ServerBefore::default() };

@@ -69,14 +69,14 @@ pub fn protect() {
     let _ = rustix::fs::chmod(FOLDER, rustix::fs::Mode::RWXU);
 }
 
-/// Makes [`EXPORT`] hold the files that are live here, and returns its name.
+/// Makes [`EXPORT`] contain the files that are live here, and returns its name.
 pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String> {
     let mut contents = wanted.files.clone();
     for path in &wanted.kept_secrets {
         contents.insert(path.clone(), files::read_secret(path)?);
     }
 
-    // If the file was just installed from that very folder, the folder is left as it is. It may also hold other servers'
+    // If the file was just installed from that very folder, the folder is left as it is. It may also contain other servers'
     // secrets and the operator's notes.
     let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
     if !is_source {

@@ -47,7 +47,7 @@ fn compare(path: &str, old: &Value, new: &Value, is_secret: bool, lines: &mut Ve
     }
 }
 
-/// The value as text for the operator. `None` if it may hold a secret, as any URL or object may.
+/// The value as text for the operator. `None` if it may contain a secret, as any URL or object may.
 fn shown(value: &Value, is_secret: bool) -> Option<String> {
     let text = json::text(value);
     let is_public = !is_secret && !text.contains("://") && !text.contains("\":");

@@ -2,11 +2,17 @@
 //! The facts are what the first phase, the survey, has found installed and running on each server. This phase does no I/O.
 
 pub mod admission;
+mod alerts;
 pub mod changes;
 mod departures;
+pub mod excuses;
 pub mod json_edit;
+mod last_run;
+mod last_server;
 pub mod members;
 pub mod names;
+mod other_cluster;
+pub mod program;
 mod request;
 pub mod second_site;
 #[cfg(test)]
@@ -45,7 +51,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
 
     let (mut work, mut configs) = (Vec::new(), Vec::new());
     for server in &request.servers {
-        let files = copy_for(server, &kept_out)?;
+        let files = files_for(server, &kept_out)?;
         let config = parse(server, &files)?;
         work.push(Work::of(server, files, &config, &request.options, release));
         configs.push(config);
@@ -53,7 +59,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     work.extend(request.leaving.iter().map(Work::of_leaving));
 
     let new = configs.first().ok_or("there is no server to set up")?;
-    members::refuse_last_server(request, new, &former)?;
+    last_server::refuse_loss(request, new, &former)?;
     let old = Vec::from_iter(request.surveyed().map(|server| server.facts.config()));
     let installed = Vec::from_iter(old.iter().flatten());
     for config in &configs {
@@ -71,7 +77,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
 
 /// The files for one server. They are the operator's, with the settings that the set-up adds: the templates for further
 /// sites, the retired servers, and this server's name.
-fn copy_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
+fn files_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
     let mut files = server.files.clone();
     for text in files.values_mut() {
         *text = text.trim_start_matches('\u{feff}').into();

@@ -172,7 +172,7 @@ fn a_package_keeps_its_program() {
 
 #[test]
 fn there_is_always_a_supervisor() {
-    let choose = |facts: Value, no_cron| work::supervisor(&read(&facts), no_cron).ok();
+    let choose = |facts: Value, no_cron| program::supervisor(&read(&facts), no_cron).ok();
     assert_eq!([false, true].map(|no_cron| choose(fresh("a"), no_cron).unwrap()), ["cron", "systemd"]);
 
     for (facts, no_cron) in
@@ -238,7 +238,7 @@ fn a_name_that_leaves_keeps_the_best_servers_that_stay() {
         );
 
         let name = ManagedName { app: "blog".into(), handler: "dns".into(), dns: "b.test".into() };
-        departures::last_run(name, &facts, &BTreeSet::from(["r".into()]))
+        last_run::plan(name, &facts, &BTreeSet::from(["r".into()]))
             .map(|run| String::from_iter(run.kept.into_keys()))
     };
 

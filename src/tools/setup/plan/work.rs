@@ -1,20 +1,16 @@
 //! The part of the plan that says what to do on one server.
 //!
 //! It compares the new files with the server's `facts`, which tell what is installed and running there. `facts.status` is
-//! `None` if no daemon answers. A *supervisor* is what starts picored and restarts it, such as systemd or cron. The `digest`
-//! is the checksum of the archive that deploy brings, and is empty for `install`. `facts.release` is the digest of the
-//! archive that is installed, and has nothing to do with [`Work::release`], which counts the releases of the sites.
+//! `None` if no daemon answers. Deploy gets the [`Work`] as JSON, and `install` carries it out itself.
 
 use serde::Serialize;
 use serde_json::Value;
 
-use super::changes;
 use super::request::{PlanOptions, Surveyed};
+use super::{alerts, changes, program};
 use crate::config::Config;
-use crate::delivery::{self, Mode};
 use crate::encoding::json::{members, objects};
 use crate::tools::host::file::Files;
-use crate::tools::lookup::providers;
 use crate::tools::setup::facts::{CONFIG, Facts, LastRun, predates, settings_in};
 
 objects! {
@@ -32,7 +28,7 @@ objects! {
         pub prefix: String,
         /// The installer's shell function with its arguments. It is empty if nothing needs to be installed.
         pub installer: Vec<String>,
-        /// The kind of supervisor to set up, or empty.
+        /// The kind of supervisor to set up, such as systemd or cron. It is empty if none is needed.
         pub supervisor: String,
         /// The folder of the status page, or empty.
         pub page_folder: String,
@@ -56,18 +52,20 @@ objects! {
 }
 
 impl Work {
+    /// The work that brings these `files` to the server. `config` is parsed from them, and `release` is the number of the
+    /// sites' latest release.
     pub fn of(server: &Surveyed, files: Files, config: &Config, options: &PlanOptions, release: u64) -> Self {
         let (facts, settings) = (&server.facts, settings_in(&files));
         let old = facts.config();
-        let supervisor = supervisor(facts, options.no_cron);
+        let supervisor = program::supervisor(facts, options.no_cron);
         // Version 0.4 has not counted releases.
         let has_no_number = !facts.files.contains_key(CONFIG)
             || facts.status.as_ref().is_some_and(|status| predates(status, 5));
 
         let mut work = Self {
             name: server.name.clone(),
-            obstacle: refuse_other_program(facts, options).and(supervisor.clone()).err(),
-            prefix: prefix(facts, options),
+            obstacle: program::refuse_second_program(facts, options).and(supervisor.clone()).err(),
+            prefix: program::prefix(facts, options),
             supervisor: supervisor.unwrap_or_default(),
             page_folder: settings["status_page"]["folder"].as_str().unwrap_or_default().into(),
             state_file: config.state.to_string(),
@@ -78,13 +76,13 @@ impl Work {
             ..Self::default()
         };
         if !options.has_tested_alerts {
-            work.untested_alerts = untested_alerts(facts, old.as_ref(), config);
+            work.untested_alerts = alerts::untested_handlers(facts, old.as_ref(), config);
         }
         if facts.settings().is_object() {
             work.settings = changes::between(&facts.settings(), &settings);
         }
-        work.plan_program(server, options);
-        work.add_lines(facts);
+        work.installer = program::installer_call(server, options, &work.supervisor);
+        work.add_lines(server, options);
         work
     }
 
@@ -92,7 +90,7 @@ impl Work {
     pub fn of_leaving(server: &Surveyed) -> Self {
         Self {
             name: server.name.clone(),
-            prefix: prefix(&server.facts, &PlanOptions::default()),
+            prefix: program::prefix(&server.facts, &PlanOptions::default()),
             ..Self::default()
         }
     }
@@ -101,37 +99,16 @@ impl Work {
         format!("{}/bin/picored", self.prefix)
     }
 
-    /// Decides whether the program must be installed or upgraded, and fills in `installer`.
-    fn plan_program(&mut self, Surveyed { facts, digest, .. }: &Surveyed, options: &PlanOptions) {
-        let is_same = if digest.is_empty() { facts.has_new_program } else { facts.release == *digest };
-        let has_other_user = !options.user.is_empty() && options.user != facts.user;
-        let differs = !is_same || facts.program != self.program() || has_other_user;
-        if facts.is_package {
-            return;
-        }
-        if differs {
-            self.lines
-                .push(if facts.program.is_empty() { "install picored" } else { "upgrade picored" }.into());
+    /// Describes the steps for the operator.
+    fn add_lines(&mut self, server: &Surveyed, options: &PlanOptions) {
+        let facts = &server.facts;
+        if !facts.is_package && program::must_change(server, options) {
+            let step = if facts.program.is_empty() { "install picored" } else { "upgrade picored" };
+            self.lines.push(step.into());
         }
 
-        // A matching digest covers the program and the shipped handlers. Without a digest only the programs were compared,
-        // so the installer runs anyway.
-        if differs || digest.is_empty() || self.supervisor == "cron" {
-            let mut call =
-                if digest.is_empty() { vec!["run_installer"] } else { vec!["install_release", digest] };
-            let prefix = format!("{}/", self.prefix);
-            call.extend([&self.supervisor, "--prefix", &prefix]);
-            if !options.user.is_empty() {
-                call.extend(["--user", &options.user]);
-            }
-            self.installer = call.into_iter().map(String::from).collect();
-        }
-    }
-
-    fn add_lines(&mut self, facts: &Facts) {
         let changed = self.files.iter().filter(|(path, text)| facts.files.get(*path) != Some(text));
         let changed = Vec::from_iter(changed.map(|(path, _)| path.as_str()));
-
         if !changed.is_empty() {
             self.lines.push(format!("write {}", changed.join(", ")));
         }
@@ -148,54 +125,6 @@ impl Work {
             self.lines.push("send a test alert".into());
         }
     }
-}
-
-/// The kind of supervisor to set up. It is empty if the server already has one, or if `no_cron` leaves that to the
-/// operator.
-pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
-    match &*facts.supervisor {
-        "foreground" if !no_cron => {
-            return Err(
-                "picored runs in the foreground. If a supervisor of your own restarts it, use --no-cron"
-                    .into(),
-            );
-        }
-        "" => {}
-        _ => return Ok(String::new()),
-    }
-
-    let may_use_cron = !no_cron && !facts.is_package;
-    match facts.offered.split_whitespace().find(|kind| may_use_cron || *kind != "cron") {
-        Some(kind) => Ok(kind.into()),
-        // With --no-cron and no running daemon, the set-up does not start picored. If it comes up anyway, that shows that
-        // the operator's own supervisor works.
-        None if no_cron && facts.status.is_none() => Ok(String::new()),
-        None if facts.is_package => Err("nothing would start picored: cron does not have the package's line".into()),
-        None => Err("nothing would start picored after a crash or a reboot: cron is not running, nor is systemd, runit, \
-                     s6 or OpenRC. Install and start cron"
-            .into()),
-    }
-}
-
-/// Fails if picored is installed as a package, and this run would install a second program beside it.
-pub fn refuse_other_program(facts: &Facts, options: &PlanOptions) -> Result<(), String> {
-    let has_other_user = !options.user.is_empty() && options.user != facts.user;
-    let is_moved = facts.program != format!("{}/bin/picored", prefix(facts, options));
-
-    if facts.is_package && (!facts.has_new_program || has_other_user || is_moved) {
-        return Err(
-            "picored is installed as a package here, and this would install a second program. Upgrade the \
-                    package to this build first, or remove it with `dpkg -r picored`"
-                .into(),
-        );
-    }
-    Ok(())
-}
-
-fn prefix(facts: &Facts, options: &PlanOptions) -> String {
-    let named = Some(&*options.prefix).filter(|prefix| !prefix.is_empty());
-    let prefix = named.or(facts.program.strip_suffix("/bin/picored")).unwrap_or("/usr/local");
-    prefix.trim_end_matches('/').into()
 }
 
 fn has_outside_off(settings: &Value) -> bool {
@@ -216,28 +145,6 @@ fn new_apps(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
         None => old.map(served).unwrap_or_default(),
     };
     served(new).into_iter().filter(|app| !known.contains(app)).collect()
-}
-
-/// The shipped handlers for alerts that need a test: those that the running daemon lacks, that get other settings, or
-/// whose test an earlier run has not finished.
-fn untested_alerts(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
-    let handlers = new.agent.handlers.iter();
-    let handlers =
-        handlers.filter(|handler| is_shipped_for_alerts(handler) && !is_tested(handler, facts, old));
-    handlers.map(|handler| handler.name.to_string()).collect()
-}
-
-fn is_shipped_for_alerts(handler: &delivery::Config) -> bool {
-    handler.mode == Mode::Event && ["mail", "webhook"].contains(&providers::name(handler))
-}
-
-/// Whether the daemon already runs this handler with the same settings, and no test of it is outstanding.
-fn is_tested(handler: &delivery::Config, facts: &Facts, old: Option<&Config>) -> bool {
-    let mut running = facts.status.iter().flat_map(|status| &status.handlers);
-    let mut installed = old.iter().flat_map(|config| &config.agent.handlers);
-    running.any(|known| *known.name == *handler.name)
-        && installed.any(|known| known.run == handler.run && known.env == handler.env)
-        && facts.untested_alerts.iter().all(|name| **name != *handler.name)
 }
 
 /// The names of the apps that this server serves.
