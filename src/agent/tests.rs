@@ -12,12 +12,20 @@ mod reporting;
 mod safety_rules;
 mod state;
 
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+
 use super::*;
 use crate::check::AppState;
 use crate::check::CheckConfig;
+use crate::check::attempt::{Exit, Outcome, Target};
 use crate::delivery::{EventKind, Mode, Place};
+use crate::delivery::{Run, RunId, Signal};
+use crate::membership::{QueryId, SendError, StreamEvent, StreamId};
+use crate::rng::Seed;
 use crate::safety::{AllDown, AppPolicy, MinUp};
 use crate::wire::crypt::KeyRing;
+use crate::{check, delivery, membership, safety};
 
 fn secs(n: u64) -> Duration {
     Duration::from_secs(n)

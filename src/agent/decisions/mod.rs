@@ -1,7 +1,10 @@
 //! Collects the input of the safety rules, calls them, and logs what they decide.
 
 pub mod choice;
+mod node_events;
 mod node_rules;
+mod quorum_input;
+pub mod ranking_input;
 mod rollout;
 pub mod rule_state;
 pub mod sets;

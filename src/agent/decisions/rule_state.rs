@@ -30,38 +30,51 @@ const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 
 /// The state of the node-wide safety rules.
 pub struct NodeRules {
+    // The results.
     /// Whether the rules allowed this node to act in the last pass, or else the reason why not.
     pub may_act: Result<(), Reason>,
     /// Since when this node may act without a real break. It is `None` while the node has no quorum or fails its
     /// self-check, and until it may act again. Merely waiting for a probe or a delay does not reset it.
     pub acts_since: Option<Instant>,
-    /// The primary that the deadtime rule assumes: that of the first published app that has one. `None` while a member runs
-    /// another version, which may not know about primaries.
-    pub primary: Option<Rc<str>>,
+    /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
+    pub may_withdraw: bool,
+    /// Set once the settle rule has passed.
+    pub has_settled: bool,
+    /// The last count of the voters.
+    pub votes: Votes,
+
+    // The input.
     pub config: Config,
     /// The names in the setting `members`.
     pub expected: Vec<Box<str>>,
+    /// When this process has started.
     pub started: Instant,
+    /// The primary of the first published app that has one, for judging a suspect. `None` while a member runs another
+    /// version, which may not know about primaries.
+    pub primary: Option<Rc<str>>,
+
+    // The settle rule.
     pub settle: Settle,
-    pub(super) self_check: SelfCheck,
-    pub voters: Voters,
-    pub votes: Votes,
-    pub quorum: Quorum,
-    pub probes: EndpointProbes,
-    pub(super) witnesses: Witnesses,
-    /// Set if the event loop has stalled since the last self-check.
-    pub(super) has_stalled: bool,
-    /// Set once the settle rule has passed.
-    pub has_settled: bool,
     /// Set while the settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     pub(super) awaits_checks: bool,
+
+    // The self-check.
+    pub(super) self_check: SelfCheck,
+    /// Set if the event loop has stalled since the last self-check.
+    pub(super) has_stalled: bool,
     /// Whether, in the last pass, this node was waiting for a peer's ping. After it has lost the right to act, it needs one
     /// to regain it.
     pub awaits_ping: bool,
-    /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
-    pub may_withdraw: bool,
+
+    // The quorum and witness rules.
+    pub voters: Voters,
+    pub quorum: Quorum,
+    pub(super) witnesses: Witnesses,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,
+
+    /// The requests to witnesses and to the apps of other servers, with their results.
+    pub probes: EndpointProbes,
 }
 
 impl NodeRules {
@@ -111,10 +124,12 @@ impl NodeRules {
         self.has_stalled = true;
         self.voters.reset_stability(now);
     }
+
     /// Whether peers were reached since the start, or the `settle` time is over.
     pub fn is_past_settle(&self) -> bool {
         !self.settle.is_first()
     }
+
     /// Returns the quorum for `status`, or `None` if the rule is off.
     pub fn quorum(&self) -> Option<control::Quorum> {
         let votes = &self.votes;
@@ -125,10 +140,12 @@ impl NodeRules {
         };
         self.config.quorum.then(quorum)
     }
+
     /// The names of the missing servers as a text, if none of them has ever joined.
     pub fn awaited(&self) -> Option<Box<str>> {
         self.votes.awaits_new_servers().then(|| self.votes.missing_text())
     }
+
     pub fn witnesses(&self) -> &Witnesses {
         &self.witnesses
     }

@@ -6,16 +6,22 @@
 //! be written. In a *round* it asks one peer for the rows that differ from its own, and has a child merge all that into the
 //! file.
 //!
-//! `recorder` makes the spans, and `exchange` the rounds. `src/history/README.md` has the formats.
+//! `observe` and `recorder` make the spans, `exchange` the rounds, and `writing` the file. `src/history/README.md` has the
+//! formats.
 
 pub(super) mod app_history;
+mod backdating;
+mod clocks;
 mod exchange;
 mod journal;
 mod observe;
 mod open_span;
+mod peer_answer;
 mod recorder;
 mod sampler;
 mod schedule;
+mod server_state;
+mod writing;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -34,15 +40,6 @@ use schedule::RoundSchedule;
 
 /// The longest time after its boot for which a machine counts as off while picored has not started yet.
 const BOOT_TIME_MAX: Duration = Duration::from_secs(60);
-
-/// What a child does with the history. Its input is [`Pending`] on one line, and then the text named here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HistoryJob {
-    /// Takes a peer's rows, writes the file and the page, and prints the hashes.
-    Write,
-    /// Takes a peer's hashes, and prints the rows that differ.
-    Answer,
-}
 
 #[derive(Default)]
 pub(crate) struct HistoryState {

@@ -18,7 +18,7 @@ pub(super) struct OpenSpan {
     /// The start of the part that is not in the journal or in the file yet.
     pub since: u32,
     /// When a suspected or failed server has probably given its last answer.
-    pub silent_since: Option<u32>,
+    pub last_answer_at: Option<u32>,
     pub observation: Observation,
 }
 
@@ -56,7 +56,7 @@ mod tests {
         let secs = |state| {
             let observation =
                 Observation { published: Some(3), ..Observation::new(Authority::Majority, state) };
-            let span = OpenSpan { node: "n1".into(), since: 100, silent_since: None, observation };
+            let span = OpenSpan { node: "n1".into(), since: 100, last_answer_at: None, observation };
             Row::parse(&span.line("web", 100)).expect("a row").spans[0].secs()
         };
         assert_eq!([secs(State::Down), secs(State::Up)], [1, 0]);

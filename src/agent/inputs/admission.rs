@@ -33,8 +33,11 @@ impl Agent {
             tags.any(|tag| outside::has_answered(tag, me))
         };
         // One reached app is enough: an app that is down is not probed, and all apps are behind the same firewall.
-        let mut observed =
-            self.apps.iter().filter(|own| own.policy.outside.is_some() && own.app.has_instance()).peekable();
+        let mut observed = self
+            .apps
+            .iter()
+            .filter(|own| own.policy.outside.is_some() && own.checks.has_instance())
+            .peekable();
         let instances = self.decisions.iter().flat_map(|app| &app.instances);
         let mut others = instances.filter(|other| other.node != *me).peekable();
 

@@ -24,14 +24,14 @@ impl Agent {
     pub(crate) fn note_absence(&mut self, now: Instant) {
         for own in &mut self.apps {
             super::failures::note_absence(own);
-            own.copy.handle_absence(now);
+            own.site_version.handle_absence(now);
         }
     }
 
     /// Records that this node had to refute a report of its own failure, so it may have been away.
     pub(crate) fn note_refutation(&mut self, now: Instant) {
         for own in &mut self.apps {
-            own.copy.handle_refutation(now);
+            own.site_version.handle_refutation(now);
         }
     }
 
@@ -44,12 +44,13 @@ impl Agent {
             let own = &self.apps[index];
             // An app uses the rule if any server announces a release, if it has a `version`, or if the rule has state to
             // save for it.
-            let is_in_use =
-                has_releases || own.app.version() != Reading::Unused || own.copy.saved(false).is_some();
+            let is_in_use = has_releases
+                || own.checks.version() != Reading::Unused
+                || own.site_version.saved(false).is_some();
             if is_in_use {
                 self.review_copy(now, index);
                 self.apps[index].copy_advice =
-                    Some(self.advice_for_copy(self.apps[index].copy.state, self.identity.release));
+                    Some(self.advice_for_copy(self.apps[index].site_version.state, self.identity.release));
             }
         }
     }
@@ -57,35 +58,35 @@ impl Agent {
     fn review_copy(&mut self, now: Instant, index: usize) {
         let me = &self.identity.node;
         let own = &mut self.apps[index];
-        if !own.app.has_instance() {
-            own.copy = Default::default();
+        if !own.checks.has_instance() {
+            own.site_version = Default::default();
             return;
         }
 
         let peers = peers(&self.membership, me, own.name());
-        let has_saved_state = own.copy.is_numbered() || self.identity.release > 0;
-        match own.app.version() {
-            Reading::Pending => return own.copy.pause(),
-            Reading::Unused => own.copy.content = None,
+        let has_saved_state = own.site_version.is_numbered() || self.identity.release > 0;
+        match own.checks.version() {
+            Reading::Pending => return own.site_version.pause(),
+            Reading::Unused => own.site_version.content = None,
             Reading::Unreadable => {}
             // The release may still be taken back. The old content would then look like the newest, so wait.
             Reading::Hash(_) if self.operator.overrides.list().any(|entry| entry.is_unproven(own.name())) => {
             }
-            Reading::Hash(hash) => own.copy.handle_content(hash, &peers),
+            Reading::Hash(hash) => own.site_version.handle_content(hash, &peers),
         }
 
         // A server without saved state cannot know which releases it has had. Once its content has a number, assume
         // that it has had the newest.
-        if !has_saved_state && own.copy.is_numbered() {
+        if !has_saved_state && own.site_version.is_numbered() {
             self.identity.release = copies::newest(&peers).release;
         }
 
-        let has_failed = own.app.state() == AppState::Down && !own.can_serve();
+        let has_failed = own.checks.state() == AppState::Down && !own.can_serve();
         let facts = CopyFacts {
             release: self.identity.release,
             peers: &peers,
             has_all_tags: self.membership.members().all(has_current_tags),
-            is_unreadable: own.app.version() == Reading::Unreadable,
+            is_unreadable: own.checks.version() == Reading::Unreadable,
             has_failed,
             is_held_out: HeldOut::announced(&self.membership).iter().any(|(node, _)| **node == **me),
             is_turn_taken: self
@@ -93,7 +94,7 @@ impl Agent {
                 .members()
                 .any(|member| member.state.is_running() && has_turn(member)),
         };
-        own.copy.review(now, &facts);
+        own.site_version.review(now, &facts);
     }
 
     /// The advice for the operator about a server whose copy is in `state`, and whose last release is `release`.
@@ -114,9 +115,9 @@ impl Agent {
 
         self.identity.release = self.newest_release();
         for own in &mut self.apps {
-            own.copy.declare_current(&peers(&self.membership, &self.identity.node, own.name()));
+            own.site_version.declare_current(&peers(&self.membership, &self.identity.node, own.name()));
         }
-        self.dirty = true;
+        self.needs_pass = true;
         Ok("this server's copy now counts as current".into())
     }
 
@@ -134,12 +135,12 @@ pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps
         let is_cut_off = rules.votes.never_seen.is_none() && !members.any(has_turn);
         if is_cut_off {
             for own in apps {
-                own.copy.handle_absence(now);
+                own.site_version.handle_absence(now);
             }
         }
     } else if rules.may_act.is_ok() && members.all(has_current_tags) {
-        for own in apps.iter_mut().filter(|own| own.app.version() != Reading::Pending) {
-            own.copy.handle_informed();
+        for own in apps.iter_mut().filter(|own| own.checks.version() != Reading::Pending) {
+            own.site_version.handle_informed();
         }
     }
 }

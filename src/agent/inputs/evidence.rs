@@ -44,7 +44,7 @@ impl<'a> Evidence<'a> {
             shares_error: key.as_ref().is_some_and(|key| probes.shared_error(key)),
             is_only_open: key.is_some_and(|key| probes.was_only_open(&key)),
             has_recent_success: answered_at
-                .is_some_and(|at| own.app.checks().any(|check| self.now < at + check.silence_max())),
+                .is_some_and(|at| own.checks.checks().any(|check| self.now < at + check.silence_max())),
             is_silent: self.is_silent(own, instance),
             has_moved: instance.old_address.is_some() && probes.has_moved(own.name(), &instance.node),
         }

@@ -1,23 +1,16 @@
-//! Checks that all servers have the same `nodes`, checks and alerts, and raises an alarm if a difference lasts.
+//! Finds the servers whose `nodes`, checks or alerts differ from those of the others. `setup_alarm.rs` raises the alarm.
 //!
-//! The tag `t.setup` has the number of servers in the file, and a hash of each part. The file itself never travels.
+//! Each server announces a summary of its configuration file in the tag `t.setup`: the number of servers, and a hash of
+//! each of the three parts, as in `3.9f1c.20ab.0`. The file itself never travels.
 
 use core::fmt;
-use core::time::Duration;
 
-use crate::delivery::EventKind;
 use crate::encoding::packed::packed;
-use crate::membership::{Member, State};
+use crate::membership::Member;
 use crate::tags::Name;
 use crate::text::alike;
-use crate::time::Instant;
 
 const PARTS: [&str; 3] = ["nodes", "checks", "alerts"];
-/// How long the files may differ before the alarm. It leaves time to install a new file on one server after the other.
-const ALARM_AFTER: Duration = Duration::from_secs(600);
-/// How long a file may lack a running server before the alarm. That is more urgent, because no certificate challenges
-/// are relayed for such a server.
-const UNLISTED_ALARM_AFTER: Duration = Duration::from_secs(30);
 
 /// A summary of the settings that must be the same on all servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,9 +31,9 @@ pub struct SetupDifference<'a> {
     /// One of the servers that have the most common set-up.
     usual: ServerSetup<'a>,
     /// Set if some file lists fewer servers than were compared.
-    lacks_a_server: bool,
+    pub lacks_a_server: bool,
     /// The server that raises the alarm: the first by name that has alerts.
-    reporter: Option<&'a str>,
+    pub reporter: Option<&'a str>,
 }
 
 #[derive(Clone, Copy)]
@@ -49,19 +42,11 @@ struct ServerSetup<'a> {
     setup: Setup,
 }
 
-#[derive(Default)]
-pub struct SetupAlarm {
-    differs_since: Option<Instant>,
-    due: Option<Instant>,
-    /// Whether the alarm is raised, by this node or by another reporter. `None` until this process has decided.
-    is_raised: Option<bool>,
-}
-
 impl Setup {
     pub fn new(servers: usize, hashes: [u32; 3]) -> Self {
         // Folds a hash into 16 bits. Only 0 may become 0, because that stands for a missing part.
-        let short = |hash: u32| ((hash ^ (hash >> 16)) as u16).max(u16::from(hash != 0));
-        Self { servers: servers as u16, hashes: hashes.map(short) }
+        let fold = |hash: u32| ((hash ^ (hash >> 16)) as u16).max(u16::from(hash != 0));
+        Self { servers: servers as u16, hashes: hashes.map(fold) }
     }
 
     /// Reads the value of the tag `t.setup`. An old version has no such tag, nor has a node whose file has no `nodes`.
@@ -75,6 +60,7 @@ impl Setup {
         format!("{:x}.{nodes:x}.{checks:x}.{alerts:x}", u32::from(self.servers))
     }
 
+    /// The names of the parts in which the two differ.
     pub fn differences(self, other: Self) -> impl Iterator<Item = &'static str> {
         (0..PARTS.len()).filter(move |&part| self.hashes[part] != other.hashes[part]).map(|part| PARTS[part])
     }
@@ -90,7 +76,7 @@ impl<'a> SetupDifference<'a> {
         Self::among(&mut members.filter(|member| member.state.is_running() && member.heard), retired)
     }
 
-    fn among(members: &mut dyn Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
+    pub fn among(members: &mut dyn Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
         let mut all = Vec::new();
         for member in members.filter(|member| retired.iter().all(|name| **name != *member.name)) {
             if let Some(setup) = member.tags().get(Name::Setup).and_then(Setup::parse) {
@@ -126,56 +112,5 @@ impl fmt::Display for SetupDifference<'_> {
             f,
             "the set-up on {names} differs from that on {other} ({parts}); install the same file on all servers"
         )
-    }
-}
-
-impl SetupAlarm {
-    /// Returns the alarm's new state with its text, if that has changed.
-    pub fn update<'a>(
-        &mut self,
-        now: Instant,
-        me: &str,
-        members: impl Iterator<Item = &'a Member> + Clone,
-        retired: &[Box<str>],
-    ) -> Option<(EventKind, String)> {
-        self.due = None;
-        let Some(difference) = SetupDifference::among_running(members.clone(), retired) else {
-            self.differs_since = None;
-            return self.end(members, retired);
-        };
-
-        let wait = if difference.lacks_a_server { UNLISTED_ALARM_AFTER } else { ALARM_AFTER };
-        let due = *self.differs_since.get_or_insert(now) + wait;
-        if now < due {
-            self.due = Some(due);
-            return None;
-        }
-        if self.is_raised == Some(true) {
-            return None;
-        }
-        let Some(reporter) = difference.reporter else {
-            self.is_raised = None;
-            return None;
-        };
-        self.is_raised = Some(true);
-        if reporter == me { Some((EventKind::SetupDiffers, difference.to_string())) } else { None }
-    }
-
-    /// Ends the alarm if all members agree. Failed members count here, because they still have their file.
-    fn end<'a>(
-        &mut self,
-        members: impl Iterator<Item = &'a Member>,
-        retired: &[Box<str>],
-    ) -> Option<(EventKind, String)> {
-        let mut staying = members.filter(|member| member.state != State::Left);
-        if self.is_raised == Some(false) || SetupDifference::among(&mut staying, retired).is_some() {
-            return None;
-        }
-        self.is_raised = Some(false);
-        Some((EventKind::SetupRecovered, String::new()))
-    }
-
-    pub fn next_deadline(&self) -> Option<Instant> {
-        self.due
     }
 }

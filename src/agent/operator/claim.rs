@@ -2,7 +2,7 @@
 //!
 //! Only one server may have the turn. A node that wants it first announces a *claim* in its tags. It then makes a
 //! *push/pull*, a direct exchange of all members and tags, with each other server in sequence. Of two nodes that claim at
-//! once, at least one thus sees the other. This file tracks those exchanges, and `rolling.rs` decides.
+//! once, at least one thus sees the other. This file tracks those exchanges, and `rolling/` decides.
 
 use core::net::SocketAddr;
 

@@ -1,17 +1,20 @@
-//! The request `copy`, by which `tools/standby/` learns this server's role, and reports what it has done.
+//! Answers the request `copy`, which the programs in `tools/standby/` send to the daemon on their own server.
 //!
-//! The daemon keeps the role and the child moves the data, so the child reports each *step*. For a copy, the primary
-//! numbers it (`Export`), and the standby reports `Begin` and then `Done`, `Lacks` or `Fail`. `Lacks` means that the copy
-//! is complete, but the server would miss something as the primary. For a promotion, the standby asks for a `Freeze` and
-//! makes a last copy. The primary then gives up its role (`Resign`) and the standby takes it (`Promote`), or `Thaw` calls
-//! it off. `Intact` and `Emptied` say whether the primary still has its data. `LostWrites` says where this server has saved
-//! writes that the primary lacks.
+//! Those programs move a site's data from the primary to a standby, while the daemon keeps this server's role. So they ask
+//! for the role, and report each *step* of their work. The steps come in this order:
+//!
+//! | Task | Steps |
+//! | --- | --- |
+//! | A copy | `Export` on the primary. On the standby `Begin`, and then `Done`, `Lacks` or `Fail`. |
+//! | A promotion | `Freeze` on the standby, a last copy, `Resign` on the primary, `Promote` on the standby. `Thaw` cancels it. |
+//! | An inspection of this server's data | `Intact` or `Emptied`. |
 
 use crate::agent::operator::Result;
-use crate::agent::{Agent, ClientId};
+use crate::agent::{Agent, ClientId, OwnApp};
 use crate::control::copy::{CopyStep, Exported};
 use crate::control::{self, reply_line};
 use crate::delivery::test_run;
+use crate::membership::Member;
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::position::{Position, Stage};
 use crate::safety::role::{DataCheck, PROMOTION_LEASE};
@@ -26,58 +29,71 @@ impl Agent {
         app: &str,
         step: CopyStep<'_>,
     ) -> Result<()> {
-        let Some(index) = self.apps.iter().position(|own| own.name() == app) else {
-            return Err(test_run::unknown("app", app, self.apps.iter().map(|own| own.name())));
-        };
+        let index = self.index_of_app_with_role(app)?;
         let unix_secs = self.wall.unix_secs(now);
         let own = &mut self.apps[index];
-        if !own.has_role() {
-            return Err(format!("{app} has no read-only standby, or does not run on this server"));
-        }
-
-        let role = &mut own.role;
         let mut message = String::new();
+
         match step {
             CopyStep::Ask => {
                 self.reply(client, reply_line(&self.role_reply(now, index)));
                 return Ok(());
             }
+
+            // A copy.
             CopyStep::Export { standby, term, serial } => {
                 let standby = self.membership.member(standby).ok_or("the standby is no member here")?;
-                let position = Position { term, serial, ..Position::default() };
-                let serial = role.export(&standby.name, position, unix_secs).ok_or(NO_SOURCE)?;
-                message = Exported { term: role.saved.term, serial }.to_message();
+                let standby_has = Position { term, serial, ..Position::default() };
+                message = export(own, standby, standby_has, unix_secs)?.to_message();
             }
-            // The freezes are numbered. If the standby's last copy is from an earlier one, it may lack writes.
-            CopyStep::Resign { freeze } if role.stage == Stage::Frozen && role.freezes == freeze => {
-                role.resign(unix_secs)
-            }
-            CopyStep::Resign { .. } => return Err("the primary has taken writes again".into()),
-            CopyStep::Promote => role.promote(&self.membership, app, unix_secs),
-            CopyStep::Emptied => role.handle_inspection(DataCheck::Emptied),
-            CopyStep::Intact => role.handle_inspection(DataCheck::Intact),
-            CopyStep::LostWrites { place } => own.data_copy.handle_lost_writes(place.unwrap_or_default()),
-
-            // Only a standby may take the remaining steps.
-            _ if role.term.is_some() => return Err("this server is the primary".into()),
             CopyStep::Begin { term, serial } => {
-                role.saved.term = term;
-                role.saved.serial = serial;
+                require_standby(own)?;
+                own.role.saved.term = term;
+                own.role.saved.serial = serial;
             }
             CopyStep::Done { age_secs, fault } => {
-                role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                require_standby(own)?;
+                own.role.saved.copied_at = unix_secs.saturating_sub(age_secs);
                 match fault {
                     None => own.data_copy.handle_success(),
                     Some(fault) => own.data_copy.handle_failure(fault),
                 }
             }
+            // The data has arrived, but this server lacks something else that it would need as the primary.
             CopyStep::Lacks { age_secs, lack } => {
-                role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                require_standby(own)?;
+                own.role.saved.copied_at = unix_secs.saturating_sub(age_secs);
                 own.data_copy.handle_lack(lack);
             }
-            CopyStep::Fail { why } => own.data_copy.handle_failure(why),
-            CopyStep::Freeze => role.promoting_until = Some(now + PROMOTION_LEASE),
-            CopyStep::Thaw => role.promoting_until = None,
+            CopyStep::Fail { why } => {
+                require_standby(own)?;
+                own.data_copy.handle_failure(why);
+            }
+            // This server had writes that the primary lacks, and has saved them at `place`.
+            CopyStep::LostWrites { place } => own.data_copy.handle_lost_writes(place.unwrap_or_default()),
+
+            // A promotion. While `promoting_until` is set, this server's tags ask the primary to refuse writes.
+            CopyStep::Freeze => {
+                require_standby(own)?;
+                own.role.promoting_until = Some(now + PROMOTION_LEASE);
+            }
+            CopyStep::Thaw => {
+                require_standby(own)?;
+                own.role.promoting_until = None;
+            }
+            CopyStep::Resign { freeze } => {
+                // The freezes are numbered. If the standby's last copy is from an earlier one, it may lack writes.
+                let is_same_freeze = own.role.stage == Stage::Frozen && own.role.freezes == freeze;
+                if !is_same_freeze {
+                    return Err("the primary has taken writes again".into());
+                }
+                own.role.resign(unix_secs);
+            }
+            CopyStep::Promote => own.role.promote(&self.membership, app, unix_secs),
+
+            // An inspection.
+            CopyStep::Emptied => own.role.handle_inspection(DataCheck::Emptied),
+            CopyStep::Intact => own.role.handle_inspection(DataCheck::Intact),
         }
 
         self.run_pass(now);
@@ -85,7 +101,18 @@ impl Agent {
         Ok(())
     }
 
-    /// Builds the reply to [`CopyStep::Ask`] for the app at this index.
+    /// Finds `app` in `self.apps`. Fails unless this server is its primary or one of its standbys.
+    fn index_of_app_with_role(&self, app: &str) -> Result<usize> {
+        let Some(index) = self.apps.iter().position(|own| own.name() == app) else {
+            return Err(test_run::unknown("app", app, self.apps.iter().map(|own| own.name())));
+        };
+        if !self.apps[index].has_role() {
+            return Err(format!("{app} has no read-only standby, or does not run on this server"));
+        }
+        Ok(index)
+    }
+
+    /// Builds the reply to [`CopyStep::Ask`] for the app at this index. [`control::Role`] explains the fields.
     fn role_reply(&self, now: Instant, index: usize) -> control::Role {
         let (own, app) = (&self.apps[index], &self.decisions[index]);
         let primary = app.instances.iter().find(|server| server.is_only_writer);
@@ -110,4 +137,15 @@ impl Agent {
     }
 }
 
-const NO_SOURCE: &str = "this server is not the primary, or has older data than the standby";
+/// On the primary: gives the next serial number to a copy for `standby`, whose data is at the position `standby_has`.
+fn export(own: &mut OwnApp, standby: &Member, standby_has: Position, unix_secs: u64) -> Result<Exported> {
+    let Some(serial) = own.role.export(&standby.name, standby_has, unix_secs) else {
+        return Err("this server is not the primary, or has older data than the standby".into());
+    };
+    Ok(Exported { term: own.role.saved.term, serial })
+}
+
+/// Refuses a step on the primary, which is the only server whose `role.term` is set.
+fn require_standby(own: &OwnApp) -> Result<()> {
+    if own.role.term.is_some() { Err("this server is the primary".into()) } else { Ok(()) }
+}

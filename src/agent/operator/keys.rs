@@ -86,7 +86,7 @@ impl Agent {
         keys: KeyRing,
         result: Result<Option<String>, String>,
     ) {
-        self.begin(now);
+        self.before_input(now);
         match &result {
             Ok(warning) => {
                 self.key_source.stored = keys;
@@ -100,7 +100,7 @@ impl Agent {
         let answer = answer.map_err(|why| format!("in use, but not stored: {why}"));
         let cut = |text| cut(text, REASON_MAX);
         self.membership.handle_keys_stored(now, id, answer.as_deref().map(cut).map_err(|why| cut(why)));
-        self.finish(now);
+        self.after_input(now);
     }
 }
 

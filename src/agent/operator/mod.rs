@@ -1,18 +1,25 @@
 //! The operator's commands and signals. `requests.rs` dispatches those of the control socket to the other files.
 
+mod answers;
 mod claim;
 mod copy_steps;
+mod forcing;
+mod forget;
 pub mod keys;
+mod maint_text;
 mod maintenance;
 mod out;
 pub mod overrides;
+mod overriding;
 mod pings;
 pub mod reload;
 mod requests;
 mod rolling;
+mod secrets;
 pub mod shutdown;
 mod status;
 mod sync;
+mod sync_outcome;
 mod test_handler;
 mod turn_end;
 pub mod turn_state;

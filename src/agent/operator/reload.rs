@@ -1,4 +1,5 @@
-//! Applies a reloaded configuration and changed handler secrets.
+//! Applies a reloaded configuration to the running agent. The driver has read and checked the file, and passes what may
+//! change as a [`Reload`]. Apps and handlers keep their state, so that failover goes on without a pause.
 
 use core::net::IpAddr;
 
@@ -8,9 +9,9 @@ use crate::agent::operator::keys::KeySource;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::check::Strain;
 use crate::control::{Reloaded, error_line, reply_line};
-use crate::delivery::inputs::env_file::Variables;
 use crate::history::Page;
 use crate::membership::Changeable;
+use crate::rng::Rng;
 use crate::text::duration;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
@@ -42,7 +43,7 @@ pub struct Reload {
 impl Agent {
     /// Applies a reload, or reports its error and changes nothing. `client` is `None` if a signal caused it.
     pub fn handle_reload(&mut self, now: Instant, client: Option<ClientId>, result: Result<Box<Reload>>) {
-        self.begin(now);
+        self.before_input(now);
         let line = match result {
             Ok(reload) => {
                 let reloaded = self.apply_reload(now, *reload);
@@ -57,18 +58,20 @@ impl Agent {
         if let Some(client) = client {
             self.reply(client, line);
         }
-        self.finish(now);
+        self.after_input(now);
     }
 
     fn apply_reload(&mut self, now: Instant, reload: Reload) -> Reloaded {
         let Reload { membership, keys, keys_file, tags, publish, apps, handlers, .. } = reload;
         let (changed, at_restart) = (reload.changed, reload.at_restart);
         let mut reloaded = Reloaded { changed, at_restart, notes: reload.notes };
+
         self.reload_keys(now, KeySource { file: keys_file, stored: keys }, &mut reloaded);
         self.rules.config = reload.safety;
         self.rules.expected = membership.members.clone();
         self.membership.reconfigure(now, membership);
-        (self.identity.tags, self.identity.publish) = (tags, publish);
+        self.identity.tags = tags;
+        self.identity.publish = publish;
         self.identity.setup = reload.setup;
         self.reload_apps(now, apps);
         self.hand_over.test_soon(now);
@@ -76,6 +79,7 @@ impl Agent {
         self.hurry_history(now);
         self.delivery.reconfigure(&handlers, now);
         reloaded.notes.append(&mut self.notes_on_changed_handlers());
+
         self.drop_orphaned_overrides(now);
         self.apply_overrides(now);
         if self.operator.level_changed {
@@ -83,6 +87,31 @@ impl Agent {
             self.actions.push_back(Action::LogLevel { level: reload.log_level });
         }
         reloaded
+    }
+
+    /// Matches apps by name, so that they keep their state. A removed app is kept until its check programs have exited.
+    fn reload_apps(&mut self, now: Instant, configs: Vec<AppConfig>) {
+        let mut old = core::mem::take(&mut self.apps);
+        old.append(&mut self.removed_apps);
+        for config in configs {
+            let own = match old.iter().position(|own| own.checks.config().name == config.check.name) {
+                Some(index) => {
+                    let mut own = old.remove(index);
+                    reconfigure_app(now, &mut own, config, &mut self.rng);
+                    own
+                }
+                None => {
+                    self.last_app_number += 1;
+                    OwnApp::new(self.last_app_number, config, &mut self.rng, now)
+                }
+            };
+            self.apps.push(own);
+        }
+        for mut own in old {
+            own.checks.reconfigure(own.checks.config().unserved(), &mut self.rng, now);
+            self.removed_apps.push(own);
+        }
+        self.drain_checks();
     }
 
     /// Tells the operator when the handlers' new settings take effect. More than three notes are shortened to two.
@@ -98,60 +127,20 @@ impl Agent {
         }
         notes
     }
+}
 
-    /// The current settings of a handler, including the values from its secrets file.
-    pub fn handler(&self, name: &str) -> Option<&delivery::Config> {
-        self.delivery.configs().find(|config| *config.name == *name)
-    }
-
-    /// Takes the current content of a handler's secrets file. A change acts like a reload, so a handler that gave up
-    /// over a revoked secret tries again.
-    pub fn handle_secrets(&mut self, now: Instant, handler: &str, variables: &Variables) {
-        self.begin(now);
-        let mut configs: Vec<delivery::Config> = self.delivery.configs().cloned().collect();
-        if let Some(config) = configs.iter_mut().find(|config| *config.name == *handler)
-            && replace_secrets(config, variables)
-        {
-            self.delivery.reconfigure(&configs, now);
-            self.dirty = true;
-            let changed = vec![format!("handlers.{handler}.env_file")];
-            self.emit(event_text::reloaded(now, &Reloaded { changed, ..Reloaded::default() }));
+fn reconfigure_app(now: Instant, own: &mut OwnApp, config: AppConfig, rng: &mut Rng) {
+    // Leave unchanged checks alone, because reconfiguring gives the app its time to come up (`grace`) again.
+    if *own.checks.config() != config.check {
+        own.checks.reconfigure(config.check, rng, now);
+        // New checks may end a flaky app's failures, but not an overload. So an app that was kept in DNS despite its
+        // failures stays so.
+        if own.standing.despite_failures.is_in() {
+            own.checks.resume(now, Strain::Kept);
         }
-        self.finish(now);
     }
-
-    /// Matches apps by name, so that they keep their state. A removed app is retired until its check programs exit.
-    fn reload_apps(&mut self, now: Instant, configs: Vec<AppConfig>) {
-        let mut old = core::mem::take(&mut self.apps);
-        old.append(&mut self.removed_apps);
-        for config in configs {
-            let own = match old.iter().position(|own| own.app.config().name == config.check.name) {
-                Some(index) => {
-                    let mut own = old.remove(index);
-                    // Skip unchanged apps, because reconfiguring restarts `grace`.
-                    if *own.app.config() != config.check {
-                        own.app.reconfigure(config.check, &mut self.rng, now);
-                        // Other checks may end a flaky app's failures, but they end no overload.
-                        if own.standing.despite_failures.is_in() {
-                            own.app.resume(now, Strain::Kept);
-                        }
-                    }
-                    (own.policy, own.publish) = (config.policy, config.publish);
-                    own
-                }
-                None => {
-                    self.last_app_number += 1;
-                    OwnApp::new(self.last_app_number, config, &mut self.rng, now)
-                }
-            };
-            self.apps.push(own);
-        }
-        for mut own in old {
-            own.app.reconfigure(own.app.config().unserved(), &mut self.rng, now);
-            self.removed_apps.push(own);
-        }
-        self.drain_checks();
-    }
+    own.policy = config.policy;
+    own.publish = config.publish;
 }
 
 fn new_settings_note(config: &delivery::Config) -> String {
@@ -161,11 +150,4 @@ fn new_settings_note(config: &delivery::Config) -> String {
         duration(config.resync),
         name = config.name
     )
-}
-
-/// Returns true if the environment changed.
-fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool {
-    let before = config.env.clone();
-    config.set_secrets(variables);
-    config.env != before
 }

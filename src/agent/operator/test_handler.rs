@@ -47,7 +47,7 @@ impl Agent {
         };
         self.operator.test = Some(HandlerTest { id, client, result });
         self.emit(run_text::test_started(now, name, test.sends));
-        self.dirty = true;
+        self.needs_pass = true;
         Ok(())
     }
 

@@ -1,6 +1,6 @@
-//! Renews and ends a turn. `rolling.rs` begins it, and `tools/release/machine.rs` sends the requests.
+//! Renews and ends a turn. `rolling/` begins it, and `tools/release/machine.rs` sends the requests.
 //!
-//! During a turn, each app has a maintenance override. `maint run` holds a *lease* on the turn, and keeps renewing it. Each
+//! During a turn, each app has a maintenance override. `maint run` has a *lease* on the turn, and keeps renewing it. Each
 //! renewal names the *lapse*, which is what shall happen if no further one comes: `Cancel` before the command has begun,
 //! `Fail` while it runs, `Return` after it has ended, and `Nothing` once the work is over. A *reservation* keeps this
 //! server's place in DNS for the apps whose only published server it was.
@@ -32,13 +32,13 @@ impl Agent {
         }
 
         if overrides.lease.as_ref().is_none_or(|current| current.lapse != lease.lapse) {
-            self.store.note_change();
+            self.state_file.note_change();
         }
 
         // The command has ended. Run the checks soon, so that the server does not stay out until their next regular time.
         if lease.lapse == Lapse::Return {
             for (own, count) in self.apps.iter_mut().zip(0..) {
-                own.app.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
+                own.checks.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
             }
         }
 
@@ -46,7 +46,7 @@ impl Agent {
             reservation.until = lease.until + RESERVATION_TIME;
             if reservation.how == KeptPlace::Serves && !serves {
                 reservation.how = KeptPlace::Returns;
-                self.dirty = true;
+                self.needs_pass = true;
             }
         }
 
@@ -72,7 +72,7 @@ impl Agent {
         }
         let Some(lease) = self.operator.overrides.lease.take() else { return };
 
-        self.dirty |= self.operator.overrides.reservation.is_some();
+        self.needs_pass |= self.operator.overrides.reservation.is_some();
         let app = lease.app.as_deref();
         match lease.lapse {
             Lapse::Cancel => self.cancel_turn(now, app),
@@ -86,9 +86,9 @@ impl Agent {
     /// the turn.
     pub(crate) fn end_turns(&mut self, now: Instant) {
         let is_up = |name: &str| self.apps.iter().any(|own| own.name() == name && own.can_serve());
-        let is_back = |it: &Override| {
-            it.turn.is_some_and(|turn| turn.stage.awaits_checks())
-                && (it.was(StateBefore::Down) || it.app.as_deref().is_none_or(is_up))
+        let is_back = |entry: &Override| {
+            let awaits_checks = entry.turn.is_some_and(|turn| turn.stage.awaits_checks());
+            awaits_checks && (entry.was(StateBefore::Down) || entry.app.as_deref().is_none_or(is_up))
         };
         for entry in self.operator.overrides.remove(&is_back) {
             let why = if entry.was(StateBefore::Down) { "the turn is over" } else { "it is up again" };
@@ -130,13 +130,13 @@ impl Agent {
                 self.emit(event_text::maint_on(now, &entry, &self.identity.node));
             } else {
                 for own in self.apps.iter_mut().filter(|own| entry.is_turn_of(Some(own.name()))) {
-                    own.app.forget_failures(now, !entry.was(StateBefore::Down));
+                    own.checks.forget_failures(now, !entry.was(StateBefore::Down));
                 }
                 entry.change_stage(|_| TurnStage::Checking);
             }
             self.operator.overrides.insert(entry);
         }
-        self.store.note_change();
+        self.state_file.note_change();
         self.apply_overrides(now);
     }
 
@@ -145,7 +145,7 @@ impl Agent {
         for entry in self.operator.overrides.remove(&|entry| entry.is_turn_of(app) && !entry.has_failed()) {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it was cancelled"));
         }
-        self.store.note_change();
+        self.state_file.note_change();
         self.apply_overrides(now);
     }
 }

@@ -14,7 +14,7 @@ impl Agent {
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
-        hints.extend(self.store.disk_tag());
+        hints.extend(self.state_file.disk_tag());
         hints.extend(self.renewals.tag());
         hints.extend(self.identity.setup.map(|setup| Name::Setup.with(&setup.tag())));
         hints.extend(self.delivery.last_change().map(|at| Name::Changed.with(&at.to_string())));

@@ -25,7 +25,7 @@ pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
             continue;
         }
 
-        let served = apps.iter().filter(|own| own.app.has_instance()).count();
+        let served = apps.iter().filter(|own| own.checks.has_instance()).count();
         let apps = if names.len() == served { "*" } else { &names.join(",") };
         return Some(TurnTag { stage, apps }.entry());
     }
@@ -35,8 +35,10 @@ pub fn entry(apps: &[OwnApp], overrides: &Overrides) -> Option<Entry> {
 /// What this server announces about its reserved place in DNS. If anything has gone wrong in the turn, that is only
 /// [`KeptPlace::Returns`].
 pub fn kept_place(own: &OwnApp, overrides: &Overrides) -> Option<KeptPlace> {
-    let reserved =
-        overrides.reservation.as_ref().filter(|reserved| reserved.apps.contains(&own.app.config().name))?;
+    let reserved = overrides
+        .reservation
+        .as_ref()
+        .filter(|reserved| reserved.apps.contains(&own.checks.config().name))?;
     let turn = overrides.list().find(|entry| entry.is_turn_of(Some(own.name())));
     let Some(turn) = turn.filter(|turn| overrides.lease.is_some() && !is_also_manual(turn, overrides)) else {
         return Some(KeptPlace::Returns);

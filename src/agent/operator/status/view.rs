@@ -1,22 +1,19 @@
 //! The read-only view of the agent that `status`, `members` and `why` are built from.
 
 use core::fmt::Display;
-use core::net::SocketAddr;
 use core::ops::Deref;
 
-use super::problem::Mismatch;
+use super::mismatch::{Mismatch, mismatch};
 use crate::agent::Agent;
-use crate::agent::logging::throttle::{Kind, LogThrottle};
-use crate::collections::sorted_set;
 use crate::delivery::inputs::server_status::Placement;
 use crate::delivery::{AppDecision, HandlerStatus, Phase};
-use crate::membership::{JoinEntry, Member, Membership, PacketLoss, State};
+use crate::membership::{Member, PacketLoss};
 use crate::safety::Reason;
 use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::{Name, to_text};
 use crate::time::Instant;
-use crate::wire;
 
+/// The agent at one moment. It dereferences to [`Agent`], so its methods read the agent's fields as `self.apps`.
 pub struct View<'a> {
     agent: &'a Agent,
     pub now: Instant,
@@ -84,40 +81,4 @@ pub fn hold(app: &AppDecision, instance: &Instance) -> Option<Reason> {
     }
     let node = instance.node.clone();
     Some(if status.verdict == Verdict::Flapping { Reason::Flaps { node } } else { Reason::JustBack { node } })
-}
-
-/// The `join` entries that lead to no running member.
-pub fn unreached(membership: &Membership) -> impl Iterator<Item = JoinEntry<'_>> {
-    let runs = |name: &str| membership.member(name).is_some_and(|member| member.state.is_running());
-    membership.join_entries().filter(move |entry| !entry.member.is_some_and(runs))
-}
-
-pub fn refuses(entry: &JoinEntry<'_>) -> bool {
-    entry.error.is_some_and(|error| error.is_refusal)
-}
-
-/// Looks for signs that running servers have another key, label or cluster name.
-fn mismatch<'a>(now: Instant, membership: &'a Membership, throttle: &'a LogThrottle) -> Option<Mismatch<'a>> {
-    if let Some(text) = throttle.recent(now, Kind::ForeignCluster) {
-        return Some(Mismatch::Cluster(text));
-    }
-    let mut missing: Vec<SocketAddr> = unreached(membership).flat_map(|entry| entry.addrs).copied().collect();
-    let silent = membership.members().filter(|member| matches!(member.state, State::Dead | State::Suspect));
-    missing.extend(silent.map(|member| member.addr));
-    let missing = sorted_set(missing);
-    let came_from_missing = |error: wire::Error| {
-        let source = throttle.recent_peer(now, Kind::Bad(error.kind()));
-        source.is_some_and(|from| {
-            missing.iter().any(|addr| addr.ip().to_canonical() == from.ip().to_canonical())
-        })
-    };
-    if missing.is_empty() {
-        None
-    } else if came_from_missing(wire::Error::NotAuthentic) {
-        Some(Mismatch::Key(missing))
-    } else if came_from_missing(wire::Error::WrongLabel) {
-        Some(Mismatch::Label(missing))
-    } else {
-        unreached(membership).find(refuses).map(Mismatch::Refused)
-    }
 }

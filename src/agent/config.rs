@@ -1,0 +1,33 @@
+//! The agent's settings. `crate::config` builds them from the configuration file, at the start and for each reload.
+
+use core::net::IpAddr;
+
+use crate::agent::inputs::setup::Setup;
+use crate::history::Page;
+use crate::{check, delivery, membership, safety};
+
+/// The agent's validated configuration.
+#[derive(Clone, PartialEq)]
+pub struct Config {
+    pub membership: membership::Config,
+    pub apps: Vec<AppConfig>,
+    pub handlers: Vec<delivery::Config>,
+    pub safety: safety::Config,
+    /// The addresses to publish for this node. If empty, the advertised address is used.
+    pub publish: Vec<IpAddr>,
+    /// The operator's own tags.
+    pub tags: Vec<(Box<str>, Box<str>)>,
+    /// The file that holds the gossip keys. `None` if they are in the configuration itself, or if there are none.
+    pub keys_file: Option<Box<str>>,
+    pub status_page: Option<Page>,
+    /// A summary of the settings that must be the same on all servers. `None` if the file has no `nodes`.
+    pub setup: Option<Setup>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct AppConfig {
+    pub check: check::Config,
+    pub policy: safety::AppPolicy,
+    /// The addresses to publish for this app. If empty, the node's `publish` is used.
+    pub publish: Vec<IpAddr>,
+}

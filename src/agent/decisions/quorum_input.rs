@@ -1,0 +1,87 @@
+//! Collects what the quorum rule reads: the voters, and whether the apps of a missing node still answer.
+//!
+//! Besides the members, the servers that the configuration expects have a vote, even if they were never reached. So a node
+//! that starts alone, with two others in `join`, has one vote of three.
+
+use crate::agent::{Agent, OwnApp};
+use crate::control::target_text;
+use crate::membership::{self, JoinEntry, Member, Membership, State};
+use crate::safety::ranking::Probe;
+use crate::safety::verify::{EndpointProbes, ProbeKey, Purpose};
+use crate::safety::voters::{View, Voter};
+use crate::time::Instant;
+
+impl Agent {
+    /// Updates `rules.votes`.
+    pub(super) fn count_votes(&mut self, now: Instant) {
+        let me = &self.identity.node;
+        let members = voters_of(&self.membership, me);
+        // An entry that was never reached votes as it is written in the configuration.
+        let name_of =
+            |entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from);
+        let entries = self.membership.join_entries().map(name_of);
+        // A forgotten node has no vote even after a restart, although `members` still lists it.
+        let expected = self.rules.expected.iter().filter(|node| !self.membership.is_forgotten(now, node));
+        let expected: Vec<Box<str>> = expected.cloned().chain(entries).collect();
+        // While the self-check fails, the failures that this node sees may be its own fault.
+        if self.rules.self_check.check().is_err() {
+            self.rules.voters.reset_stability(now);
+        }
+        let view = View {
+            me,
+            members: &members,
+            expected: &expected,
+            first_run_done: !self.delivery.awaits_first_run(now),
+            is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
+        };
+        self.rules.votes = self.rules.voters.update(now, &view);
+    }
+
+    /// The member that was reached at a `join` entry, or has its address.
+    pub(crate) fn member_at<'a>(&'a self, entry: &JoinEntry<'a>) -> Option<&'a str> {
+        let is_at = |member: &&Member| *entry.target == membership::Target::Addr(member.addr);
+        entry.member.or_else(|| self.membership.members().find(is_at).map(|member| &*member.name))
+    }
+}
+
+/// The combined result of probing all apps of the missing `node`. One answering app is enough, and the node counts as
+/// failed only after all its apps were probed.
+pub(super) fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str) -> Probe {
+    // A node that has moved fails its self-check, so it does not act even if it still serves.
+    if apps.iter().any(|own| probes.has_moved(own.name(), &node.into())) {
+        return Probe::Failed;
+    }
+
+    let keys = apps.iter().map(|own| ProbeKey::node(own.name(), &node.into(), Purpose::Failed));
+    let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
+    // The order is `Answered`, `Pending`, `Failed`.
+    results.min().unwrap_or(Probe::Failed)
+}
+
+/// Describes every member for the count of the votes.
+fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
+    let is_alive = |member: &'_ Member| *member.name == *me || (member.state.is_running() && member.heard);
+    // Sort for a binary search: this runs on every change, and hundreds of members may have failed.
+    let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
+    by_address.sort_by_key(|member| member.addr);
+    // A failed member is replaced if a running one with another name has its gossip address, as after a rename. This finds
+    // that member, and the time since which it has been so.
+    let replaced_by = |old: &Member| {
+        if old.state != State::Dead {
+            return None;
+        }
+        let at = by_address.partition_point(|member| member.addr < old.addr);
+        let new = by_address.get(at).filter(|member| member.addr == old.addr)?;
+        // Count from the new member's last suspicion. A node that only refutes, and never answers at that address, must
+        // not inherit the vote.
+        Some((&new.name, old.since.max(new.since)))
+    };
+    let voter = |member: &'a Member| Voter {
+        name: &member.name,
+        alive: is_alive(member),
+        suspect: member.state == State::Suspect,
+        left: member.state == State::Left,
+        replaced_by: replaced_by(member),
+    };
+    membership.members().map(voter).collect()
+}

@@ -1,0 +1,212 @@
+//! The methods by which the driver tells the agent what has happened.
+//!
+//! Most have the same shape: `before_input`, then a call into the part that the input is for, then `after_input`, which
+//! runs a pass if `needs_pass` is set. Inputs that can come by the hundred end with `after_frequent_input`, which may put
+//! the pass off for a moment. Afterwards the driver calls the methods in `poll.rs`.
+
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+
+use crate::agent::{Agent, AttemptId, ClientId, HandOverJob, UNKNOWN_SOURCE};
+use crate::check::attempt::{Exit, Outcome};
+use crate::delivery::RunId;
+use crate::membership::{ResolveId, SendError, StreamEvent, StreamId, stamp};
+use crate::time::Instant;
+
+/// Time.
+impl Agent {
+    /// Call this when [`Agent::next_deadline`] has come.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.before_input(now);
+        let is_due = |deadline: Option<Instant>| deadline.is_some_and(|at| at <= now);
+        if is_due(self.membership.next_deadline()) {
+            self.membership.handle_timeout(now);
+            self.log_bad_input(now, UNKNOWN_SOURCE);
+        }
+        let apps = self.apps.iter_mut().chain(&mut self.removed_apps);
+        for own in apps.filter(|own| is_due(own.checks.next_deadline())) {
+            own.checks.handle_timeout(now);
+        }
+        self.drain_checks();
+        self.sample_failures(now);
+        self.expire_overrides(now);
+        self.needs_pass |= is_due(self.next_pass());
+        self.update_self_check(now);
+        while let Some(event) = self.log_throttle.poll(now) {
+            self.log(&event);
+        }
+        self.after_frequent_input(now);
+    }
+
+    /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
+    pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
+        let stamp_before = self.wall.unix(now).map(stamp);
+        let is_off_by_a_second = self.wall.unix(now).is_some_and(|known| known.abs_diff(unix).as_secs() > 0);
+        if is_off_by_a_second {
+            self.history.clock_set_at = now;
+        }
+        let has_jumped = self.wall.set(now, unix);
+        // The dates in the state file or its own timestamp have changed.
+        if has_jumped || stamp_before != Some(stamp(unix)) {
+            self.state_file.note_change();
+        }
+    }
+
+    /// Call this after a suspension, because the machine may have been cloned. See [`Membership::renew_nonces`].
+    pub fn renew_nonces(&mut self, start: [u8; 12]) {
+        self.membership.renew_nonces(start);
+    }
+}
+
+/// Gossip: packets, the TCP streams between members, and the look-ups of their host names.
+impl Agent {
+    pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
+        self.before_input(now);
+        self.membership.handle_packet(now, from, packet);
+        self.log_bad_input(now, from);
+        self.after_frequent_input(now);
+    }
+
+    pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
+        self.before_input(now);
+        self.membership.handle_send_error(now, to, error);
+        self.update_self_check(now);
+        self.log_bad_input(now, to);
+        self.after_input(now);
+    }
+
+    pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
+        self.before_input(now);
+        let id = self.membership.accept_stream(now, from);
+        self.log_bad_input(now, from);
+        self.after_frequent_input(now);
+        id
+    }
+
+    /// Reports an incoming connection that the driver has refused because it has no room for it.
+    pub fn refuse_stream(&mut self, now: Instant, from: SocketAddr) {
+        self.before_input(now);
+        self.membership.refuse_stream(from);
+        self.log_bad_input(now, from);
+        self.after_input(now);
+    }
+
+    pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
+        self.before_input(now);
+        let from = self.membership.stream_peer(id).unwrap_or(UNKNOWN_SOURCE); // before it is closed
+        self.membership.handle_stream(now, id, event);
+        self.log_bad_input(now, from);
+        self.after_frequent_input(now);
+    }
+
+    pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
+        self.before_input(now);
+        self.membership.handle_resolved(now, id, addresses, error);
+        self.needs_pass = true; // the quorum rule may probe these addresses
+        self.after_input(now);
+    }
+}
+
+/// The results of checks, probes, handlers and other children.
+impl Agent {
+    pub fn handle_attempt(&mut self, now: Instant, id: AttemptId, outcome: Outcome) {
+        self.before_input(now);
+        if let Some(owner) = self.attempts.end(id) {
+            self.attempt_ended(now, owner, outcome);
+        }
+        self.after_frequent_input(now);
+    }
+
+    /// Takes the answer to [`Agent::poll_listener`]: whether a socket on this machine listens at `addr`.
+    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
+        self.before_input(now);
+        self.note_listener(now, addr, exists);
+        for (position, own) in (0..).zip(&mut self.apps) {
+            own.checks.handle_listener(now, addr, exists, EARLY_CHECKS_APART * position);
+        }
+        self.after_frequent_input(now);
+    }
+
+    /// A handler's run ended; `output` is the end of what it printed.
+    pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
+        self.before_input(now);
+        match self.operator.test.take_if(|test| test.id == id) {
+            Some(test) => self.end_test(now, test, &exit, output),
+            None => self.delivery.handle_exit(now, id, exit, output),
+        }
+        self.needs_pass = true;
+        self.after_frequent_input(now);
+    }
+
+    /// Takes the output of [`Action::Audit`], which is empty if the child has failed.
+    pub fn handle_audit(&mut self, now: Instant, output: &str) {
+        self.before_input(now);
+        self.delivery.handle_audit(now, output);
+        self.needs_pass = true;
+        self.after_frequent_input(now);
+    }
+
+    /// Takes the output of [`Action::HandOver`], or `None` if the child has failed.
+    pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
+        self.before_input(now);
+        self.hand_over.handle_end(now, job, output, &mut self.apps);
+        if let (HandOverJob::Prove, Some(output)) = (job, output) {
+            self.renewals.handle_test(output);
+        }
+        self.needs_pass = true;
+        self.after_frequent_input(now);
+    }
+}
+
+/// The control socket and the signals.
+impl Agent {
+    /// A line from a client of the control socket, without its newline.
+    pub fn handle_request(&mut self, now: Instant, client: ClientId, line: &[u8]) {
+        self.handle_request_by(now, client, None, line);
+    }
+
+    /// Like [`Agent::handle_request`], with the client's uid as the kernel reports it.
+    pub fn handle_request_by(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
+        self.before_input(now);
+        self.answer(now, client, uid, line);
+        self.after_input(now);
+    }
+
+    pub fn handle_client_gone(&mut self, client: ClientId) {
+        self.operator.followers.retain(|&follower| follower != client);
+        self.operator.awaiting_exit.retain(|&waiting| waiting != client);
+        self.cancel_pings(client);
+    }
+
+    /// Takes the process's resource usage, for `status`.
+    pub fn handle_usage(&mut self, rss_kib: u64, descriptors: u32) {
+        self.operator.rss_kib = rss_kib;
+        self.operator.descriptors = descriptors;
+    }
+
+    /// Exits without leaving the cluster. Waits for running handlers and starts no new ones.
+    pub fn stop(&mut self, now: Instant) {
+        self.before_input(now);
+        self.begin_stop(now);
+        self.after_input(now);
+    }
+
+    /// Stops like [`Agent::stop`], then starts the running program again. Fails if the agent is already stopping or
+    /// leaving, or if the keys in use are not stored.
+    pub fn restart(&mut self, now: Instant) -> Result<(), String> {
+        self.before_input(now);
+        let begun = self.begin_restart(now);
+        self.after_input(now);
+        begun
+    }
+
+    /// Leaves the cluster, then exits.
+    pub fn leave(&mut self, now: Instant) {
+        self.before_input(now);
+        let _ = self.begin_leave(now);
+        self.after_input(now);
+    }
+}
+
+/// The gap between the apps' early checks, so that a web server that has just started does not get them all at once.
+const EARLY_CHECKS_APART: Duration = Duration::from_millis(15);

@@ -1,0 +1,186 @@
+//! One app of this node's configuration, with everything that the agent remembers about it.
+//!
+//! Most fields belong to one rule or report each, and are only kept here. `state.rs` derives the state that this server
+//! announces for the app, and `checks.rs` connects the app's checks to the driver.
+
+mod checks;
+mod state;
+
+use core::net::IpAddr;
+
+use crate::agent::AppConfig;
+use crate::agent::history::app_history::AppHistory;
+use crate::agent::inputs::observations::Observer;
+use crate::agent::inputs::own_copy::OwnDataCopy;
+use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
+use crate::agent::inputs::vacancy::VacancyAlarm;
+use crate::agent::logging::decisions::Logged;
+use crate::check::attempt::Expiry;
+use crate::check::version::Reading;
+use crate::check::{App, AppState, Findings, Trend, names};
+use crate::delivery::{Delivery, Record};
+use crate::rng::Rng;
+use crate::safety;
+use crate::safety::copies::OwnCopy;
+use crate::safety::ranking::Memory;
+use crate::safety::ranking::standing::Standing;
+use crate::safety::ranking::steadiness::LastFailure;
+use crate::safety::role::Role;
+use crate::time::Instant;
+
+pub struct OwnApp {
+    // The settings.
+    /// Identifies the app in attempts. It is never reused, even after a reload.
+    pub number: usize,
+    pub policy: safety::AppPolicy,
+    /// The addresses to publish for this app. If empty, those of the node are used.
+    pub publish: Vec<IpAddr>,
+
+    // How the app is on this server.
+    /// The app's checks and their results.
+    pub checks: App,
+    /// The results of the checks as they were last seen, to detect changes.
+    last_results: CheckResults,
+    /// The state that decides whether this server announces the app as `up`.
+    pub standing: Standing,
+    last_review: LastReview,
+    /// The number that orders this server among the backups. The lowest has gone longest without a failure.
+    pub last_failure: LastFailure,
+    /// Which release and content of the site this server has, and whether that is an old copy.
+    pub site_version: OwnCopy,
+    /// What the operator should do about an old copy. `None` unless the servers' versions of the site are compared.
+    pub copy_advice: Option<&'static str>,
+
+    // The app's other servers, and its addresses in DNS.
+    /// The ranking's memory of the app's other servers.
+    pub memory: Memory,
+    /// What this node has found as an observer of other servers.
+    pub observer: Observer,
+    /// The last desired set of a pass in which this node could act.
+    pub last_desired: Option<safety::Addresses>,
+    /// Since when this server is known to be unpublished.
+    pub left_dns_at: Option<Instant>,
+
+    // The primary and its standbys.
+    /// This server's role, if the app has a primary and read-only standbys.
+    pub role: Role,
+    /// The state of the data that this server copies from the primary while it is a standby.
+    pub data_copy: OwnDataCopy,
+    /// Whether this server, as a read-only standby, has refused the test write.
+    pub standby: OwnStandby,
+    /// The alarm that no server is the primary.
+    pub vacancy: VacancyAlarm,
+
+    // Reports.
+    /// The result of the last test of the hand-over.
+    pub hand_over: OwnHandOver,
+    pub history: AppHistory,
+    /// The decisions that the log has last reported.
+    pub logged: Logged,
+    /// The result of testing the app's DNS names, as the log last reported it.
+    logged_names: names::Verdict,
+    /// Whether the log has reported an alarm about this server's version of the site.
+    pub logged_copy_alarm: bool,
+}
+
+/// What [`OwnApp::review`] has found last.
+struct LastReview {
+    /// The state that this server announces for the app.
+    state: AppState,
+    /// When `state` last changed.
+    since: Instant,
+    /// Why the instance is out although its checks pass, or what is wrong with it although it stays in.
+    cause: Option<Box<str>>,
+    /// The trend of the checks. `cause` is worded again when it changes.
+    trend: Trend,
+}
+
+impl OwnApp {
+    pub fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
+        let checks = App::new(config.check, rng, now);
+        Self {
+            number,
+            policy: config.policy,
+            publish: config.publish,
+            last_results: CheckResults::of(&checks),
+            last_review: LastReview {
+                state: checks.state(),
+                since: now,
+                cause: None,
+                trend: Trend::default(),
+            },
+            checks,
+            standing: Standing::default(),
+            last_desired: None,
+            left_dns_at: None,
+            copy_advice: None,
+            memory: Memory::default(),
+            logged: Default::default(),
+            logged_names: Default::default(),
+            observer: Observer::default(),
+            last_failure: LastFailure::default(),
+            site_version: OwnCopy::default(),
+            logged_copy_alarm: false,
+            history: AppHistory::default(),
+            hand_over: OwnHandOver::default(),
+            standby: OwnStandby::default(),
+            role: Role::default(),
+            data_copy: OwnDataCopy::default(),
+            vacancy: VacancyAlarm::default(),
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.checks.config().name
+    }
+
+    /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
+    pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
+        let mut jobs = delivery.jobs_of(self.name()).peekable();
+        if jobs.peek().is_none() {
+            return self.last_desired.clone();
+        }
+        let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
+        sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
+    }
+
+    /// The record of the app's first shared job. Unlike other records, it is the same on all nodes.
+    pub fn shared_record<'a>(&self, delivery: &'a Delivery) -> Option<&'a Record> {
+        let mut jobs = delivery.jobs().filter(|(_, job)| job.app == self.checks.config().name);
+        jobs.find(|(config, _)| config.place.is_one()).map(|(_, job)| job.record())
+    }
+
+    /// The name for which the web server has no good certificate, with the cause.
+    pub fn failing_name(&self) -> Option<&str> {
+        if let names::Verdict::Failing(why) = &self.last_results.names { Some(why) } else { None }
+    }
+}
+
+/// The results of an app's checks whose change requires a new pass.
+#[derive(PartialEq, Eq)]
+struct CheckResults {
+    state: AppState,
+    is_forced: bool,
+    findings: Findings,
+    /// Set if the checks cannot even be started.
+    is_untried: bool,
+    answers_wrongly: bool,
+    certificate: Option<Expiry>,
+    version: Reading,
+    names: names::Verdict,
+}
+
+impl CheckResults {
+    fn of(app: &App) -> Self {
+        Self {
+            state: app.state(),
+            is_forced: app.is_forced(),
+            findings: app.findings(),
+            is_untried: app.is_untried(),
+            answers_wrongly: app.answers_wrongly(),
+            certificate: app.certificate(),
+            version: app.version(),
+            names: app.names(),
+        }
+    }
+}

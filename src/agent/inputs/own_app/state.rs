@@ -1,0 +1,106 @@
+//! The state that this server announces for one of its apps, and the explanation of that state.
+//!
+//! The checks alone do not decide it. The app's *standing* does (`safety/ranking/standing.rs`), and can differ from them in
+//! both directions. An app whose checks pass is out if it is an old copy of the site. An app that fails some checks is
+//! *kept* in if the whole site is overloaded, because its visitors would only add to the others' load.
+
+use crate::agent::OwnApp;
+use crate::agent::operator::overrides::Overrides;
+use crate::check::{AppState, Strain};
+use crate::safety::copies::CopyState;
+use crate::safety::ranking::standing::{OwnFacts, Situation};
+use crate::safety::ranking::tags::SelfReport;
+use crate::time::Instant;
+
+impl OwnApp {
+    /// Brings the standing up to date with the checks and with the `situation` of the whole site.
+    /// Returns whether the tags change.
+    pub fn review(&mut self, now: Instant, situation: Situation) -> bool {
+        let (state_before, report_before) = (self.state(), self.report());
+        self.standing.situation = situation;
+        self.standing.review(now, &mut self.checks, self.site_version.state.has_missed_release());
+
+        // The text has the share of failures, which keeps changing. Keep the old text, so that the tag stays the same.
+        let trend = self.checks.findings().trend;
+        let stays_kept = report_before.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
+        if !stays_kept || trend != self.last_review.trend || self.last_review.cause.is_none() {
+            self.last_review.cause = self.standing_text(now).map(Into::into);
+        }
+        self.last_review.trend = trend;
+
+        if self.last_review.state != self.state() {
+            self.last_review.state = self.state();
+            self.last_review.since = now;
+        }
+        self.state() != state_before || self.report() != report_before
+    }
+
+    /// The state that this server announces in the tag `a.APP`.
+    pub fn state(&self) -> AppState {
+        self.standing.state(self.facts())
+    }
+
+    /// Since when the app has had its current [`OwnApp::state`].
+    pub fn since(&self) -> Instant {
+        self.last_review.since
+    }
+
+    /// Whether the local instance has no check result yet.
+    pub fn awaits_checks(&self) -> bool {
+        self.checks.has_instance() && self.state() == AppState::Unknown
+    }
+
+    /// What this server announces about the app apart from its state, such as its strain.
+    pub fn report(&self) -> SelfReport {
+        self.standing.report(self.facts())
+    }
+
+    pub fn strain(&self) -> Option<Strain> {
+        self.report().strain
+    }
+
+    pub fn strain_to_save(&self) -> Option<Strain> {
+        self.standing.strain_to_save(self.facts())
+    }
+
+    /// How this server's version of the site compares with the others'.
+    pub fn copy_state(&self) -> CopyState {
+        self.site_version.shown(self.standing.despite_copy.is_in())
+    }
+
+    /// Whether the app would be up if no override and no old copy kept it out.
+    pub fn can_serve(&self) -> bool {
+        self.standing.can_serve(self.checks.findings())
+    }
+
+    /// The current explanation of the app's state, for `status` and `why`.
+    pub fn summary(&self, now: Instant) -> String {
+        self.standing_text(now).unwrap_or_else(|| self.checks.summary(now))
+    }
+
+    /// Why the local instance is not well. The text stays the same while that lasts.
+    pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
+        let cause = match overrides.of_own(self.name()) {
+            Some(entry) => &*entry.reason,
+            None => self.last_review.cause.as_deref().or(self.checks.failure())?,
+        };
+        Some(cause).filter(|cause| !cause.is_empty())
+    }
+
+    /// Explains why the app is out as an old copy, or stays in despite failures. Failing checks are the more
+    /// urgent cause, so the old copy is not mentioned while they say that the app is down.
+    fn standing_text(&self, now: Instant) -> Option<String> {
+        let facts = self.facts();
+        if self.standing.is_out_for_copy(facts)
+            && facts.checks.state != AppState::Down
+            && facts.follows_checks
+        {
+            return Some(format!("its copy is behind; {}", self.copy_advice?));
+        }
+        if self.standing.despite_failures.is_in() { self.checks.trouble_text(now) } else { None }
+    }
+
+    fn facts(&self) -> OwnFacts<'_> {
+        OwnFacts::of(&self.checks, self.site_version.state.has_missed_release())
+    }
+}

@@ -1,0 +1,52 @@
+//! Copies the results of the probes of failed members into the decisions, where delivery and the reports read them.
+
+use std::rc::Rc;
+
+use crate::agent::Agent;
+use crate::agent::inputs::evidence::Evidence;
+use crate::delivery::Verified;
+use crate::safety::ranking::Instance;
+use crate::safety::verify::{ProbeKey, Purpose};
+use crate::time::Instant;
+
+impl Agent {
+    pub(super) fn add_probe_results(&mut self, now: Instant) {
+        let evidence =
+            Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules };
+        for app in &mut self.decisions {
+            app.verified =
+                app.instances.iter().filter_map(|server| verified(evidence, &app.name, server)).collect();
+            app.sites = app
+                .instances
+                .iter()
+                .filter_map(|server| endpoint_answer(evidence, &app.name, server))
+                .collect();
+        }
+    }
+}
+
+/// The state of the verify rule's probe of a failed member, if the rule probes it.
+fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Verified> {
+    if !instance.may_still_serve() {
+        return None;
+    }
+    let key = ProbeKey::node(app, &instance.node, Purpose::Failed);
+    let (probes, last) = (&evidence.rules.probes, evidence.last_probe(app, instance));
+    probes.is_wanted(&key).then(|| Verified {
+        node: instance.node.clone(),
+        last: last.map(|last| (last.began, last.ended)),
+        answered: last.is_some_and(|last| last.answered),
+        unsendable_at: probes.unsendable_at(&key),
+    })
+}
+
+/// Whether the endpoint of a failed member has answered, if it was probed.
+fn endpoint_answer(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<(Rc<str>, bool)> {
+    if !instance.may_still_serve() {
+        return None;
+    }
+    let last = evidence
+        .last_probe(app, instance)
+        .or_else(|| evidence.rules.probes.last(&ProbeKey::node(app, &instance.node, Purpose::Alarm)))?;
+    Some((instance.node.clone(), last.answered))
+}

@@ -1,0 +1,147 @@
+//! Tells the operator when visitors cannot reach a server although its checks pass, as behind a wrong firewall.
+//!
+//! Two observers probe each server (`observer.rs`), and their tags are the *reports*. Each node raises the alarm about
+//! itself, with a text such as "the others cannot reach … here; check the firewall". `status` and `why` use that text too.
+
+use core::net::IpAddr;
+
+use crate::agent::inputs::observer_probes::endpoint;
+use crate::agent::logging::event_text;
+use crate::agent::{Agent, OwnApp};
+use crate::delivery::{AppDecision, EventKind, Occurrence};
+use crate::safety::outside::{Reports, Verdict};
+use crate::safety::ranking::{Fault, Instance};
+use crate::time::Instant;
+
+/// What the reports say about this node's instance of an app.
+struct Reachability {
+    verdict: Verdict,
+    /// The text for the operator, if any observer has complained.
+    warning: Option<String>,
+}
+
+impl Agent {
+    /// Tells the event handlers and the log what the observers say about this node's own instances.
+    pub(crate) fn report_reachability(&mut self, now: Instant) {
+        for index in 0..self.apps.len() {
+            let app = &self.decisions[index];
+            let Some(found) = self.reachability(&self.apps[index], app) else {
+                self.delivery.handle_own_state(EventKind::AppReachable, Some(&app.name), "");
+                continue;
+            };
+
+            // The event handlers are told the current state in every pass.
+            match found.verdict {
+                Verdict::Reachable => {
+                    self.delivery.handle_own_state(EventKind::AppReachable, Some(&app.name), "")
+                }
+                Verdict::Warn | Verdict::Remove => {
+                    let why = found.warning.as_deref().unwrap_or_default();
+                    self.delivery.handle_own_state(EventKind::AppUnreachable, Some(&app.name), why);
+                }
+                Verdict::Undecided => {}
+            }
+            self.log_reachability(now, index, found);
+        }
+    }
+
+    /// Logs only changes: the start or the end of the alarm, or a new warning while there is no alarm.
+    fn log_reachability(
+        &mut self,
+        now: Instant,
+        index: usize,
+        Reachability { verdict, warning }: Reachability,
+    ) {
+        let app = &self.decisions[index].name;
+        let known = self.apps[index].observer.0.get_or_insert_default();
+        let is_new_warning = known.warning != warning;
+        known.warning.clone_from(&warning);
+
+        let had_alarm = known.is_unreachable;
+        known.is_unreachable = match verdict {
+            Verdict::Warn | Verdict::Remove => true,
+            Verdict::Reachable => false,
+            Verdict::Undecided => had_alarm,
+        };
+
+        if known.is_unreachable != had_alarm {
+            let kind = if had_alarm { EventKind::AppReachable } else { EventKind::AppUnreachable };
+            let Some(me) = self.membership.member(&self.identity.node) else { return };
+            let event = Occurrence::new(kind, me, Some(app));
+            self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
+        } else if is_new_warning
+            && !had_alarm
+            && let Some(text) = warning
+        {
+            self.emit(event_text::not_reached(now, app, &text));
+        }
+    }
+
+    /// Judges this node's instance of the app. `None` if no rule applies to it.
+    fn reachability(&self, own: &OwnApp, app: &AppDecision) -> Option<Reachability> {
+        let me = &self.identity.node;
+        let instance = app.instance(me)?;
+
+        // Without any address the app is down, which is an alarm of its own.
+        if let Some(addr) = self.identity.lost_by(own)
+            && !self.identity.has_lost_all(own)
+        {
+            let warning = Some(format!("it has lost one of its addresses, {addr}"));
+            return Some(Reachability { verdict: Verdict::Warn, warning });
+        }
+        if own.policy.outside.is_none() {
+            // Without observers, all that is left to do is to end an earlier alarm.
+            let has_alarm = own.observer.0.as_ref()?.is_unreachable;
+            return has_alarm.then_some(Reachability { verdict: Verdict::Reachable, warning: None });
+        }
+
+        let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
+        // In these two cases, the complaint of a single observer is enough.
+        let is_only_server = own.policy.has_primary() && app.overall.desires(me);
+        let is_pair = self.membership.members().filter(|member| member.state.is_running()).count() == 2;
+        let verdict = if (is_only_server || is_pair) && instance.is_up() {
+            reports.verdict_of_one_observer(me)
+        } else {
+            reports.verdict(me)
+        };
+        Some(Reachability { verdict, warning: unreachable_text(me, own, &reports, instance) })
+    }
+}
+
+/// The message that says who cannot reach the instance, or `None` if nobody has complained.
+pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &Instance) -> Option<String> {
+    let Unreached { observer, addr } = unreached(reports, instance)?;
+    let (who, advice) = match observer {
+        Some(observer) => (observer, "check the firewalls of both servers"),
+        None => ("the others", "check the firewall, and the address that the app listens on"),
+    };
+    let target = endpoint(&own.policy.outside?, own.policy.verify.as_ref()?, addr);
+    Some(match *instance.node == *me {
+        true => format!("{who} cannot reach {target} here; {advice}"),
+        false => format!("{who} cannot reach {} at {target}", instance.node),
+    })
+}
+
+/// An address of an instance that observers cannot reach.
+pub struct Unreached<'a> {
+    /// The first observer that cannot reach the address, while the observers disagree. `None` if they agree.
+    pub observer: Option<&'a str>,
+    addr: IpAddr,
+}
+
+/// What the observers cannot reach of an instance that is up, if anything.
+pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<Unreached<'a>> {
+    if !instance.is_up() {
+        return None;
+    }
+    let first = *instance.addrs.first()?;
+
+    let is_removed = instance.fault == Some(Fault::Unreachable);
+    if is_removed || matches!(reports.verdict(&instance.node), Verdict::Warn | Verdict::Remove) {
+        return Some(Unreached { observer: None, addr: first });
+    }
+    Some(match reports.complaint(&instance.node) {
+        Some(observer) => Unreached { observer: Some(observer), addr: first },
+        None => Unreached { observer: None, addr: reports.unreached_address(instance)? },
+    })
+}

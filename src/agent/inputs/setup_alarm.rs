@@ -1,0 +1,75 @@
+//! The alarm that the servers' configuration files differ. It is raised only if a difference lasts, and by only one of the
+//! servers, the *reporter*. Each pass calls [`SetupAlarm::update`].
+
+use core::time::Duration;
+
+use super::setup::SetupDifference;
+use crate::delivery::EventKind;
+use crate::membership::{Member, State};
+use crate::time::Instant;
+
+/// How long the files may differ before the alarm. It leaves time to install a new file on one server after the other.
+const ALARM_AFTER: Duration = Duration::from_secs(600);
+/// How long a file may lack a running server before the alarm. That is more urgent, because no certificate challenges
+/// are relayed for such a server.
+const UNLISTED_ALARM_AFTER: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub struct SetupAlarm {
+    differs_since: Option<Instant>,
+    /// When the alarm will be raised, if the difference lasts.
+    due: Option<Instant>,
+    /// Whether the alarm is raised, by this node or by another reporter. `None` until this process has decided.
+    is_raised: Option<bool>,
+}
+
+impl SetupAlarm {
+    /// Returns the alarm's new state with its text, if that has changed.
+    pub fn update<'a>(
+        &mut self,
+        now: Instant,
+        me: &str,
+        members: impl Iterator<Item = &'a Member> + Clone,
+        retired: &[Box<str>],
+    ) -> Option<(EventKind, String)> {
+        self.due = None;
+        let Some(difference) = SetupDifference::among_running(members.clone(), retired) else {
+            self.differs_since = None;
+            return self.end(members, retired);
+        };
+
+        let wait = if difference.lacks_a_server { UNLISTED_ALARM_AFTER } else { ALARM_AFTER };
+        let due = *self.differs_since.get_or_insert(now) + wait;
+        if now < due {
+            self.due = Some(due);
+            return None;
+        }
+        if self.is_raised == Some(true) {
+            return None;
+        }
+        let Some(reporter) = difference.reporter else {
+            self.is_raised = None;
+            return None;
+        };
+        self.is_raised = Some(true);
+        if reporter == me { Some((EventKind::SetupDiffers, difference.to_string())) } else { None }
+    }
+
+    /// Ends the alarm if all members agree. Failed members count here, because they still have their file.
+    fn end<'a>(
+        &mut self,
+        members: impl Iterator<Item = &'a Member>,
+        retired: &[Box<str>],
+    ) -> Option<(EventKind, String)> {
+        let mut staying = members.filter(|member| member.state != State::Left);
+        if self.is_raised == Some(false) || SetupDifference::among(&mut staying, retired).is_some() {
+            return None;
+        }
+        self.is_raised = Some(false);
+        Some((EventKind::SetupRecovered, String::new()))
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.due
+    }
+}

@@ -1,0 +1,104 @@
+//! Decides when the daemon starts the three children in `tools/standby/`, and takes their results.
+//!
+//! The *copy* runs on a standby and fetches the primary's data. The *look-up* asks DNS which servers it has, when the role
+//! rules need to know. The *inspection* runs on the primary and tests whether its data is still there, because after a boot
+//! the volume may be missing. Each child serves all apps.
+
+use core::time::Duration;
+
+use crate::agent::{Action, Agent, OwnApp, StandbyJob};
+use crate::control::children::look_up::Published;
+use crate::safety::ranking::backup::Copying;
+use crate::safety::role::DataCheck;
+use crate::time::{Instant, earliest};
+
+/// The time from the start of one copy to the start of the next. A long copy is followed by a pause of its own length.
+const COPY_EVERY: Duration = Duration::from_secs(60);
+/// The pause between two look-ups, and between two inspections while the primary's data is in doubt.
+const SHORT_PAUSE: Duration = Duration::from_secs(5);
+const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
+
+/// The timers of the children, indexed by [`StandbyJob`].
+#[derive(Default)]
+pub struct StandbyJobs([Timer; 3]);
+
+#[derive(Default)]
+struct Timer {
+    /// Set while some app needs this job.
+    is_wanted: bool,
+    due_at: Instant,
+    /// When the running child has started. `None` while none runs.
+    started: Option<Instant>,
+}
+
+impl StandbyJobs {
+    pub fn copy_soon(&mut self, now: Instant) {
+        self.0[StandbyJob::Copy as usize].due_at = now;
+    }
+
+    pub fn deadline(&self) -> Option<Instant> {
+        earliest(self.0.iter().map(Timer::deadline))
+    }
+}
+
+impl Timer {
+    /// When to start the next child. `None` while one runs, or while no app needs the job.
+    fn deadline(&self) -> Option<Instant> {
+        if self.is_wanted && self.started.is_none() { Some(self.due_at) } else { None }
+    }
+}
+
+impl Agent {
+    /// Decides which children the apps need, and starts those that are due.
+    pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
+        let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
+        let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
+        // The sources are the apps whose primary this server is, and whose data picored copies itself.
+        let mut sources =
+            self.apps.iter().filter(|own| own.role.term.is_some() && own.policy.copying() == Copying::Made);
+        let inspects = sources.clone().next().is_some();
+        if sources.any(|own| own.role.saved.data_check != DataCheck::Intact) {
+            let timer = &mut self.standby_jobs.0[StandbyJob::Inspect as usize];
+            timer.due_at = timer.due_at.min(now + SHORT_PAUSE);
+        }
+
+        for (job, is_wanted) in
+            [(StandbyJob::Copy, copies), (StandbyJob::LookUp, looks_up), (StandbyJob::Inspect, inspects)]
+        {
+            let timer = &mut self.standby_jobs.0[job as usize];
+            timer.is_wanted = is_wanted;
+            if timer.deadline().is_some_and(|at| at <= now) {
+                timer.started = Some(now);
+                self.actions.push_back(Action::Standby { job });
+            }
+        }
+    }
+
+    /// Takes the output of [`Action::Standby`], or why that has failed.
+    pub fn handle_standby_job(&mut self, now: Instant, job: StandbyJob, result: Result<&str, &str>) {
+        self.before_input(now);
+        let timer = &mut self.standby_jobs.0[job as usize];
+        let started = timer.started.take().unwrap_or(now);
+
+        match job {
+            // `copy_soon` was called during this run, for a promotion. The next copy stays due at once.
+            StandbyJob::Copy if timer.due_at > started => {}
+            StandbyJob::Copy => timer.due_at = (started + COPY_EVERY).max(now + now.since(started)),
+            StandbyJob::LookUp => timer.due_at = now + SHORT_PAUSE,
+            StandbyJob::Inspect => timer.due_at = now + INSPECT_EVERY,
+        }
+        for own in &mut self.apps {
+            match (job, result) {
+                (StandbyJob::Copy, Ok(_)) | (StandbyJob::Inspect, _) => {}
+                (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),
+                (StandbyJob::LookUp, _) => {
+                    let servers =
+                        Published::read(result.unwrap_or_default(), &own.checks.config().name).servers;
+                    own.role.handle_look_up(now, &self.identity.node, &servers, &self.membership);
+                }
+            }
+        }
+        self.needs_pass = true;
+        self.after_frequent_input(now);
+    }
+}

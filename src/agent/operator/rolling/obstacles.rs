@@ -1,0 +1,139 @@
+//! The reasons for which this server must wait for its turn in a rolling maintenance.
+//!
+//! The main rule is that only one server may be *out* at a time: failed, down or in maintenance. For example, if par1 has
+//! not come back from its reboot, fra1 waits. It stops waiting after a day, or if the operator adds `--skip par1`.
+
+use super::{OUT_MAX, TurnRequest, claims, turn_ends};
+use crate::agent::Agent;
+use crate::agent::operator::out::Out;
+use crate::agent::operator::overrides::Override;
+use crate::agent::operator::turn_state::TurnStage;
+use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
+use crate::membership::{Member, State};
+use crate::safety::ranking::tags::has_reported_strain;
+use crate::safety::{Reason, copies};
+use crate::time::Instant;
+
+impl Agent {
+    /// Why this node must not take the turn now, as a text for the operator.
+    pub(super) fn obstacle(&self, now: Instant, asked: &TurnRequest) -> Option<String> {
+        if let Some(text) = self.other_command(asked.run) {
+            return Some(text.into());
+        }
+
+        let mut out = self.servers_out();
+        out.retain(|(_, why)| *why != Out::Unknown);
+        // If this server is out already, its turn costs no capacity, and its reboot may be the repair.
+        let is_out = out.iter().any(|(member, _)| member.name == self.identity.node);
+        let mut others = out.iter().filter(|(member, _)| member.name != self.identity.node);
+        if let Some((member, why)) =
+            others.find(|(member, why)| self.must_wait_for(now, asked, member, *why, is_out))
+        {
+            return Some(out_text(member, *why));
+        }
+
+        if let Err(reason) = &self.rules.may_act {
+            return Some(reason.to_string());
+        }
+        if let Some(rival) = self.earlier_claimant() {
+            return Some(format!("{} asks at the same time, and comes first", rival.name));
+        }
+        if !is_out && let Some(reason) = self.hold_after_return(asked) {
+            return Some(reason.to_string());
+        }
+
+        if asked.force {
+            return None;
+        }
+        let needed = self.why_needed(asked.maint.scope.app)?;
+        Some(if asked.run.is_some() {
+            needed + "; --force runs the command while visitors come"
+        } else {
+            needed
+        })
+    }
+
+    /// Whether to wait for another `member`, which is out for the reason `why`. `is_out` says whether this server is out too.
+    fn must_wait_for(
+        &self,
+        now: Instant,
+        asked: &TurnRequest,
+        member: &Member,
+        why: Out<'_>,
+        is_out: bool,
+    ) -> bool {
+        let has_turn = self.has_turn(now, member);
+        let is_working = has_turn && member.state.is_running() && !has_failed_turn(member);
+        if asked.skips(&member.name) && !is_working {
+            return false; // `--skip` does not apply to a server whose turn is still going on.
+        }
+        if matches!(why, Out::Down(app) if may_await_repair(member, app)) {
+            return false; // It may be waiting for a later turn of the same release.
+        }
+
+        let is_recent = self.out_since(member).is_none_or(|since| now.since(since) < OUT_MAX);
+        has_turn || (!is_out && is_recent)
+    }
+
+    /// A running server that claims the turn too, and whose name sorts before this node's.
+    fn earlier_claimant(&self) -> Option<&Member> {
+        self.other_servers()
+            .find(|member| member.name < self.identity.node && member.state.is_running() && claims(member))
+    }
+
+    /// Why a server that has just returned is still held out of DNS, unless the request skips that server.
+    fn hold_after_return(&self, asked: &TurnRequest) -> Option<&Reason> {
+        for (address, reason) in self.decisions.iter().flat_map(|app| &app.overall.held) {
+            let has_returned = matches!(reason, Reason::JustBack { .. } | Reason::Flaps { .. });
+            if has_returned && !asked.skips(&address.node) {
+                return Some(reason);
+            }
+        }
+        None
+    }
+
+    /// The reason to wait if another command has this server's turn. Two commands never share a turn.
+    fn other_command(&self, run: Option<u64>) -> Option<&'static str> {
+        let overrides = &self.operator.overrides;
+        let is_in_use = |entry: &Override| entry.turn.is_some_and(|turn| turn.stage == TurnStage::Working);
+        match &overrides.lease {
+            Some(lease) if Some(lease.run) == run => None,
+            Some(_) => Some("another command has this server's turn"),
+            None if run.is_some() && overrides.list().any(is_in_use) => {
+                Some("this server already has a turn; `picored maint off` on it ends that")
+            }
+            None => None,
+        }
+    }
+}
+
+/// Whether the member's app is down for a reason that its own turn may fix: an old copy, or strain.
+fn may_await_repair(member: &Member, app: &str) -> bool {
+    copies::is_kept_out(member, app) || has_reported_strain(member, app)
+}
+
+fn has_failed_turn(member: &Member) -> bool {
+    TurnTag::of(member).is_some_and(|tag| tag.stage == Stage::Failed)
+}
+
+/// Names the server that is in the way, and what the operator can do.
+fn out_text(member: &Member, why: Out<'_>) -> String {
+    let (node, has_failed) = (&member.name, member.state == State::Dead);
+    let what = match why {
+        Out::Maintenance(app) => format!("is in maintenance for {app}"),
+        Out::Turn => "has the turn".into(),
+        Out::Down(app) => format!("does not serve {app}"),
+        Out::Failed | Out::Unknown => "has failed".into(),
+    };
+    let failed = if has_failed && why != Out::Failed { ", and is not running" } else { "" };
+    let way_out = match why {
+        _ if has_failed => format!("start it, run `picored forget {node}` if it is gone for good"),
+        _ if has_failed_turn(member) => {
+            return format!("{node} has failed its turn; repeat that command, or add --skip {node}");
+        }
+        _ if turn_ends(member).is_some() => return format!("{node} {what}"),
+        Out::Down(_) => "repair it".into(),
+        _ => "end that with `picored maint off`".into(),
+    };
+    format!("{node} {what}{failed}; {way_out}, or add --skip {node}. After a day it is no longer waited for")
+}

@@ -1,0 +1,188 @@
+//! Stopping, restarting and leaving the cluster. Only leaving is announced to the peers.
+//!
+//! *Stopping* and *restarting* only wait for the running handlers, and the peers see a stopped node as failed. *Leaving*
+//! has two phases. The node first *withdraws*: it announces its apps as in maintenance, and waits until its addresses are
+//! out of DNS. Then it tells the cluster that it leaves, and reports to the operator any addresses that are still
+//! published.
+
+mod left_behind;
+mod phase;
+
+use core::time::Duration;
+
+use serde::Serialize;
+
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent};
+use crate::control::reply_line;
+use crate::time::Instant;
+
+pub use phase::Shutdown;
+
+/// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
+const WITHDRAW_TIME: Duration = Duration::from_secs(2);
+/// How long a stopping node stays after a run. In these three gossip rounds its peers learn the result and fetch the
+/// record. Otherwise they would wait out the handler's timeout.
+const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
+/// The longest time that leaving is delayed for handler runs.
+const RUN_TIME_MAX: Duration = Duration::from_secs(60);
+/// The longest wait for the leave message to spread.
+const LEAVE_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The final reply to `stop`, `restart` and `leave`.
+#[derive(Serialize)]
+struct FinalReply {
+    message: String,
+    /// This node's addresses that are still published and that no node will remove.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    published: Vec<String>,
+}
+
+impl Agent {
+    /// Whether the agent is stopping or leaving. A restart does not count.
+    pub fn is_ending(&self) -> bool {
+        !matches!(
+            self.shutdown,
+            Shutdown::NotRequested | Shutdown::Ended | Shutdown::Stopping { restart: true, .. }
+        )
+    }
+
+    /// Refuses commands that would run a handler during the shutdown.
+    pub(crate) fn can_start_runs(&self) -> Result<(), String> {
+        match self.shutdown {
+            Shutdown::NotRequested => Ok(()),
+            _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.phase())),
+        }
+    }
+
+    pub(crate) fn begin_stop(&mut self, now: Instant) {
+        match &mut self.shutdown {
+            // `stop` overrides a pending restart.
+            Shutdown::Stopping { restart, .. } => *restart = false,
+            Shutdown::Ended => {}
+            // `stop` cuts a leave short.
+            _ => {
+                self.delivery.stop();
+                self.enter(Shutdown::Stopping { restart: false, until: None });
+                self.emit(event_text::stopping(now, self.delivery.is_running()));
+            }
+        }
+    }
+
+    fn enter(&mut self, phase: Shutdown) {
+        self.shutdown = phase;
+        self.stop_joins();
+        self.needs_pass = true;
+    }
+
+    /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
+    pub(crate) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
+        match self.shutdown {
+            Shutdown::NotRequested => {}
+            Shutdown::Stopping { restart: true, .. } => return Ok(()),
+            _ => {
+                let what = self.shutdown.phase();
+                return Err(format!(
+                    "cannot restart: picored is already {what}; start it again after it has exited"
+                ));
+            }
+        }
+        if let Some(problem) = self.key_source.problem(self.membership.keys()) {
+            return Err(problem);
+        }
+        self.delivery.stop();
+        self.enter(Shutdown::Stopping { restart: true, until: None });
+        self.emit(event_text::restarting(now, self.delivery.is_running()));
+        Ok(())
+    }
+
+    /// Fails if the agent is already stopping or restarting.
+    pub(crate) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
+        match self.shutdown {
+            Shutdown::NotRequested => {}
+            Shutdown::Stopping { .. } => {
+                let what = self.shutdown.phase();
+                return Err(format!(
+                    "cannot leave: picored is already {what}; the other nodes will see it as failed"
+                ));
+            }
+            _ => return Ok(()),
+        }
+        self.delivery.leave();
+        let serves = self.apps.iter().any(|own| own.checks.has_instance());
+        let until = if serves { now + WITHDRAW_TIME } else { now };
+        self.enter(Shutdown::Withdrawing { until, latest: now + RUN_TIME_MAX });
+        self.emit(event_text::leaving(now));
+        Ok(())
+    }
+
+    /// Moves the shutdown on, and exits when it is over. Runs after every input.
+    pub(crate) fn advance_shutdown(&mut self, now: Instant) {
+        self.advance_withdrawal(now);
+        let is_over = self.advance_to_exit(now);
+        if is_over && !self.delivery.is_running() {
+            self.exit(now);
+        }
+    }
+
+    /// Ends the phase `Withdrawing` when its time has come, and tells the cluster that this node leaves.
+    fn advance_withdrawal(&mut self, now: Instant) {
+        // Peers get no tags from a node that has left, so it must announce its run's result first. It also waits until
+        // its addresses are removed.
+        let is_awaited =
+            self.delivery.is_awaited() || (self.shutdown.is_leaving() && self.is_still_published());
+        if let Shutdown::Withdrawing { until, latest } = &mut self.shutdown
+            && is_awaited
+        {
+            *until = (*until).max(now + WITHDRAW_TIME).min(*latest);
+        }
+        if matches!(self.shutdown, Shutdown::Withdrawing { until, .. } if until <= now) {
+            let give_up = Some(now + LEAVE_TIME_MAX);
+            self.shutdown = Shutdown::Leaving { give_up, done: false, left_behind: self.left_behind() };
+            self.membership.leave(now);
+            self.drain_membership(now);
+        }
+    }
+
+    /// Updates the deadline of the last phase. Returns whether that phase has nothing left to wait for.
+    fn advance_to_exit(&mut self, now: Instant) -> bool {
+        match &mut self.shutdown {
+            // After a restart, the next process announces the result.
+            Shutdown::Stopping { restart, until, .. } => {
+                let announces = !*restart && self.membership.knows_somebody();
+                let ended = if announces { self.delivery.last_shared_run_end() } else { None };
+                *until = ended.map(|at| at + ANNOUNCE_TIME).filter(|at| *at > now);
+                until.is_none()
+            }
+            Shutdown::Leaving { give_up, done, .. } => {
+                if give_up.is_some_and(|at| at <= now) {
+                    *give_up = None;
+                    *done = true;
+                    self.delivery.stop();
+                }
+                *done && !self.delivery.has_leave_events()
+            }
+            _ => false,
+        }
+    }
+
+    fn exit(&mut self, now: Instant) {
+        let restart = matches!(self.shutdown, Shutdown::Stopping { restart: true, .. });
+        let (message, published) = match core::mem::replace(&mut self.shutdown, Shutdown::Ended) {
+            Shutdown::Leaving { left_behind, .. } => (left_behind.message(), left_behind.addrs),
+            _ if restart => ("restarts".into(), Vec::new()),
+            _ => ("stopped".into(), Vec::new()),
+        };
+        self.emit(event_text::ended(now, &message, published.is_empty()));
+        let line = reply_line(&FinalReply { message, published });
+        for client in self.operator.awaiting_exit.drain(..) {
+            // The connection closes only when the process exits, so the client cannot continue too early.
+            self.actions.push_back(Action::Reply { client, line: line.clone(), last: false });
+        }
+        self.operator.overrides.is_restarting = restart;
+        self.persist_changes(now);
+        let by_operator = self.operator.asked_for_restart;
+        let action = if restart { Action::Restart { by_operator } } else { Action::Exit { code: 0 } };
+        self.actions.push_back(action);
+    }
+}

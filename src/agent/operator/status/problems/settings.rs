@@ -1,0 +1,77 @@
+//! The mistakes in the configuration that show only in a running cluster, for `status`.
+
+use core::net::IpAddr;
+
+use crate::agent::inputs::setup;
+use crate::agent::operator::status::problem::Problem;
+use crate::agent::operator::status::view::View;
+use crate::agent::outputs::fingerprint;
+use crate::safety::ranking::Instance;
+
+impl<'a> View<'a> {
+    /// Adds the settings that must be the same on all servers, but are not.
+    pub(super) fn of_differing_settings(&'a self, problems: &mut Vec<Problem<'a>>) {
+        let differences = fingerprint::differences(self.membership.members());
+        problems.extend(differences.into_iter().map(Problem::Differs));
+
+        let setups =
+            setup::SetupDifference::among_running(self.membership.members(), &self.rules.config.retired);
+        problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
+    }
+
+    /// Adds the names in `members` and `prefer` that no member has. It waits until all `join` entries are reached,
+    /// because until then a missing server is already reported.
+    pub(super) fn of_unknown_names(&'a self, problems: &mut Vec<Problem<'a>>) {
+        if !self.rules.is_past_settle() || !self.membership.is_joined() {
+            return;
+        }
+
+        // Each name with the key of the setting that has it.
+        let mut names: Vec<(String, &str)> =
+            self.rules.expected.iter().map(|name| ("members".into(), &**name)).collect();
+        for own in &self.apps {
+            let prefer = own.policy.backup.iter().flat_map(|backup| &backup.prefer);
+            names.extend(prefer.map(|name| (format!("apps.{}.prefer", own.checks.config().name), &**name)));
+        }
+        let is_known =
+            |name| self.membership.member(name).is_some() || self.membership.is_forgotten(self.now, name);
+        names.retain(|(_, name)| !is_known(name));
+        problems.extend(names.into_iter().map(|(key, name)| Problem::NoSuchServer { key, name }));
+    }
+
+    /// Detects a `publish` setting that was copied to other servers. They would keep its address published while its
+    /// owner is down.
+    pub(super) fn published_by_others(&'a self) -> Option<Problem<'a>> {
+        for app in &self.decisions {
+            // The servers that publish their own gossip address, sorted for a binary search.
+            let mut owners: Vec<(IpAddr, &str)> = Vec::new();
+            for instance in &app.instances {
+                if let Some(addr) = self.gossip_address(instance)
+                    && instance.addrs.contains(&addr)
+                {
+                    owners.push((addr, &instance.node));
+                }
+            }
+            owners.sort_unstable();
+
+            for instance in &app.instances {
+                let Some(gossip) = self.gossip_address(instance) else { continue };
+                for &addr in instance.addrs.iter().filter(|addr| **addr != gossip) {
+                    let at = owners.partition_point(|(owned, _)| *owned < addr);
+                    if let Some(&(owned, owner)) = owners.get(at)
+                        && owned == addr
+                    {
+                        return Some(Problem::PublishesForOther { node: &instance.node, addr, owner });
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// The gossip address of the instance's node, if that is running.
+    fn gossip_address(&self, instance: &Instance) -> Option<IpAddr> {
+        let member = self.membership.member(&instance.node).filter(|member| member.state.is_running())?;
+        Some(member.addr.ip().to_canonical())
+    }
+}

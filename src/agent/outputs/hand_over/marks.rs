@@ -1,0 +1,130 @@
+//! Decides the marks of all apps in each pass, and has a child write them when they have changed.
+//!
+//! The marks tell the web server whether to hand a site's visitors over, to which servers, and whether to refuse writes.
+//! The rules are in `safety/hand_over.rs`. Some changes that are found here also make a test of the hand-over due.
+
+use super::HandOver;
+use crate::agent::OwnApp;
+use crate::control::children::marks::SiteMarks;
+use crate::delivery::AppDecision;
+use crate::encoding::hash::Fnv;
+use crate::safety::hand_over::{LAST_VISITORS, Local, Mark, mark, refuses_writes, takers};
+use crate::time::Instant;
+
+/// The state of the child that writes the marks.
+#[derive(Default)]
+pub(super) struct MarksWriter {
+    is_running: bool,
+    /// The hash of the marks that the child was last given. With `None`, they are written even if they have not changed.
+    hash: Option<u32>,
+    /// Set once this process has started to write marks, which replace those of the previous process.
+    has_started: bool,
+    /// Set if the last attempt to write the marks has failed.
+    pub has_failed: bool,
+    /// Set if this server has just become a read-only standby. A test starts once the marks that say so are written.
+    pub is_test_waiting: bool,
+}
+
+impl MarksWriter {
+    pub fn handle_end(&mut self, has_succeeded: bool) {
+        self.is_running = false;
+        self.has_failed = !has_succeeded;
+    }
+
+    pub fn write_again(&mut self) {
+        self.hash = None;
+    }
+}
+
+impl HandOver {
+    /// Decides each app's marks. Returns the input for the child if they have changed, and it is not running yet.
+    pub fn poll_marks(
+        &mut self,
+        now: Instant,
+        me: &str,
+        apps: &mut [OwnApp],
+        decisions: &[AppDecision],
+    ) -> Option<String> {
+        let mut marks = String::new();
+        for (own, app) in apps.iter_mut().zip(decisions) {
+            self.add_marks_of(now, me, own, app, &mut marks);
+        }
+        if self.marks.is_running {
+            return None;
+        }
+
+        let hash = Some(Fnv::start().write(marks.as_bytes()).hash());
+        let has_changed = !marks.is_empty() && hash != self.marks.hash;
+        if has_changed {
+            self.marks.hash = hash;
+            self.marks.has_started = true;
+            self.marks.is_running = true;
+            return Some(marks);
+        }
+        if self.marks.is_test_waiting && !self.tests.is_running {
+            self.marks.is_test_waiting = false;
+            self.test_soon(now);
+        }
+        None
+    }
+
+    /// Appends one app's marks to `marks`, if this node serves the app.
+    fn add_marks_of(
+        &mut self,
+        now: Instant,
+        me: &str,
+        own: &mut OwnApp,
+        app: &AppDecision,
+        marks: &mut String,
+    ) {
+        let Some(local) = app.instance(me) else { return };
+        // Visitors keep coming for a while after the server has left DNS.
+        if app.published.as_ref().is_some_and(|set| local.is_in(set)) {
+            own.hand_over.visited_until = now + LAST_VISITORS;
+        }
+        let facts = Local { checks: own.checks.findings(), has_visitors: now < own.hand_over.visited_until };
+        let mark = mark(local, facts, &app.instances, &own.policy, &app.overall);
+        let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
+
+        let is_standby = own.policy.has_read_only_standby() && !local.is_only_writer;
+        self.marks.is_test_waiting |= own.standby.set_role(is_standby);
+        if !self.has_sites {
+            return;
+        }
+
+        // When the hand-over begins or ends, the web server may have stopped too, or a peer may have lost picored's line.
+        if own.hand_over.is_out != was_out {
+            self.test_soon(now);
+        }
+
+        // Once all servers are up again, a faulty hand-over may work, so it is tested at once.
+        let has_down_server = app.instances.iter().any(|server| !server.is_up());
+        if own.hand_over.has_down_server && !has_down_server && own.hand_over.has_fault() {
+            self.test_soon(now);
+        }
+        own.hand_over.has_down_server = has_down_server;
+
+        let takers = takers(local, &app.instances, &own.policy, &app.overall);
+        // A failed test is no alarm while no server could take the visitors, or while this one is failing.
+        if takers.is_empty() || own.checks.has_just_failed() || local.fault.is_some() {
+            own.hand_over.excuse();
+        }
+
+        // How many of the takers may get the visitors: `publish_max` if that is set, and otherwise all.
+        let places = own.policy.backup.as_ref().map_or(takers.len(), |backup| backup.publish_max);
+        let site = SiteMarks {
+            app: own.name(),
+            mark,
+            places,
+            takers,
+            is_read_only: refuses_writes(local, &own.policy),
+            is_primary: app.confirmed_primary(me) == Some(me),
+        };
+        site.write(marks);
+    }
+
+    /// Whether this process has started to write marks.
+    pub fn has_written(&self) -> bool {
+        self.marks.has_started
+    }
+}

@@ -1,0 +1,182 @@
+//! The content of the state file, as it is read at the start. `saving.rs` writes the same fields.
+//!
+//! Two words recur. In a *restart in place*, picored executes itself again, so it knows that it was hardly away. An app's
+//! `grace` is the time that it has to come up before a failed check counts.
+
+use std::rc::Rc;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::agent::VERSION;
+use crate::agent::operator::overrides::Saved as SavedOverrides;
+use crate::check::AppState;
+use crate::encoding::json::{self, objects};
+use crate::encoding::packed::packed;
+use crate::membership::{self, Listed};
+use crate::safety::copies::Lead;
+use crate::safety::role::SavedRole;
+use crate::{delivery, safety};
+
+/// The format that is written. Every earlier one is still read.
+pub const FORMAT: u32 = 2;
+
+/// The state file of a new server that waits for its admission.
+pub const OF_NEWCOMER: &str = r#"{"v":2,"node":"","is_newcomer":true}"#;
+
+objects! {
+    /// The content of the state file.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved requires v, node {
+        /// The version of the format.
+        pub v: u32,
+        pub node: Box<str>,
+        /// The fingerprints of the gossip keys. Versions up to 0.7 have not saved them.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub keys: Vec<Box<str>>,
+        pub membership: membership::Saved,
+        pub delivery: delivery::Saved,
+        pub safety: safety::Saved,
+        pub overrides: SavedOverrides,
+        /// The last state of each local app, so that the log shows a change during a restart.
+        pub check_results as "verdicts": Vec<(Box<str>, Box<str>)>,
+        /// The text that identifies the machine's boot; see `Agent::handle_boot`. Empty if unknown.
+        #[serde(skip_serializing_if = "str::is_empty")]
+        pub boot: Box<str>,
+        /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next
+        /// process cannot know how long it was away.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub acts_since: Option<u64>,
+        /// The apps that need no `grace` after the next start. For a restart in place, these are all that have started.
+        /// Otherwise they are only those that are up but lack their check's text, because no passing check would ever
+        /// end their `grace`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub started_apps: Option<Vec<Box<str>>>,
+        /// Since when each server has been failed, down or in maintenance, in Unix time. Turns wait for such a server for a
+        /// day.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub out_since: Vec<(Rc<str>, u64)>,
+        /// The number of the last failure of each app that has backups.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub last_failures: Vec<(Rc<str>, u64)>,
+        /// The term of each app for which this server is the only writer.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub terms: Vec<(Rc<str>, u64)>,
+        /// This server's role, apart from the term, in each app with read-only standbys.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub roles: Vec<(Rc<str>, SavedRole)>,
+        /// The strain of each local app that has one.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub strains: Vec<(Box<str>, Box<str>)>,
+        /// The tag `t.loss`, so that a restart does not end its alarm.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub packet_loss: Option<Box<str>>,
+        /// The published addresses that this machine has or once had, and which of them are lost.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub own_addresses: Vec<(Box<str>, Box<str>)>,
+        /// The last release that this server got. It stays valid if the server is renamed or cloned.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub release: Option<u64>,
+        /// For each app, which version of the site this server has, and whether that is an old copy.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub copies: Vec<(Box<str>, Box<str>)>,
+        /// For each app, how far the other servers' releases and contents were ahead of this server's when it last served.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub leads: Vec<(Box<str>, Lead)>,
+        /// Set while this server waits for its admission. See `inputs/admission.rs`.
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        pub is_newcomer: bool,
+    }
+}
+
+packed! {
+    struct Saved {
+        v, node, keys, membership, delivery, safety, overrides, check_results, boot, acts_since, started_apps,
+        out_since, last_failures, terms, roles, strains, packet_loss, own_addresses, release, copies, leads,
+        is_newcomer,
+    }
+}
+
+impl Saved {
+    /// Parses a state file. The error is a message for the operator.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if text.trim_matches(['\0', ' ', '\n']).is_empty() {
+            return Err("it is empty".into());
+        }
+        let damaged = |error: serde_json::Error| format!("it is damaged: {error}");
+        match Self::format_of(text).map_err(damaged)? {
+            1 => Self::read_format1(text).map_err(damaged),
+            FORMAT => json::read(text).map_err(damaged),
+            other => Err(format!(
+                "it has format {other}, but this picored ({VERSION}) reads formats 1 to {FORMAT}"
+            )),
+        }
+    }
+
+    pub fn format_of(text: &str) -> serde_json::Result<u32> {
+        objects! {
+            struct Header requires v {
+                v: u32,
+            }
+        }
+        json::read(text).map(|Header { v }| v)
+    }
+
+    fn read_format1(text: &str) -> serde_json::Result<Self> {
+        let mut file: Value = json::read(text)?;
+        let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
+        let saved: Self = json::read(&serde_json::to_vec(&file)?)?;
+        Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
+    }
+
+    /// Whether the set-up has written this file before the first start. It then contains no earlier state.
+    pub(crate) fn is_placeholder(&self) -> bool {
+        self.node.is_empty()
+    }
+
+    /// Whether `app` needs no `grace`. Version 0.3 does not save `started_apps`, so there it is an app that was up
+    /// before a restart in place.
+    pub(super) fn has_started(&self, app: &str) -> bool {
+        let was_up =
+            |(name, state): &(Box<str>, Box<str>)| **name == *app && **state == *AppState::Up.as_str();
+        match &self.started_apps {
+            Some(apps) => apps.iter().any(|name| **name == *app),
+            None => self.acts_since.is_some() && self.check_results.iter().any(was_up),
+        }
+    }
+
+    /// Whether the server has moved to another cluster since it saved this. Such a state would bring the old members and
+    /// their addresses along.
+    pub(crate) fn is_of_another_cluster(&self, config: &membership::Config) -> bool {
+        let Listed { named: still_configured, unnamed: not_configured } = self.membership.listed_in(config);
+        if not_configured == 0 {
+            return false; // All saved members are still configured, so at most the key has changed.
+        }
+        if self.keys.is_empty() {
+            // Without the old keys, only the servers can tell, and only if the configuration lists them all.
+            let lists_all_servers =
+                !config.members.is_empty() && config.join.iter().all(|target| target.addr().is_some());
+            return still_configured == 0 && lists_all_servers;
+        }
+        !config.keys.keys.iter().any(|key| self.keys.contains(&key.fingerprint().into()))
+    }
+
+    /// Drops the node-specific parts if the file has another node's name, as on a cloned or renamed server.
+    pub(crate) fn keep_for(&mut self, node: &str) {
+        if *self.node != *node {
+            self.membership.incarnation = 0;
+            self.delivery.drop_own();
+            self.started_apps = None;
+            self.last_failures.clear();
+            self.terms.clear();
+            self.roles.clear();
+            self.strains.clear();
+            self.packet_loss = None;
+            self.own_addresses.clear();
+            self.safety = Default::default();
+            self.overrides = Default::default();
+            self.check_results = Vec::new();
+            self.acts_since = None;
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Builds the text of the state file from the agent's current state. `saved.rs` explains the fields, and reads them back.
+
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use super::saved::FORMAT;
+use crate::agent::inputs::admission::Admission;
+use crate::agent::operator::overrides::Saved as SavedOverrides;
+use crate::agent::{Agent, OwnApp};
+use crate::collections::long_buffer;
+use crate::encoding::json;
+use crate::safety::copies::Lead;
+use crate::safety::role::SavedRole;
+use crate::time::Instant;
+use crate::wire::crypt::Key;
+use crate::{delivery, membership, safety};
+
+impl Agent {
+    pub(super) fn state_text(&self, now: Instant) -> String {
+        let date = self.wall.date(now);
+        let is_restarting = self.operator.overrides.is_restarting;
+        let acts_since = if is_restarting { self.rules.acts_since } else { None };
+        let out_since = self.operator.out_since.iter();
+        let apps = || self.apps.iter();
+
+        let saving = Saving {
+            v: FORMAT,
+            node: &self.identity.node,
+            keys: self.membership.keys().keys.iter().map(Key::fingerprint).collect(),
+            membership: self.membership.saved(now, date),
+            delivery: &self.delivery,
+            safety: self.rules.voters.saved(),
+            overrides: self.operator.overrides.saved(date),
+            check_results: self.transitions.check_results(&self.identity.node).collect(),
+            boot: &self.state_file.boot,
+            acts_since: acts_since.map(|at| date.unix(at).as_secs()),
+            started_apps: self.apps_without_grace(now, is_restarting),
+            out_since: out_since.map(|(node, at)| (node.clone(), date.unix(*at).as_secs())).collect(),
+            last_failures: apps()
+                .filter_map(|own| Some((own.name().into(), own.last_failure.0?.into())))
+                .collect(),
+            terms: apps().filter_map(|own| Some((own.name().into(), own.role.term?))).collect(),
+            roles: apps().filter(|own| own.has_role()).map(|own| (own.name(), &own.role.saved)).collect(),
+            strains: apps().filter_map(|own| Some((own.name(), own.strain_to_save()?.as_str()))).collect(),
+            packet_loss: self.membership.packet_loss().tag(),
+            own_addresses: self.identity.addresses.saved(),
+            release: Some(self.identity.release).filter(|&number| number > 0),
+            copies: apps().filter_map(saved_site_version).collect(),
+            leads: apps().filter_map(|own| Some((own.name(), own.site_version.known_lead?))).collect(),
+            is_newcomer: self.identity.admission != Admission::Granted,
+        };
+        json::text_in(long_buffer(), &saving)
+    }
+
+    /// The apps that the next process should give no time to come up: all that have started if it follows at once, and
+    /// otherwise those whose page lacks the text that the check expects.
+    fn apps_without_grace(&self, now: Instant, is_restarting: bool) -> Option<Vec<Box<str>>> {
+        let mut apps = Vec::new();
+        for own in self.apps.iter().filter(|own| own.checks.has_started(now)) {
+            if is_restarting || own.checks.findings().lacks_text {
+                apps.push(own.name().into());
+            }
+        }
+        if is_restarting || !apps.is_empty() { Some(apps) } else { None }
+    }
+}
+
+/// The app's name, and which version of the site this server has.
+fn saved_site_version(own: &OwnApp) -> Option<(&str, String)> {
+    let serves_despite_old_copy = own.standing.despite_copy.is_in();
+    Some((own.name(), own.site_version.saved(serves_despite_old_copy)?))
+}
+
+/// Serializes like `Saved`, but borrows what it can from the agent.
+#[derive(Serialize)]
+struct Saving<'a> {
+    v: u32,
+    node: &'a str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    keys: Vec<String>,
+    membership: membership::Saving<'a>,
+    delivery: &'a delivery::Delivery,
+    safety: safety::Saved,
+    overrides: SavedOverrides,
+    #[serde(rename = "verdicts")]
+    check_results: Vec<(&'a str, &'static str)>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    boot: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acts_since: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started_apps: Option<Vec<Box<str>>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    out_since: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    last_failures: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    terms: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    roles: Vec<(&'a str, &'a SavedRole)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    strains: Vec<(&'a str, &'static str)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    packet_loss: Option<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    own_addresses: Vec<(String, &'static str)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    release: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<(&'a str, String)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    leads: Vec<(&'a str, Lead)>,
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    is_newcomer: bool,
+}

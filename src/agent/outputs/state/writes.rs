@@ -1,0 +1,184 @@
+//! Decides when the state file is written, and takes the result of each write.
+//!
+//! Most changes are written within five seconds. A handler's run and an operator's command are written at once, and the
+//! command gets its reply only afterwards. A text that equals the last one is not written again.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hasher};
+
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent, ClientId};
+use crate::control::{Done, reply_line};
+use crate::tags::{Entry, Name, from_text};
+use crate::text::shortened;
+use crate::time::Instant;
+
+/// The minimum time between writes that are not urgent.
+const WRITE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The delay after a failed write.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most bytes of an error message in the tag `t.disk`.
+const DISK_ERROR_MAX: usize = 48;
+
+/// Tracks the writes of the state file and the clients that wait for them.
+#[derive(Default)]
+pub(crate) struct StateFile {
+    /// False if the agent runs without a state file.
+    exists: bool,
+    /// The text that identifies the current boot.
+    pub(super) boot: Box<str>,
+    /// The apps' strains from the file, which wait here until it is known whether the machine has rebooted.
+    pub(super) strains: Vec<(Box<str>, Box<str>)>,
+    /// Set if the state may have changed since the last write.
+    changed: bool,
+    /// The earliest time for a write that is not urgent.
+    next_write: Instant,
+    /// The hash of the last text sent to the driver. `None` before the first write and after a failure.
+    written_hash: Option<u64>,
+    /// Why the last write failed.
+    problem: Option<String>,
+    /// Why the log cannot be written.
+    log_problem: Option<String>,
+    /// One entry per pending write, with the reply that waits for it, if any.
+    pending_writes: VecDeque<Option<DeferredReply>>,
+}
+
+/// The reply to a command, which is sent once its change is in the state file.
+struct DeferredReply {
+    client: ClientId,
+    message: String,
+}
+
+impl StateFile {
+    /// The first write is due at once, so that a problem shows at the start.
+    pub fn new(now: Instant) -> Self {
+        Self { exists: true, changed: true, next_write: now, ..Self::default() }
+    }
+
+    pub fn problem(&self) -> Option<String> {
+        let why = self.problem.as_ref()?;
+        Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
+    }
+
+    /// The tag that tells the other nodes about a failed write. They must raise the alert, because a mailer here may
+    /// need the disk too.
+    pub fn disk_tag(&self) -> Option<Entry> {
+        // The message begins with the path, which would use up the room.
+        let error = self.problem.as_ref()?.rsplit(": ").next()?;
+        Some(Name::Disk.with(&from_text(&shortened(error, DISK_ERROR_MAX))))
+    }
+
+    /// Writes the state file again to test the disk, after another file could not be written.
+    pub fn test_disk(&mut self) {
+        self.written_hash = None;
+        self.note_change();
+    }
+
+    pub fn log_problem(&self) -> Option<String> {
+        self.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
+    }
+
+    /// Notes that something has changed that may belong in the file.
+    pub fn note_change(&mut self) {
+        self.changed = self.exists;
+    }
+
+    pub fn deadline(&self) -> Option<Instant> {
+        self.changed.then_some(self.next_write)
+    }
+}
+
+impl Agent {
+    /// Runs after every input.
+    pub(crate) fn persist_when_due(&mut self, now: Instant) {
+        if self.state_file.deadline().is_some_and(|at| at <= now) {
+            self.persist_changes(now);
+        }
+    }
+
+    /// Writes any change at once, as is needed before a run, after its success and before the exit.
+    pub(crate) fn persist_changes(&mut self, now: Instant) {
+        if !self.state_file.exists {
+            return;
+        }
+        let text = self.state_text(now);
+        self.state_file.changed = false;
+        if self.state_file.written_hash != Some(hash(&text)) {
+            self.write(now, text, None);
+        }
+    }
+
+    /// Writes the state and replies afterwards. The reply mentions a failed write.
+    pub(crate) fn reply_when_stored(&mut self, now: Instant, client: ClientId, message: String) {
+        if !self.state_file.exists {
+            return self.reply(client, reply_line(&Done { message }));
+        }
+        let text = self.state_text(now);
+        self.write(now, text, Some(DeferredReply { client, message }));
+    }
+
+    fn write(&mut self, now: Instant, text: String, reply: Option<DeferredReply>) {
+        self.state_file.written_hash = Some(hash(&text));
+        self.state_file.next_write = now + WRITE_INTERVAL;
+        self.state_file.pending_writes.push_back(reply);
+        self.actions.push_back(Action::Persist { text });
+    }
+
+    /// Takes the result of [`Action::Persist`]. The error is shown to the operator.
+    pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
+        self.before_input(now);
+        if let Some(DeferredReply { client, mut message }) =
+            self.state_file.pending_writes.pop_front().flatten()
+        {
+            if let Err(why) = &result {
+                message += &format!(". This could not be saved and is lost at the next restart: {why}");
+            }
+            self.reply(client, reply_line(&Done { message }));
+        }
+        self.needs_pass |= result.is_err() != self.state_file.problem.is_some();
+        match result {
+            Ok(()) => self.note_write_succeeded(now),
+            Err(why) => self.note_write_failed(now, why),
+        }
+        self.after_frequent_input(now);
+    }
+
+    fn note_write_succeeded(&mut self, now: Instant) {
+        if self.state_file.problem.is_some() {
+            self.state_file.problem = None;
+            self.emit(event_text::state_stored(now));
+        }
+    }
+
+    /// Schedules another write, and logs the error unless it is the same as before.
+    fn note_write_failed(&mut self, now: Instant, why: String) {
+        self.state_file.written_hash = None;
+        self.state_file.changed = true;
+        self.state_file.next_write = now + RETRY_INTERVAL;
+        let is_new = self.state_file.problem.as_ref() != Some(&why);
+        self.state_file.problem = Some(why);
+        if is_new && let Some(problem) = self.state_file.problem() {
+            self.emit(event_text::state_not_stored(now, &problem));
+        }
+    }
+
+    /// Takes the current error of writing the log, if any.
+    pub fn handle_log(&mut self, now: Instant, problem: Option<String>) {
+        if problem != self.state_file.log_problem
+            && let Some(why) = &problem
+        {
+            self.emit(event_text::log_not_written(now, why));
+            self.state_file.test_disk();
+        }
+        self.state_file.log_problem = problem;
+    }
+}
+
+fn hash(text: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(text.as_bytes());
+    hasher.finish()
+}

@@ -1,0 +1,56 @@
+//! Gives this node's tags to gossip. A pass does that twice: before it decides, and after it has started handlers.
+
+use super::{Encoded, TagSource};
+use crate::agent::Agent;
+use crate::agent::logging::throttle::Kind;
+use crate::delivery::MemberEvent;
+use crate::time::Instant;
+
+impl Agent {
+    /// Builds the tags, and announces them if they have changed.
+    pub(crate) fn update_tags(&mut self, now: Instant) {
+        let Encoded { meta, long, problem } = self.encoded_tags();
+        self.note_tags_problem(now, problem);
+        if meta == self.announced_meta {
+            return;
+        }
+        self.membership.set_meta(now, &meta, &long);
+        self.announced_meta = meta;
+
+        // Treat the change like that of any other member's tags.
+        let node = self.identity.node.clone();
+        self.delivery.handle_member(now, MemberEvent::Update, &node, self.membership.member(&node));
+        self.compare_app_tags(now, &node);
+    }
+
+    fn encoded_tags(&self) -> Encoded {
+        let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
+        retired.retain(|name| self.membership.member(name).is_some());
+        let source = TagSource {
+            identity: &self.identity,
+            apps: &self.apps,
+            delivery: &self.delivery,
+            overrides: &self.operator.overrides,
+            retired: &retired,
+            is_leaving: self.shutdown.is_leaving(),
+        };
+        let mut tags = source.collect();
+        tags.add_hints(self.status_hints());
+
+        let peers =
+            Vec::from_iter(self.membership.members().filter(|member| member.name != self.identity.node));
+        tags.encode(&peers)
+    }
+
+    /// Keeps the message about tags that do not fit for `status`, and logs it if it is new.
+    fn note_tags_problem(&mut self, now: Instant, problem: Option<String>) {
+        if problem == self.operator.tags_problem {
+            return;
+        }
+        if let Some(text) = &problem {
+            let event = self.log_throttle.hit(now, Kind::TagsTooLong, 1, || text.clone());
+            self.log_throttled(event);
+        }
+        self.operator.tags_problem = problem;
+    }
+}

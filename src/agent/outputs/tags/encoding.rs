@@ -1,0 +1,103 @@
+//! Fits this node's tags into the room that gossip has.
+//!
+//! Gossip carries at most [`META_MAX`] bytes of tags, as *metadata*. A node that has more also offers *long tags*, which
+//! contain all of them and travel over TCP (`wire/README.md`). Its metadata then announces those, and has as much as fits.
+//! Old versions of picored cannot read long tags.
+
+use super::{Encoded, OwnTags};
+use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
+use crate::membership::{Member, State};
+use crate::tags::{Announcement, Entry, Name, encode, size};
+use crate::text::{printable, shortened};
+
+/// The most bytes that the encoding adds for one more tag.
+const TAG_OVERHEAD: usize = 8;
+
+impl OwnTags {
+    /// Encodes the tags for gossip. `peers` are the other members.
+    pub fn encode(&self, peers: &[&Member]) -> Encoded {
+        // 1. Everything fits into the metadata.
+        let long = self.fit(self.needed.clone(), LONG_TAGS_MAX);
+        if long.len() <= META_MAX {
+            return Encoded::without_long_tags(long);
+        }
+
+        // 2. The metadata has the needed tags and announces long tags for the rest. A large cluster avoids long tags.
+        let needed_tags_fit = size(&self.needed) <= META_MAX;
+        let is_large_cluster = peers.len() >= LONG_TAGS_NODES_MAX;
+        if needed_tags_fit && !is_large_cluster {
+            let announcing = [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
+            if size(&announcing) <= META_MAX {
+                return Encoded { meta: self.fit(announcing, META_MAX), long, problem: None };
+            }
+        }
+
+        // 3. The metadata has the needed tags, and the rest is cut, because long tags are costly or would not be read.
+        let old: Vec<&Member> =
+            peers.iter().copied().filter(|peer| peer.tags().predate_long_tags()).collect();
+        let present_old_member = old.iter().copied().find(|member| member.state != State::Left);
+        if needed_tags_fit && (is_large_cluster || present_old_member.is_some()) {
+            return Encoded::without_long_tags(self.fit(self.needed.clone(), META_MAX));
+        }
+
+        // 4. The needed tags travel as long tags, and the metadata is only an excerpt. That also serves the old members
+        // that have left, because they may return while this node cannot be reached.
+        let problem = self.problem_with_excerpt(present_old_member);
+        Encoded { meta: self.excerpt(&long, &old, peers.is_empty()), long, problem }
+    }
+
+    /// The message for the operator if some members will not get all needed tags.
+    fn problem_with_excerpt(&self, old_member: Option<&Member>) -> Option<String> {
+        if size(&self.needed) > LONG_TAGS_MAX {
+            return Some(format!(
+                "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \
+                 effect; end it, and set it on another node"
+            ));
+        }
+        Some(format!(
+            "this node's apps, handlers and tags need more than {META_MAX} bytes of gossip metadata, and {} runs \
+                 an old version that sees only a part of them; upgrade picored there",
+            printable(&old_member?.name)
+        ))
+    }
+
+    /// Encodes `tags`, and as many of the hints, the causes and the fingerprint as fit into `max` bytes.
+    fn fit(&self, mut tags: Vec<Entry>, max: usize) -> Vec<u8> {
+        // Drop needed tags from the end if even they are too many.
+        while size(&tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
+            tags.pop();
+        }
+        tags.reserve_exact(self.hints.len() + self.causes.len() + 1);
+        for hint in &self.hints {
+            push_if_fits(&mut tags, hint.clone(), max);
+        }
+
+        let room_per_cause = (max - size(&tags)) / self.causes.len().max(1);
+        for (key, cause) in &self.causes {
+            let cause =
+                shortened(cause, room_per_cause.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
+            if !cause.is_empty() {
+                // A hint may have announced this tag with the placeholder `?`, which the cause now replaces.
+                tags.retain(|(name, _)| name != key);
+                push_if_fits(&mut tags, (key.clone(), cause.into()), max);
+            }
+        }
+        if !self.fingerprint.is_empty() {
+            push_if_fits(&mut tags, Name::Fingerprint.with(&self.fingerprint), max);
+        }
+        encode(&tags)
+    }
+}
+
+impl Encoded {
+    fn without_long_tags(meta: Vec<u8>) -> Self {
+        Self { meta, long: Vec::new(), problem: None }
+    }
+}
+
+pub(super) fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry, max: usize) {
+    tags.push(tag);
+    if size(tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
+        tags.pop();
+    }
+}

@@ -1,0 +1,141 @@
+//! The short tags that are announced as far as they fit. If the room is short, the last ones are left out.
+//! `src/tags.md` says what each one means.
+
+use super::TagSource;
+use crate::agent::inputs::admission::Admission;
+use crate::agent::operator::overrides::Override;
+use crate::agent::outputs::turn_tag;
+use crate::agent::{Identity, OwnApp};
+use crate::check::AppState;
+use crate::delivery::Delivery;
+use crate::encoding::hash::gist;
+use crate::safety::copies::CopyState;
+use crate::safety::ranking::tags::SelfReport;
+use crate::tags::{Entry, Name};
+use crate::view;
+
+impl TagSource<'_> {
+    /// Collects the hints, with the most important first.
+    pub(super) fn hints(&self) -> Vec<Entry> {
+        let mut hints = Vec::new();
+        self.add_publishing_limits(&mut hints);
+        self.add_roles(&mut hints);
+        self.add_site_versions(&mut hints);
+        for own in self.apps.iter().filter(|own| own.policy.backup.is_some() && own.checks.has_instance()) {
+            self.add_backup_hints(&mut hints, own);
+        }
+        if !self.is_leaving {
+            self.add_self_reports(&mut hints);
+        }
+        self.add_warnings(&mut hints);
+        if self.apps.iter().any(|own| own.checks.has_instance()) {
+            hints.push(Name::Start.with(&format!("{:x}", self.identity.start)));
+        }
+        if let Some(end) = self.first_end_of_maintenance() {
+            hints.push(Name::MaintEnd.with(&end.to_string()));
+        }
+        hints
+    }
+
+    /// Adds the reasons why the other nodes should not publish this server.
+    fn add_publishing_limits(&self, hints: &mut Vec<Entry>) {
+        let Self { identity, apps, delivery, .. } = *self;
+        if identity.admission == Admission::Awaited {
+            hints.push(Name::Newcomer.with("1"));
+        }
+        // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that is already
+        // published. If the tag does not fit, the address stays.
+        if would_publish_private_address(identity, apps, delivery) {
+            hints.push(Name::Publish.with(view::UNSET));
+        }
+    }
+
+    /// Adds whether this server is the primary or a standby of each app, and how recent its data is.
+    fn add_roles(&self, hints: &mut Vec<Entry>) {
+        for own in self.apps.iter().filter(|own| own.has_role()) {
+            if let Some(term) = own.role.term {
+                hints.push(Name::Writer(own.name()).with(&term.to_string()));
+            }
+            hints.push(own.role.position().entry(own.name()));
+        }
+    }
+
+    /// Adds which release and content this server has, and whether that is an old copy of the site.
+    fn add_site_versions(&self, hints: &mut Vec<Entry>) {
+        let release = self.identity.release;
+        if release > 0 {
+            hints.push(Name::Release.with(&release.to_string()));
+        }
+        for own in self.apps {
+            if let Some(content) = own.site_version.content {
+                hints.push(Name::Content(own.name()).with(&content.to_string()));
+            }
+            if own.copy_state() != CopyState::Current {
+                hints.push(Name::Copy(own.name()).with(own.copy_state().as_str()));
+            }
+        }
+    }
+
+    /// Adds the hints about an app that has backups: servers that are published only if the preferred ones fail.
+    fn add_backup_hints(&self, hints: &mut Vec<Entry>, own: &OwnApp) {
+        let app = own.name();
+        hints.push(Name::LastFailure(app).with(&own.last_failure.number().to_string()));
+        if own.data_copy.is_failing() {
+            hints.push(Name::CopyFailure(app).with("?"));
+        }
+        if own.standby.lacks_proof() {
+            hints.push(Name::Writable(app).with("1"));
+        }
+        if !self.is_leaving
+            && let Some(place) = turn_tag::kept_place(own, self.overrides)
+        {
+            hints.push(place.entry(app));
+        }
+    }
+
+    /// Adds what this server says about each app apart from its state, such as its strain.
+    fn add_self_reports(&self, hints: &mut Vec<Entry>) {
+        for own in self.apps {
+            let report =
+                if self.identity.has_lost_all(own) { SelfReport::without_address() } else { own.report() };
+            report.write(own.name(), hints);
+        }
+    }
+
+    /// Adds what `status` on the other nodes warns of: failed dry runs of handlers, certificates that expire soon, and
+    /// that this server refuses visitors.
+    fn add_warnings(&self, hints: &mut Vec<Entry>) {
+        let Self { apps, delivery, .. } = *self;
+        // A failed dry run is announced even if there is no room for its cause.
+        for (handler, _) in delivery.failed_retests() {
+            hints.push(Name::Retest(handler).with("?"));
+        }
+        for own in apps {
+            if let Some(expiry) = own.checks.certificate().filter(|expiry| expiry.is_near) {
+                hints.push(Name::Certificate(own.name()).with(&expiry.at.to_string()));
+            }
+        }
+        if let Some(handler) = delivery.closed_door() {
+            hints.push(Name::Door.with(handler));
+        }
+        if let Some(hash) = delivery.failed_retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add)
+        {
+            hints.push(Name::RetestHash.with(&format!("{hash:x}")));
+        }
+    }
+
+    /// When the first maintenance of this node's apps ends, in Unix seconds.
+    fn first_end_of_maintenance(&self) -> Option<u64> {
+        let in_effect = self.apps.iter().filter_map(|own| self.overrides.of_own(own.name()));
+        in_effect.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min()
+    }
+}
+
+/// Whether this node has only its private gossip address to publish, although one of its apps has public addresses in DNS.
+fn would_publish_private_address(identity: &Identity, apps: &[OwnApp], delivery: &Delivery) -> bool {
+    if !identity.publish.is_empty() || !view::is_private(identity.advertise.ip()) {
+        return false;
+    }
+    let mut sets = apps.iter().filter_map(|own| own.published(delivery));
+    sets.any(|set| set.iter().any(|address| !view::is_private(address.addr)))
+}

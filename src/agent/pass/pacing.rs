@@ -1,0 +1,91 @@
+//! The work before and after every input, and when a pass runs.
+//!
+//! In a small cluster, a pass follows every change at once. With many members or apps a pass is expensive, so the agent
+//! pauses after each one, and the next pass handles all packets and check results that have arrived meanwhile. For
+//! example, three members with two apps never pause, and ten members with twenty apps pause for 44 ms.
+
+use core::time::Duration;
+
+use crate::agent::Agent;
+use crate::agent::logging::throttle::Kind;
+use crate::agent::operator::shutdown::Shutdown;
+use crate::membership::SILENCE_LONG;
+use crate::text;
+use crate::time::Instant;
+
+/// The size up to which a pass follows every change at once. It applies both to the number of members and to the
+/// estimated cost of a pass.
+const SMALL_MAX: usize = 64;
+
+/// The longest pause between two passes, unless [`IDLE_PAUSE_MAX`] applies.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// The longest pause between two passes on a node of a large cluster that has no urgent duties.
+const IDLE_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+impl Agent {
+    /// Runs before each input, and detects a stalled event loop.
+    pub(crate) fn before_input(&mut self, now: Instant) {
+        if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
+            self.rules.was_late(now);
+            if late > SILENCE_LONG {
+                self.note_absence(now);
+                self.interrupt_history(now - late);
+            }
+            self.needs_pass = true;
+            let late = text::duration(late);
+            let event = self.log_throttle.hit(now, Kind::Late, 1, || {
+                format!(
+                    "picored stalled for {late} (suspended or overloaded); answers missed in that time do \
+                     not count as failures"
+                )
+            });
+            self.log_throttled(event);
+        }
+    }
+
+    /// Runs after an input that is rare, such as a command. It ends the pause, so a pass that is needed runs at once.
+    pub(crate) fn after_input(&mut self, now: Instant) {
+        self.paused_until = now;
+        self.after_frequent_input(now);
+    }
+
+    /// Runs after an input that can come by the hundred, such as a packet. Unlike [`Agent::after_input`] it keeps the pause
+    /// between passes, so that in a large setup one pass handles many inputs.
+    pub(crate) fn after_frequent_input(&mut self, now: Instant) {
+        self.drain_membership(now);
+        self.advance_pings(now);
+        self.review_gossip_address();
+        // A node that has lost the right to act waits for a peer's ping. The start or end of that wait needs a pass.
+        self.needs_pass |= self.rules.awaits_ping != self.membership.awaits_ping();
+        if self.needs_pass && now >= self.paused_until {
+            self.run_pass(now);
+            self.paused_until = now + self.pause_after_pass();
+            self.state_file.note_change();
+        }
+        self.drain_probes();
+        self.persist_when_due(now);
+        self.begin_round_when_due(now);
+        self.advance_shutdown(now);
+    }
+
+    /// The pause after a pass, which is several times as long as the pass itself.
+    fn pause_after_pass(&self) -> Duration {
+        if !matches!(self.shutdown, Shutdown::NotRequested) {
+            return Duration::ZERO;
+        }
+
+        let members = self.membership.members().len();
+        if members > SMALL_MAX && !self.has_urgent_duties() {
+            return Duration::from_millis(10 * (members - SMALL_MAX) as u64).min(IDLE_PAUSE_MAX);
+        }
+
+        // Each app costs one unit per member, and about eight units by itself.
+        let cost = self.apps.len() * (members + 8);
+        Duration::from_micros(150 * cost.saturating_sub(SMALL_MAX) as u64).min(PAUSE_MAX)
+    }
+
+    /// Whether this node watches a suspect or is the runner of a job.
+    fn has_urgent_duties(&self) -> bool {
+        self.membership.watches().next().is_some() || self.delivery.jobs().any(|(_, job)| job.runs_here())
+    }
+}

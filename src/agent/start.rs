@@ -1,0 +1,175 @@
+//! Creates the agent, with or without the state that an earlier process has saved.
+//!
+//! The start has two steps. `assemble` builds the parts, including the saved state that the node's first tags must show.
+//! `start` restores the rest, and runs the first pass.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use crate::agent::decisions::rule_state::NodeRules;
+use crate::agent::history::HistoryState;
+use crate::agent::inputs::admission::Admission;
+use crate::agent::inputs::attempts::Attempts;
+use crate::agent::inputs::lateness::Lateness;
+use crate::agent::inputs::own_addresses::OwnAddresses;
+use crate::agent::inputs::own_app::OwnApp;
+use crate::agent::inputs::renewals::Renewals;
+use crate::agent::inputs::setup_alarm::SetupAlarm;
+use crate::agent::inputs::standby_jobs::StandbyJobs;
+use crate::agent::inputs::transitions::Transitions;
+use crate::agent::logging::event_text;
+use crate::agent::logging::events::{RecentEvents, WallClock};
+use crate::agent::logging::throttle::LogThrottle;
+use crate::agent::operator::Operator;
+use crate::agent::operator::keys::KeySource;
+use crate::agent::operator::overrides::Overrides;
+use crate::agent::operator::shutdown::Shutdown;
+use crate::agent::outputs::hand_over::HandOver;
+use crate::agent::outputs::state::{Saved, StateFile};
+use crate::agent::outputs::tags::{self, TagSource};
+use crate::agent::{Agent, Config, Identity};
+use crate::delivery::{Delivery, MemberEvent};
+use crate::membership::Membership;
+use crate::rng::{Rng, Seed};
+use crate::safety;
+use crate::time::{Date, Instant};
+
+impl Agent {
+    /// Creates an agent that keeps no state file.
+    pub fn new(config: Config, seed: Seed, now: Instant) -> Self {
+        Self::assemble(config, seed, now, Duration::ZERO, None, false).start(now, None)
+    }
+
+    /// Creates an agent that restores `saved` and maintains a state file. `unix` is the current Unix time.
+    pub fn with_state(
+        config: Config,
+        seed: Seed,
+        now: Instant,
+        unix: Duration,
+        mut saved: Option<Saved>,
+    ) -> Self {
+        let is_newcomer = saved.as_ref().is_some_and(|saved| saved.is_newcomer);
+        saved = saved.filter(|saved| !saved.is_placeholder());
+        let is_foreign = saved.as_ref().is_some_and(|saved| saved.is_of_another_cluster(&config.membership));
+        if is_foreign {
+            saved = None;
+        }
+
+        let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut(), is_newcomer);
+        agent.state_file = StateFile::new(now);
+        agent.wall.set(now, unix);
+        if is_foreign {
+            agent.emit(event_text::state_of_another_cluster(now));
+        }
+        agent.start(now, saved)
+    }
+
+    /// Builds the parts. Takes delivery's state, the overrides and the voters out of `saved`.
+    fn assemble(
+        config: Config,
+        seed: Seed,
+        now: Instant,
+        unix: Duration,
+        saved: Option<&mut Saved>,
+        is_newcomer: bool,
+    ) -> Self {
+        let mut rng = Rng::new(seed.rng);
+        let apps = config.apps.into_iter().enumerate();
+        let apps: Vec<OwnApp> = apps.map(|(number, app)| OwnApp::new(number, app, &mut rng, now)).collect();
+        let identity = Identity {
+            node: config.membership.node.clone(),
+            cluster: config.membership.cluster.clone(),
+            advertise: config.membership.advertise,
+            publish: config.publish,
+            tags: config.tags,
+            setup: config.setup,
+            addresses: OwnAddresses::default(),
+            start: seed.rng as u16,
+            release: saved.as_ref().and_then(|saved| saved.release).unwrap_or(0),
+            admission: if is_newcomer { Admission::Awaited } else { Admission::Granted },
+        };
+        let key_source = KeySource { file: config.keys_file, stored: config.membership.keys.clone() };
+
+        let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
+        let (mut overrides, mut voters) = (Overrides::default(), safety::Saved::default());
+        if let Some(saved) = saved {
+            // The first tags must already include the restored records and overrides.
+            saved.keep_for(&identity.node);
+            delivery.restore(now, unix.as_secs(), core::mem::take(&mut saved.delivery));
+            overrides = Overrides::restore(now, Date::new(now, unix), core::mem::take(&mut saved.overrides));
+            voters = core::mem::take(&mut saved.safety);
+        }
+        let rules = NodeRules::new(config.safety, &config.membership, voters, now);
+
+        let source = TagSource {
+            identity: &identity,
+            apps: &apps,
+            delivery: &delivery,
+            overrides: &overrides,
+            retired: &[],
+            is_leaving: false,
+        };
+        let tags::Encoded { meta, long, .. } = source.collect().encode(&[]);
+        let operator = Operator { overrides, ..Operator::default() };
+        let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
+        let mut membership = Membership::new(config.membership, &meta, seed, now);
+        membership.set_meta(now, &meta, &long);
+
+        Self {
+            membership,
+            identity,
+            last_app_number: apps.len(),
+            apps,
+            removed_apps: Vec::new(),
+            delivery,
+            attempts: Attempts::default(),
+            key_source,
+            decisions: Vec::new(),
+            rules,
+            needs_pass: true,
+            paused_until: now,
+            announced_meta: meta,
+            transitions: Transitions::default(),
+            shutdown: Shutdown::NotRequested,
+            state_file: StateFile::default(),
+            history: HistoryState::new(config.status_page, now, unix),
+            hand_over: HandOver::new(now),
+            setup_alarm: SetupAlarm::default(),
+            renewals: Renewals::default(),
+            standby_jobs: StandbyJobs::default(),
+            actions: VecDeque::new(),
+            events: RecentEvents::default(),
+            log_throttle: LogThrottle::default(),
+            operator,
+            rng,
+            started: now,
+            wall: WallClock::default(),
+            lateness: Lateness::default(),
+        }
+    }
+
+    /// Logs the start, restores the rest of `saved` and runs the first pass.
+    fn start(mut self, now: Instant, saved: Option<Saved>) -> Self {
+        let (handlers, keys) = (self.delivery.configs().count(), self.membership.keys().keys.len());
+        self.emit(event_text::started(now, &self.identity, self.apps.len(), handlers, keys));
+
+        // Only a restart in place, in which picored executes itself again, saves `acts_since`. After any other start, the
+        // server may have missed a release of its sites.
+        let is_in_place = saved.as_ref().is_some_and(|saved| saved.acts_since.is_some());
+        if let Some(saved) = saved {
+            self.restore(now, saved);
+        }
+        if !is_in_place {
+            for own in &mut self.apps {
+                own.site_version.handle_start(now);
+            }
+        }
+
+        let node = self.identity.node.clone();
+        self.delivery.handle_member(now, MemberEvent::Join, &node, self.membership.member(&node));
+        self.drop_orphaned_overrides(now);
+        self.apply_overrides(now);
+        self.after_input(now);
+        self
+    }
+}
