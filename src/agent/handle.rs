@@ -52,7 +52,7 @@ impl Agent {
         }
     }
 
-    /// Call this after a suspension, because the machine may have been cloned. See [`Membership::renew_nonces`].
+    /// Call this after a suspension, because the machine may have been cloned. See `Membership::renew_nonces`.
     pub fn renew_nonces(&mut self, start: [u8; 12]) {
         self.membership.renew_nonces(start);
     }
@@ -138,7 +138,7 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
-    /// Takes the output of [`Action::Audit`], which is empty if the child has failed.
+    /// Takes the output of `Action::Audit`, which is empty if the child has failed.
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.before_input(now);
         self.delivery.handle_audit(now, output);
@@ -146,7 +146,7 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
-    /// Takes the output of [`Action::HandOver`], or `None` if the child has failed.
+    /// Takes the output of `Action::HandOver`, or `None` if the child has failed.
     pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
         self.before_input(now);
         self.hand_over.handle_end(now, job, output, &mut self.apps);

@@ -50,13 +50,16 @@ impl Agent {
     fn check_settled(&mut self, now: Instant) -> Result<(), Reason> {
         // At first the whole node waits for a check result of each app. That ends when it has settled or the deadline has
         // passed. From then on, an app without a result blocks only its own jobs.
-        self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
+        if self.rules.has_settled || now >= self.rules.checks_deadline() {
+            self.rules.awaits_checks = false;
+        }
         let unchecked_app = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
         let settled = self.rules.settle.check(unchecked_app.map(|own| own.name()));
         self.rules.has_settled |= settled.is_ok();
         settled
     }
 
+    /// Stores the result. `acts_since` is reset only by a real break: a missing quorum or a failed self-check.
     fn set_may_act(&mut self, now: Instant, may_act: Result<(), Reason>) {
         self.rules.acts_since = match &may_act {
             Ok(()) => self.rules.acts_since.or(Some(now)),
@@ -82,10 +85,10 @@ impl Agent {
     /// Feeds the self-check. Its result can change without any membership event.
     pub(crate) fn update_self_check(&mut self, now: Instant) {
         let evidence = self.membership.evidence(now);
-        let before = self.rules.self_check.check().is_ok();
-        let late = core::mem::take(&mut self.rules.has_stalled);
-        self.rules.self_check.update(now, &evidence, late);
-        self.needs_pass |= before != self.rules.self_check.check().is_ok();
+        let has_passed_before = self.rules.self_check.check().is_ok();
+        let has_stalled = core::mem::take(&mut self.rules.has_stalled);
+        self.rules.self_check.update(now, &evidence, has_stalled);
+        self.needs_pass |= has_passed_before != self.rules.self_check.check().is_ok();
     }
 
     /// Applies the witness and quorum rules.

@@ -109,7 +109,7 @@ impl Agent {
         }
     }
 
-    /// The input of a last [`HistoryJob::Write`] before the process ends.
+    /// The input of a last `HistoryJob::Write` before the process ends.
     pub fn last_history(&self, now: Instant) -> Option<String> {
         let pending = self.pending_history(now);
         (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
@@ -163,7 +163,7 @@ impl Agent {
     }
 }
 
-/// The input of a child, as [`HistoryJob`] describes it.
+/// The input of a child, as `HistoryJob` describes it.
 fn child_input(pending: &Pending, text: &str) -> String {
     json::text_in(long_buffer(), pending) + "\n" + text
 }

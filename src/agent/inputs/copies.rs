@@ -1,41 +1,25 @@
-//! Applies the copy rule (`safety/copies.rs`) to this server's apps, and reports what it finds.
+//! Finds out whether this server is an *old copy* of a site, because the site changed while the server was away. Such a
+//! server is kept out of DNS. The rule is in `safety/copies.rs`, and this file collects its input in each pass.
 //!
-//! A *copy* here is the version of a site that a server serves, not a standby's data. A server has an old copy if the site
-//! changed while it was *away*: off, suspended or cut off. Each server judges only itself, by comparing two things with the
-//! others' tags. The *release* is the number of the last deployment that it got. The *content* is a hash of what the app's
-//! `version` setting reads, with a number that rises with each change, because hashes alone do not show which is newer.
+//! Each server judges only itself, by comparing two things with the others' tags. The *release* is the number of the last
+//! deployment that it got. The *content* is a hash of what the app's `version` setting reads, with a number that rises with
+//! each change, because hashes alone do not show which is newer.
 
-use super::evidence::Evidence;
+use super::absence::{has_current_tags, has_turn};
 use crate::agent::logging::event_text;
 use crate::agent::logging::events::Event;
 use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::check::version::Reading;
 use crate::delivery::{Delivery, EventKind};
-use crate::membership::{Knowledge, Member, Membership};
-use crate::safety::Reason;
+use crate::membership::Membership;
 use crate::safety::copies::{self, CopyFacts, CopyState, Peer, Version};
 use crate::safety::ranking::tags::HeldOut;
 use crate::tags::Name;
 use crate::time::Instant;
 
 impl Agent {
-    /// Records that the whole server was away, because it has booted or was suspended.
-    pub(crate) fn note_absence(&mut self, now: Instant) {
-        for own in &mut self.apps {
-            super::failures::note_absence(own);
-            own.site_version.handle_absence(now);
-        }
-    }
-
-    /// Records that this node had to refute a report of its own failure, so it may have been away.
-    pub(crate) fn note_refutation(&mut self, now: Instant) {
-        for own in &mut self.apps {
-            own.site_version.handle_refutation(now);
-        }
-    }
-
-    /// Applies the copy rule to each app that uses it. This runs before the sets are decided, so that a runner never
+    /// Applies the rule to each app that uses it. This runs before the sets are decided, so that a runner never
     /// publishes its own old copy.
     pub(crate) fn review_copies(&mut self, now: Instant) {
         let has_releases = self.membership.members().any(|member| member.tags().has(Name::Release));
@@ -65,13 +49,13 @@ impl Agent {
 
         let peers = peers(&self.membership, me, own.name());
         let has_saved_state = own.site_version.is_numbered() || self.identity.release > 0;
+        let is_in_release = self.operator.overrides.list().any(|entry| entry.is_unproven(own.name()));
         match own.checks.version() {
             Reading::Pending => return own.site_version.pause(),
             Reading::Unused => own.site_version.content = None,
             Reading::Unreadable => {}
             // The release may still be taken back. The old content would then look like the newest, so wait.
-            Reading::Hash(_) if self.operator.overrides.list().any(|entry| entry.is_unproven(own.name())) => {
-            }
+            Reading::Hash(_) if is_in_release => {}
             Reading::Hash(hash) => own.site_version.handle_content(hash, &peers),
         }
 
@@ -97,7 +81,8 @@ impl Agent {
         own.site_version.review(now, &facts);
     }
 
-    /// The advice for the operator about a server whose copy is in `state`, and whose last release is `release`.
+    /// The advice for the operator about a server whose version of the site is in `state`, and whose last
+    /// release is `release`.
     pub(crate) fn advice_for_copy(&self, state: CopyState, release: u64) -> &'static str {
         match state {
             CopyState::Current | CopyState::Differs => "",
@@ -107,7 +92,7 @@ impl Agent {
         }
     }
 
-    /// Handles `picored caught-up`, which declares this server's copy current. Returns the reply.
+    /// Handles `picored caught-up`, which declares that this server has the current site. Returns the reply.
     pub(crate) fn declare_caught_up(&mut self) -> Result<String, String> {
         if !self.rules.is_past_settle() {
             return Err("this node has not heard the other servers yet; try again in a minute".into());
@@ -126,26 +111,7 @@ impl Agent {
     }
 }
 
-/// Tells the copy rule when this server is cut off from the others, and when it has all their current tags again.
-pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps: &mut [OwnApp]) {
-    let mut members = membership.members();
-    if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) {
-        // A missing quorum has two harmless causes: a server has never been seen yet, or the other of two servers reboots
-        // in its turn.
-        let is_cut_off = rules.votes.never_seen.is_none() && !members.any(has_turn);
-        if is_cut_off {
-            for own in apps {
-                own.site_version.handle_absence(now);
-            }
-        }
-    } else if rules.may_act.is_ok() && members.all(has_current_tags) {
-        for own in apps.iter_mut().filter(|own| own.checks.version() != Reading::Pending) {
-            own.site_version.handle_informed();
-        }
-    }
-}
-
-/// Raises or ends the alarm about this server's copy. Returns an event for the log if the alarm has changed.
+/// Raises or ends the alarm about this server's version of the site. Returns an event for the log if the alarm has changed.
 pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery) -> Option<Event> {
     let advice = own.copy_advice?;
     let (kind, text) = match own.copy_state().alarm() {
@@ -166,14 +132,4 @@ fn peers(membership: &Membership, me: &str, app: &str) -> Vec<Peer> {
     let others =
         membership.members().filter(|member| *member.name != *me && member.tags().has(Name::App(app)));
     others.map(|member| Peer { version: Version::of(member, app), has_turn: has_turn(member) }).collect()
-}
-
-fn has_turn(member: &Member) -> bool {
-    member.tags().has(Name::Until)
-}
-
-/// Whether this node knows the member's latest tags. That is always so for one that does not run, because its tags cannot
-/// change.
-fn has_current_tags(member: &Member) -> bool {
-    !member.state.is_running() || (member.heard && member.knowledge() == Knowledge::Current)
 }

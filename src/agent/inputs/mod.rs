@@ -1,5 +1,6 @@
 //! What the agent learns: membership events, the results of checks and probes, and its own stalls.
 
+pub mod absence;
 pub mod admission;
 mod app_tags;
 pub mod attempts;

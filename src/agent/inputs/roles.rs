@@ -11,6 +11,13 @@ use crate::safety::ranking::backup::Copying;
 use crate::safety::role::{Role, RoleFacts};
 use crate::time::{Instant, earliest};
 
+/// The state of one alarm about an app, with its text for the operator.
+struct Finding {
+    app: Box<str>,
+    text: String,
+    change: AlarmChange,
+}
+
 impl Agent {
     /// Updates this server's role in each app. A newly requested promotion makes the next copy due at once.
     pub(crate) fn review_roles(&mut self, now: Instant) {
@@ -62,27 +69,27 @@ impl Agent {
             }
             let has_writes = own.copies_data() && app.instances.iter().any(takes_writes);
             own.data_copy.update(now, self.wall.unix_secs(now), has_writes);
-            if let Some(found) = own.data_copy.poll_event() {
-                let text = if found.kind.is_alarm() { &own.data_copy.cause } else { found.text };
-                findings.push((app.name.clone(), text.to_owned(), found));
+            if let Some(change) = own.data_copy.poll_event() {
+                let text = if change.kind.is_alarm() { &own.data_copy.cause } else { change.text };
+                findings.push(Finding { app: app.name.clone(), text: text.to_owned(), change });
             }
 
             if let Some((kind, place)) = own.data_copy.poll_lost_writes() {
-                let found = AlarmChange { kind, text: "", is_news: kind.is_alarm() };
-                findings.push((app.name.clone(), place.to_owned(), found));
+                let change = AlarmChange { kind, text: "", is_news: kind.is_alarm() };
+                findings.push(Finding { app: app.name.clone(), text: place.to_owned(), change });
             }
 
             own.vacancy.update(now, &self.identity.node, app);
-            if let Some(found) = own.vacancy.poll_event() {
-                let text = app.vacancy().map_or(found.text.into(), |vacancy| vacancy.to_string());
-                findings.push((app.name.clone(), text, found));
+            if let Some(change) = own.vacancy.poll_event() {
+                let text = app.vacancy().map_or(change.text.into(), |vacancy| vacancy.to_string());
+                findings.push(Finding { app: app.name.clone(), text, change });
             }
         }
 
-        for (app, text, found) in findings {
-            self.delivery.handle_own_state(found.kind, Some(&app), &text);
-            if found.is_news {
-                self.emit(event_text::of_own_app(now, found.kind, &app, &text));
+        for Finding { app, text, change } in findings {
+            self.delivery.handle_own_state(change.kind, Some(&app), &text);
+            if change.is_news {
+                self.emit(event_text::of_own_app(now, change.kind, &app, &text));
             }
         }
     }

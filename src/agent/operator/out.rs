@@ -1,4 +1,4 @@
-//! Which servers are out, and since when. `rolling.rs` makes the other servers wait for their turn while one is out.
+//! Which servers are out, and since when. `rolling/` makes the other servers wait for their turn while one is out.
 //!
 //! A server is *out* if it has failed, has the turn, or has an app in maintenance, or if a published app is down or
 //! unreachable there. The time matters because a server that has been out for a day is no longer waited for.

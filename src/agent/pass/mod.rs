@@ -13,8 +13,8 @@ mod pacing;
 use std::rc::Rc;
 
 use crate::agent::decisions::{Inputs, choice};
-use crate::agent::inputs::copies;
 use crate::agent::inputs::evidence::Evidence;
+use crate::agent::inputs::{absence, copies};
 use crate::agent::logging::events::Event;
 use crate::agent::{Agent, OwnApp, VERSION};
 use crate::delivery::{self, AppDecision, Delivery};
@@ -118,7 +118,7 @@ impl Agent {
 
 /// Updates this server's own state from the decisions. Returns whether a fact has changed, so that another pass is due.
 fn apply_decisions(evidence: Evidence<'_>, apps: &mut [OwnApp], decisions: &[AppDecision]) -> bool {
-    copies::track_absence(evidence, apps);
+    absence::track_absence(evidence, apps);
 
     let mut has_changed = false;
     for (own, app) in apps.iter_mut().zip(decisions) {

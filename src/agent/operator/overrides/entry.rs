@@ -76,8 +76,8 @@ impl Override {
             && self.turn.is_some_and(|turn| turn.work != Work::Manual && !turn.stage.awaits_checks())
     }
 
-    /// Records that the turn has failed. It then lasts as long as any override may, because the checks may not notice a release
-    /// that is half done.
+    /// Records that the turn has failed. It then lasts as long as any override may, because the checks may not notice
+    /// a release that is half done.
     pub fn fail(&mut self, now: Instant, reason: &str) {
         let time = Duration::from_secs(FOR_MAX_SECS);
         self.until = Some((now + time, time));

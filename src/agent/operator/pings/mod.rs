@@ -12,7 +12,7 @@ use crate::agent::operator::Result;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::{Trying, error_line, reply_line};
 use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
-use crate::membership::{Member, State, Target, TryId};
+use crate::membership::{State, Target, TryId};
 use crate::text::printable;
 use crate::time::Instant;
 
@@ -52,7 +52,7 @@ impl OperatorPings {
     }
 
     /// The client of the first command that `matches`.
-    fn client_with(&self, matches: impl Fn(&Command) -> bool) -> Option<ClientId> {
+    fn client_with(&self, matches: &dyn Fn(&Command) -> bool) -> Option<ClientId> {
         self.commands.iter().find(|command| matches(command)).map(|command| command.client)
     }
 }
@@ -66,12 +66,11 @@ impl Agent {
             Some(node) if self.membership.member(node).is_none() => return Err(self.no_such_member(node)),
             Some(node) => VecDeque::from([Task::Ping(node.into())]),
             None => {
-                let asked = |member: &&Member| member.name != *own && member.state != State::Left;
-                self.membership
+                let asked = self
+                    .membership
                     .members()
-                    .filter(asked)
-                    .map(|member| Task::Ping(member.name.clone()))
-                    .collect()
+                    .filter(|member| member.name != *own && member.state != State::Left);
+                asked.map(|member| Task::Ping(member.name.clone())).collect()
             }
         };
         self.queue_tasks(now, client, tasks)
@@ -100,7 +99,7 @@ impl Agent {
 
     /// Times out old commands and starts as many tasks as fit. Runs after every input.
     pub(crate) fn advance_pings(&mut self, now: Instant) {
-        while let Some(client) = self.operator.pings.client_with(|command| command.times_out_at <= now) {
+        while let Some(client) = self.operator.pings.client_with(&|command| command.times_out_at <= now) {
             let left = self.cancel_pings(client);
             let secs = TRYING_TIME_MAX.as_secs();
             self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
@@ -150,7 +149,7 @@ impl Agent {
 
     /// Cancels all running and queued joins when the shutdown begins.
     pub(crate) fn stop_joins(&mut self) {
-        while let Some(client) = self.operator.pings.client_with(Command::joins) {
+        while let Some(client) = self.operator.pings.client_with(&Command::joins) {
             self.cancel_pings(client);
             self.reply(client, error_line(&self.join_refusal()));
         }

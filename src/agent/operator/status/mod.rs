@@ -6,6 +6,7 @@ mod members;
 mod mismatch;
 mod phrases;
 mod problem;
+mod problem_details;
 mod problem_text;
 mod problems;
 mod replies;

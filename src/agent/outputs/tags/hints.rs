@@ -43,8 +43,8 @@ impl TagSource<'_> {
         if identity.admission == Admission::Awaited {
             hints.push(Name::Newcomer.with("1"));
         }
-        // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that is already
-        // published. If the tag does not fit, the address stays.
+        // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that
+        // is already published. If the tag does not fit, the address stays.
         if would_publish_private_address(identity, apps, delivery) {
             hints.push(Name::Publish.with(view::UNSET));
         }
