@@ -1,20 +1,17 @@
 //! The requests of the control socket. The command line sends one as a line of JSON, and the daemon parses it here.
 //!
-//! Four requests make up a turn. `maint run` repeats `take-turn` until the server may go out, and then runs the operator's
-//! *command*, such as a release. Meanwhile it sends `keep-turn` to renew the turn's *lease*: a deadline by which the daemon
-//! notices that `maint run` has died. If the lease runs out, the daemon does what the last `keep-turn` has named as its
-//! [`Lapse`]. Otherwise `end-turn` or `cancel-turn` ends the turn.
+//! Four requests make up a turn. `maint run` repeats `take-turn` until the server may go out, and then runs the
+//! operator's *command*, such as a release. Meanwhile it sends `keep-turn` to renew the turn's *lease*: a deadline by
+//! which the daemon notices that `maint run` has died. If the lease runs out, the daemon does what the last `keep-turn`
+//! has named as its [`Lapse`]. Otherwise `end-turn` or `cancel-turn` ends the turn.
 
-use log::LevelFilter;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error};
 use serde_json::Value;
 
-use crate::delivery::EventKind;
 use crate::encoding::json;
 use crate::encoding::names::names;
-use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
-use crate::membership::Target;
+use crate::limits::REASON_MAX;
 use crate::text;
 
 /// Declares [`Request`] and its reader. `#[derive(Deserialize)]` would make the binary much larger.
@@ -117,7 +114,7 @@ requests! {
         handler: String,
         /// If set, the request is refused unless the handler runs this program.
         program: Option<String>,
-        /// The name of the event to test with, as [`event`] parses it.
+        /// The name of the event to test with, as [`super::event`] parses it.
         event: Option<String>,
         app: Option<String>,
         node: Option<String>,
@@ -127,7 +124,7 @@ requests! {
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
     PingMembers = "ping-members" { node: Option<String> },
-    /// Tries each of the [`targets`] once.
+    /// Tries each of the [`super::targets`] once.
     Join = "join" { targets: Vec<String> },
     /// Removes a member that has failed or left.
     Forget = "forget" { node: String },
@@ -152,17 +149,20 @@ requests! {
 impl Request {
     /// Parses a line and enforces the limits on overrides. The error is a message for the client.
     pub fn parse(line: &[u8]) -> Result<Self, String> {
-        let invalid = |why: &str| {
-            format!("not a request ({}); send one line like {{\"cmd\":\"status\"}}", text::visible(why))
-        };
-        let line: Value = json::read(line).map_err(|error| invalid(&error.to_string()))?;
+        let line: Value = json::read(line).map_err(|error| not_a_request(&error.to_string()))?;
         if !line.is_object() {
-            return Err(invalid("expected a JSON object"));
+            return Err(not_a_request("expected a JSON object"));
         }
-        let mut request = Self::read(&line).map_err(|error| invalid(&error.to_string()))?;
+        let mut request = Self::read(&line).map_err(|error| not_a_request(&error.to_string()))?;
+        request.enforce_limits()?;
+        Ok(request)
+    }
+
+    /// Refuses an override that lasts too long, and shortens the operator's name and reason.
+    fn enforce_limits(&mut self) -> Result<(), String> {
         if let Self::App { for_secs, by, .. }
         | Self::Maint { for_secs, by, .. }
-        | Self::TakeTurn { for_secs, by, .. } = &mut request
+        | Self::TakeTurn { for_secs, by, .. } = self
         {
             if for_secs.is_some_and(|secs| !(1..=FOR_MAX_SECS).contains(&secs)) {
                 return Err(format!("\"for_secs\" must be at least 1 and at most {FOR_MAX_SECS}"));
@@ -170,11 +170,11 @@ impl Request {
             shorten(by, BY_MAX);
         }
         if let Self::Maint { reason, .. } | Self::TakeTurn { reason, .. } | Self::EndTurn { reason, .. } =
-            &mut request
+            self
         {
             shorten(reason, REASON_MAX);
         }
-        Ok(request)
+        Ok(())
     }
 
     /// Adds the operator's name, if this kind of request carries one.
@@ -263,49 +263,8 @@ pub const LEASE_SECS: u64 = 30;
 /// The limit for an operator's name, in bytes.
 const BY_MAX: usize = 64;
 
-/// Parses the targets of a `join` request.
-pub fn targets(texts: &[String]) -> Result<Vec<Target>, String> {
-    if texts.is_empty() || texts.len() > JOIN_ONCE_MAX {
-        return Err(format!("\"targets\" must be 1 to {JOIN_ONCE_MAX} addresses with ports"));
-    }
-    let invalid = |text| format!("{}: must be an address or a host name, with a port", text::typed(text));
-    texts.iter().map(|text| parse_target(text).ok_or_else(|| invalid(text))).collect()
-}
-
-/// `192.0.2.1:7946`, `[2001:db8::1]:7946`, `par1.example.net:7946`.
-pub fn target_text(target: &Target) -> String {
-    match target {
-        Target::Addr(addr) => addr.to_string(),
-        Target::Name { host, port } => format!("{host}:{port}"),
-    }
-}
-
-/// The inverse of [`target_text`].
-fn parse_target(text: &str) -> Option<Target> {
-    const HOST_MAX: usize = 254;
-    if let Ok(addr) = text.parse() {
-        return Some(Target::Addr(addr));
-    }
-    let (host, port) = text.rsplit_once(':')?;
-    let is_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
-    let port = port.parse().ok().filter(|&port: &u16| port > 0)?;
-    let is_valid =
-        (1..=HOST_MAX).contains(&host.len()) && host.bytes().all(is_name) && !host.starts_with('-');
-    is_valid.then(|| Target::Name { host: host.into(), port })
-}
-
-/// Parses a log level.
-pub fn level(word: &str) -> Result<LevelFilter, String> {
-    word.parse().map_err(|_| {
-        let word = text::typed(word);
-        format!("{word}: a level is off, error, warn, info, debug or trace")
-    })
-}
-
-/// Parses the name of an event.
-pub fn event(word: &str) -> Result<EventKind, String> {
-    EventKind::parse(word)
-        .ok_or_else(|| format!("{}: an event is one of {}", text::typed(word), EventKind::NAMES.join(", ")))
+fn not_a_request(why: &str) -> String {
+    format!("not a request ({}); send one line like {{\"cmd\":\"status\"}}", text::visible(why))
 }
 
 /// Cuts the text to at most `max` bytes.
@@ -375,17 +334,6 @@ mod tests {
             assert!(error.contains(reason), "{line}: {error}");
         }
         assert!(Request::parse(b"\xff\xfe").is_err());
-    }
-
-    #[test]
-    fn a_join_target_needs_a_host_and_a_port() {
-        for good in ["[2001:db8::7]:7946", "par1.example.net:7947"] {
-            assert_eq!(target_text(&targets(&[good.into()]).unwrap()[0]), good);
-        }
-        for bad in ["par1", "par1:0", "-x:7946", "a b:7946", ":7946", "192.0.2.1"] {
-            assert!(targets(&[bad.into()]).unwrap_err().contains("with a port"), "{bad}");
-        }
-        assert!(targets(&[]).unwrap_err().contains("1 to 16 addresses"));
     }
 
     #[test]

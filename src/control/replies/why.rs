@@ -1,0 +1,114 @@
+//! The reply to `why`, which explains for each address of an app why it is in DNS or not.
+//!
+//! The explanations are sentences for people. [`Block`] and [`Flag`] say the same in fixed words, for programs.
+
+use super::replies;
+use crate::check::Strain;
+use crate::control::word::Word;
+use crate::delivery::Phase;
+use crate::encoding::names::names;
+use crate::safety::Reason;
+use crate::safety::ranking::Verdict;
+use crate::safety::ranking::site::SiteState;
+
+replies! {
+    /// Why each address is published or not.
+    pub struct Why {
+        pub node: String,
+        /// Why this node may make no changes now, such as that it has just started, or lacks a quorum.
+        pub waiting: Option<String>,
+        /// The reason in `waiting`, as a fixed word for programs.
+        pub blocked_by: Option<Word<Block>>,
+        /// Describes anything that was omitted to limit the reply's size.
+        pub short: Option<String>,
+        pub apps: Vec<WhyApp>,
+    }
+
+    /// One app in the reply to `why`.
+    pub struct WhyApp {
+        pub name: String,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        pub addresses: Vec<WhyAddress>,
+        /// Set if this node does not serve the app.
+        pub not_served: bool,
+        /// The answer of `picored holds`. Older versions have none.
+        pub holds: Option<bool>,
+        /// The app's primary. It is set only with `publish_max` 1, and once this node has settled.
+        pub primary: Option<String>,
+        pub jobs: Vec<WhyJob>,
+        /// The state of the app on all servers together. Older versions send none.
+        pub site: Word<SiteState>,
+    }
+
+    /// One address of an app, and why it is published or not.
+    pub struct WhyAddress {
+        pub address: String,
+        /// Empty if the address belongs to no member.
+        pub node: String,
+        /// Whether the address is in the desired set, if that is known.
+        pub publish: Option<bool>,
+        /// Whether the address is in the published set, if that is known.
+        pub shown: Option<bool>,
+        /// `null` if the address belongs to no server of the app.
+        pub verdict: Option<Word<Verdict>>,
+        /// Set while its server fails some of its checks.
+        pub strain: Option<Word<Strain>>,
+        /// The facts in `why`, as fixed words for programs.
+        pub flags: Vec<Word<Flag>>,
+        pub why: String,
+    }
+
+    /// A handler that publishes the app.
+    pub struct WhyJob {
+        pub handler: String,
+        pub runner: Option<String>,
+        pub phase: Word<Phase>,
+        pub waits: Option<String>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
+        /// Each node's name and its tag for this job.
+        pub records: Vec<(String, String)>,
+    }
+}
+
+names! {
+    /// What keeps a node from making changes.
+    pub enum Block {
+        NoQuorum = "no-quorum",
+        /// A delay, a suspicion or a probe is not over yet.
+        PendingQuorum = "pending-quorum",
+        /// This node's own event loop has just stalled, so its view of the others may be out of date.
+        Stall = "stall",
+        Other = "other",
+    }
+}
+
+impl From<&Reason> for Block {
+    fn from(reason: &Reason) -> Self {
+        match reason {
+            Reason::Stalled => Self::Stall,
+            _ if reason.is_no_quorum() => Self::NoQuorum,
+            _ if reason.is_quorum() => Self::PendingQuorum,
+            _ => Self::Other,
+        }
+    }
+}
+
+names! {
+    /// A fact about an address, for programs such as the status page.
+    pub enum Flag {
+        /// Its checks pass, and there is nothing else to remark.
+        Well = "well",
+        /// Its server is silent, or the observers agree that they cannot reach it.
+        Unreachable = "unreachable",
+        /// Gossip does not reach its server, but the app answers at the public address.
+        Serves = "serves",
+        /// Its server does not run, and a running node has the address now.
+        Reassigned = "reassigned",
+        /// Its server is kept in reserve, or its state as a primary or standby keeps it out of DNS.
+        Backup = "backup",
+        /// A handler has yet to apply the decision about it.
+        Pending = "pending",
+    }
+}
