@@ -15,6 +15,8 @@ mod sync;
 use core::net::IpAddr;
 use core::time::Duration;
 
+use super::inputs::tag::{self, Availability, Hash, Tag};
+use super::peers::fetch::SharedRecord;
 use super::*;
 use crate::check::AppState;
 use crate::membership::State as MemberState;

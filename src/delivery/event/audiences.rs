@@ -1,13 +1,13 @@
 //! Keeps the open outages once for each *audience*, which is a kind of `event` handler.
 //!
 //! Handlers with `group` write to *people*. They should hear nothing of a turn of `maint run` that goes well. Handlers
-//! without `group` are *scripts* that act on each event, and get a turn as ordinary maintenance. So the two can disagree on
-//! what is an outage, and each needs its own list.
+//! without `group` are *scripts* that act on each event, and get a turn as ordinary maintenance. So the two can
+//! disagree on what is an outage, and each needs its own list.
 
 use super::outages::{Audience, Outages};
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::event_kind::EventKind;
-use crate::delivery::inputs::occurrence::SavedEvent;
+use crate::delivery::inputs::saved_event::SavedEvent;
 
 /// The outages for each kind of `event` handler that is configured.
 #[derive(Default)]
@@ -21,8 +21,8 @@ pub struct Audiences {
 impl Audiences {
     /// Keeps one list of outages for each audience in `configs`. A new audience starts with a copy of the other's.
     pub fn reconfigure(&mut self, configs: &[Config]) {
-        let scripts = self.of(Audience::Scripts).copy_for(Audience::Scripts);
-        let people = self.of(Audience::People).copy_for(Audience::People);
+        let scripts = self.of(Audience::Scripts).clone_for(Audience::Scripts);
+        let people = self.of(Audience::People).clone_for(Audience::People);
 
         match (has_handler_for(configs, Audience::Scripts), has_handler_for(configs, Audience::People)) {
             (true, true) => *self = Self { main: scripts, second: Some(people) },

@@ -58,7 +58,7 @@ impl Batch {
         self.items.iter().filter(|item| item.is_wanted)
     }
 
-    /// The wanted events that still hold.
+    /// The wanted events that are still true.
     pub fn current(&self) -> impl Iterator<Item = &Item> {
         self.wanted().filter(|item| !item.is_over)
     }
@@ -91,7 +91,7 @@ impl Item {
         Self { event, position, seen: queued.seen, is_over: ending.is_some(), is_wanted }
     }
 
-    /// Whether it is an alarm that still holds.
+    /// Whether it is an alarm that is still true.
     pub fn is_firing(&self) -> bool {
         self.event.is_alarm() && !self.is_over
     }

@@ -1,92 +1,91 @@
-//! Mode `event`. The runner compares the current outages with the log of sent alerts, and sends the difference.
+//! Mode `event`: a handler that is told what has gone wrong and what has recovered, usually to send a message.
 //!
-//! An event goes through these files in order:
+//! An *alarm* such as `app-down` begins an outage, and a *recovery* such as `app-up` ends it. Both are *alerts* about
+//! one *subject*, here an app on a node. Every node queues these events in its *backlog*, and the runner sends them.
+//! All nodes keep a *log* of what was sent, so that a new runner neither repeats nor misses an alert.
 //!
 //! | File | Job |
 //! | --- | --- |
-//! | `outages/` | Finds what is wrong now, for each of the `audiences`. Each change is an event. |
-//! | `filter` | Says whether the handler gets it. |
-//! | `backlog` | Keeps it until it is sent, here or by another node. |
+//! | `outages/`, `audiences` | Finds what is wrong now. Each change is an event. |
+//! | `role` | Says whether this node is the runner. |
+//! | `filter`, `backlog/` | Keeps the events that concern the handler until they are sent. |
+//! | `reserve` | On the other nodes, drops the events that the runner must have sent by now. |
+//! | `next_run` | Leads through the next three steps. |
 //! | `reconcile` | Adds missed alarms, corrections and reminders. |
-//! | `schedule` | Chooses the `batch` for the next run, and its time. |
-//! | `message/` | Writes the message, with the state of DNS from `publication`. |
-//! | `sending` | Starts the run, and enters it into the log. |
-//! | `replication` | Learns what other nodes have sent. |
-//!
-//! An *alarm* begins an outage, and a *recovery* ends it. A *local* event is one that only its own node knows of, such as
-//! the loss of its quorum. An *audience* is either the handlers with `group` or those without. A *replica* is this node's
-//! copy of the *record*, which lists each node's last run.
+//! | `schedule`, `batch`, `grouping` | Chooses the events for the next run, and its time. |
+//! | `sending`, `message/`, `publication` | Starts the run, with a message that also says what is in DNS. |
+//! | `in_flight` | Enters the run into the log. |
+//! | `replication`, `old_versions`, `state_file` | Learns what other nodes, and this node before its restart, have sent. |
 
 mod audiences;
 mod backlog;
 mod batch;
 mod filter;
+mod grouping;
+mod in_flight;
 mod message;
+mod next_run;
+mod old_versions;
 mod outages;
 mod publication;
 mod reconcile;
 mod replication;
+mod reserve;
+mod role;
 mod schedule;
 mod sending;
+mod state_file;
 
 use std::rc::Rc;
 
-use super::inputs::config::{Config, Place};
+use super::inputs::config::Config;
 use super::inputs::env_file::Variables;
-use super::inputs::event_kind::EventKind;
 use super::inputs::occurrence::Occurrence;
-use super::inputs::tag::{Availability, NUMBER_MAX, Tag};
-use super::inputs::world::World;
 use super::records::alert_log::AlertLog;
-use super::records::record::{Record, RunEntry};
+use super::records::record::Record;
 use super::records::replica::Replica;
 use super::runs::context::{HandlerContext, Pass};
-use super::runs::output::{HandlerStatus, Phase, ReportKind};
 use super::runs::run::Run;
 use super::runs::run_state::RunState;
-use super::saved::SavedQueue;
-use crate::limits::{HANDLER_QUEUE_MAX, SENT_ALERTS_MAX};
-use crate::membership::Member;
-use crate::tags::Name;
 use crate::time::Instant;
 pub use audiences::Audiences;
 use backlog::{Backlog, Due};
 use batch::Batch;
+use grouping::SendTimes;
+use in_flight::InFlight;
 use message::AlertMessage;
 pub use outages::{Audience, Causes, MAINT_ASSUMED, Outages};
 pub use publication::Publication;
-use replication::IdleRunner;
-use schedule::NextStep;
-use sending::InFlight;
+use reconcile::Reconciled;
+use reserve::Reserve;
+use role::Role;
 
 /// The state of one `event` handler.
 #[derive(Default)]
 pub struct EventQueue {
     pub state: RunState,
-    /// The runs that the log refers to. The record's published set is unused.
-    pub replica: Replica,
+    role: Role,
+
+    // What has been sent, by any node.
+    /// The last alert about each subject.
     pub log: AlertLog,
-    backlog: Backlog,
-    in_flight: Option<InFlight>,
-    /// The highest run number in any tag or record.
+    /// Each node's last run, to which the log refers. Its published set is unused in this mode.
+    pub replica: Replica,
+    /// The highest run number in any node's tag or log.
     highest_run_number: u32,
-    runner_since: Option<Instant>,
-    idle_runner: Option<IdleRunner>,
-    /// This node has packet loss. Its messages would be slow or lost, so other nodes go first.
-    has_packet_loss: bool,
-    /// The backlog was restored from the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
-    has_old_queue: bool,
-    /// Since when events have been ready to send. The setting `group` counts from then.
-    ready_since: Option<Instant>,
-    /// When this node last sent `site-down`.
-    site_down_sent_at: Option<Instant>,
-    /// Since when the log has contradicted this node's view, with an alert whose sender may have had newer gossip.
-    behind_since: Option<Instant>,
-    /// The reminders that were due up to this Unix time are queued, here or on the runner.
-    reminded_until: Option<u64>,
+
+    // What is still to be sent.
+    backlog: Backlog,
+    /// The events of the run that is under way.
+    in_flight: Option<InFlight>,
+
+    // The private state of `reserve`, `reconcile` and `grouping`.
+    reserve: Reserve,
+    reconciled: Reconciled,
+    times: SendTimes,
 }
 
-/// What one pass has found, for the `event` handlers of one audience.
+/// What one pass has found to be wrong. It is the input of an `event` handler.
 #[derive(Clone, Copy)]
 pub struct OutageFindings<'a> {
     pub outages: &'a Outages,
@@ -114,12 +113,8 @@ impl EventQueue {
         findings: Option<OutageFindings<'_>>,
     ) -> Option<Run> {
         let config = handler.config;
-        let was_responsible = self.delivers_all(config);
-
-        self.update_availability(pass, handler);
-        let is_out = |member: &Member| self.has_unreported_restart(config, member);
-        let runner = self.state.runner_without(config, pass.world, self.tag(), &is_out);
-        self.update_role(pass, handler, runner);
+        let was_responsible = self.sends_all(config);
+        let runner = self.update_role(pass, handler);
 
         let findings = findings?;
         for event in findings.events {
@@ -132,161 +127,21 @@ impl EventQueue {
         if config.place.is_one() {
             self.read_old_versions(pass.world);
         }
-        if !self.delivers_all(config) {
-            self.stand_by(pass, handler, findings.outages, runner);
+        if !self.sends_all(config) {
+            self.keep_in_reserve(pass, handler, findings.outages, runner);
         }
         self.next_run(pass, handler, findings, runner)
     }
 
-    /// Whether `member` has restarted, and the alarm about its failure is still waiting. A server cannot report its own
-    /// reboot, so it must not be the runner until that alarm is sent.
-    fn has_unreported_restart(&self, config: &Config, member: &Member) -> bool {
-        // `returned` is the end of its last absence, and `paused` that of the last one which its process survived.
-        let has_restarted = member.absences.returned > member.absences.paused;
-        if !has_restarted || config.place != Place::OnePerSide {
-            return false;
-        }
-        self.backlog.events().any(|event| {
-            event.kind == EventKind::NodeFailed && event.node == member.name && !event.is_planned()
-        })
-    }
-
-    /// Notes whether this node is the runner. If the safety rules block it, it normally is not. The exception is an alert
-    /// that has waited too long for them, while no other node is available.
-    fn update_role(&mut self, pass: &Pass<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
-        let world = pass.world;
-        let is_runner = match world.allows(handler.config.place) {
-            Ok(()) => runner == Some(world.node),
-            Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
-        };
-        self.runner_since = if is_runner { self.runner_since.or(Some(pass.now)) } else { None };
-    }
-
-    fn update_availability(&mut self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) {
-        let is_awaited = self.in_flight.as_ref().is_some_and(InFlight::concerns_peers);
-        self.state.update_availability(pass, is_awaited && !handler.run_is_stuck, handler.hands_over);
-        self.has_packet_loss =
-            pass.world.member(pass.world.node).is_some_and(|me| me.tags().has(Name::PacketLoss));
-    }
-
-    /// Works through the backlog until a batch needs a run or has to wait.
-    fn next_run(
-        &mut self,
-        pass: &mut Pass<'_>,
-        handler: &HandlerContext<'_>,
-        findings: OutageFindings<'_>,
-        runner: Option<&str>,
-    ) -> Option<Run> {
-        let config = handler.config;
-
-        for _ in 0..HANDLER_QUEUE_MAX + SENT_ALERTS_MAX {
-            let lost = self.backlog.prune(pass, config, &self.log);
-            if lost > 0 && (self.delivers_all(config) || runner.is_none()) {
-                pass.out.report(config, None, ReportKind::Dropped { count: lost });
-            }
-            if self.in_flight.is_some() {
-                break;
-            }
-
-            self.reconcile(pass, config, findings);
-            self.remind(pass, config, findings.outages);
-
-            match self.next_step(pass, handler, findings, runner) {
-                NextStep::Send(batch) => return Some(self.start_run(pass, handler, findings, &batch)),
-                NextStep::LogOnly(batch) => self.log_without_run(config, findings.publication, &batch),
-                NextStep::Wait(waiting) => {
-                    self.state.wait(pass, config, Some(waiting));
-                    break;
-                }
-                NextStep::Idle => {
-                    self.become_idle(pass, config);
-                    break;
-                }
-            }
-        }
-        None
-    }
-
-    fn become_idle(&mut self, pass: &mut Pass<'_>, config: &Config) {
-        let newest = self.replica.record.newest_run();
-        let is_taken_over = newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some());
-        if is_taken_over {
-            self.state.retry.nothing_due(pass.now, config.place);
-        }
-        self.state.wait(pass, config, None);
-    }
-
+    /// Adds `event` to the backlog. A handler that has given up collects no events, unless other nodes share it.
     fn enqueue(&mut self, pass: &Pass<'_>, config: &Config, event: Occurrence, due: Due) {
         if config.place.is_one() || !self.state.retry.gave_up {
             self.backlog.push(pass, config, &self.log, event, due);
         }
     }
 
-    /// Whether this node sends all of the handler's events, and not only its local ones.
-    fn delivers_all(&self, config: &Config) -> bool {
-        !config.place.is_one() || self.is_runner()
-    }
-
-    /// Whether this node sends `event`. It always sends its local events, whatever `where` says, because no other node
-    /// knows of them.
-    fn delivers(&self, config: &Config, event: &Occurrence) -> bool {
-        self.delivers_all(config) || event.kind.is_local()
-    }
-
-    // Queries and the state file.
-
-    pub fn is_runner(&self) -> bool {
-        self.runner_since.is_some()
-    }
-
     pub fn has_failed_events(&self) -> bool {
         self.backlog.has_failed_events()
-    }
-
-    pub fn tag(&self) -> Tag {
-        self.replica.tag(match self.state.availability {
-            Availability::Idle if self.has_packet_loss => Availability::Paused,
-            availability => availability,
-        })
-    }
-
-    pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let status = self.state.status(config, world, self.tag());
-        let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;
-        let stands_back = status.phase == Phase::Idle && (is_paused || self.state.retry.gave_up);
-        if stands_back { HandlerStatus { phase: Phase::StandsBack, ..status } } else { status }
-    }
-
-    pub fn saved(&self) -> SavedQueue {
-        let RunEntry { number, hash: delivered } = self.replica.own_run();
-        SavedQueue {
-            number,
-            greatest: self.highest_run_number,
-            delivered,
-            running_since: self.state.running_since(),
-            events: self.backlog.saved(),
-            runs: Some(self.replica.record.clone()),
-            words: self.log.saved(),
-        }
-    }
-
-    pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
-        self.has_old_queue = saved.runs.is_none() && !saved.events.is_empty();
-        if let Some(runs) = saved.runs.filter(Record::is_valid) {
-            self.log = AlertLog::restore(&saved.words, &runs);
-            self.replica.record = runs;
-        }
-
-        let own = RunEntry { number: saved.number.min(NUMBER_MAX), hash: saved.delivered };
-        if own.number > 0 {
-            self.replica.record.add_run(&self.replica.me, own);
-        }
-        self.highest_run_number = saved.greatest.max(self.replica.record.greatest_number());
-
-        if let Some(started) = saved.running_since {
-            self.state.adopt_orphan(now, unix_now, config, started);
-        }
-        self.backlog.restore(now, unix_now, config, saved.events);
     }
 }
 

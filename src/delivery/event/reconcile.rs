@@ -1,8 +1,8 @@
 //! Queues the messages that no change has triggered: missed alarms, corrections, follow-ups about DNS, and reminders.
 //!
-//! The *log* has the last alert that any node has sent about each *subject*, such as an app on a node. This file compares
-//! it with what is true now. If the log says that par1 is down and par1 is up, a *correction* is queued. A *follow-up* says
-//! that DNS has changed, after a message that said it had not yet.
+//! The *log* has the last alert that any node has sent about each *subject*, such as an app on a node. This file
+//! compares it with what is true now. If the log says that par1 is down and par1 is up, a *correction* is queued. A
+//! *follow-up* says that DNS has changed, after a message that said it had not yet.
 //!
 //! The log is *ahead* if its alert rests on newer gossip than this node has. That shows in the *incarnation*, a counter
 //! that each node raises with its own changes. This node is then probably the one that is wrong, so its correction waits.
@@ -17,6 +17,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage};
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
+use crate::time::Instant;
 
 /// How long a correction waits while the log is ahead. Gossip settles a disagreement within that time. If the log still
 /// seems ahead, a node has started to count its incarnations anew, and waiting longer would not help.
@@ -33,14 +34,22 @@ enum LogDifference {
     LogIsAhead,
 }
 
+/// What the comparison with the log remembers from one pass to the next.
+#[derive(Default)]
+pub(super) struct Reconciled {
+    /// Since when the log has contradicted this node's view, with an alert whose sender may have had newer gossip.
+    pub behind_since: Option<Instant>,
+    /// The reminders that were due up to this Unix time are queued, here or on the runner.
+    pub reminded_until: Option<u64>,
+}
+
 impl EventQueue {
     /// Queues an event for each subject whose last alert is missing, false or uncertain.
     pub(super) fn reconcile(&mut self, pass: &mut Pass<'_>, config: &Config, findings: OutageFindings<'_>) {
         let mut is_behind = false;
 
         for event in self.current_states(pass.world, config, findings.outages) {
-            if !self.delivers(config, &event) || self.backlog.has_subject_of(&event) || self.backlog.is_full()
-            {
+            if !self.sends(config, &event) || self.backlog.has_subject_of(&event) || self.backlog.is_full() {
                 continue;
             }
             match self.difference(config, findings, &event) {
@@ -55,7 +64,7 @@ impl EventQueue {
         }
 
         if !is_behind {
-            self.behind_since = None;
+            self.reconciled.behind_since = None;
         }
     }
 
@@ -98,7 +107,7 @@ impl EventQueue {
 
     /// Queues a correction once the log has been ahead for [`OVERRULE_AFTER`].
     fn overrule_later(&mut self, pass: &mut Pass<'_>, config: &Config, event: Occurrence) {
-        let since = *self.behind_since.get_or_insert(pass.now);
+        let since = *self.reconciled.behind_since.get_or_insert(pass.now);
         let may_overrule = pass.world.may_act.is_ok() || event.kind.is_about_site();
         if may_overrule && pass.has_reached(since + OVERRULE_AFTER) {
             self.enqueue(pass, config, event, Due::Always);
@@ -109,13 +118,13 @@ impl EventQueue {
     /// runner needs no record of earlier reminders.
     pub(super) fn remind(&mut self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) {
         let Some(interval) = config.remind else {
-            self.reminded_until = None;
+            self.reconciled.reminded_until = None;
             return;
         };
         let interval_secs = interval.as_secs().max(1);
         let unix_now = pass.world.unix_now;
-        let last_pass = self.reminded_until.unwrap_or(unix_now);
-        self.reminded_until = Some(unix_now);
+        let last_pass = self.reconciled.reminded_until.unwrap_or(unix_now);
+        self.reconciled.reminded_until = Some(unix_now);
 
         for alarm in outages.iter().filter(|alarm| gets_reminders(config, alarm)) {
             let Some(outage) = &alarm.outage else { continue };
@@ -133,7 +142,7 @@ impl EventQueue {
     }
 
     fn may_repeat(&self, config: &Config, alarm: &Occurrence) -> bool {
-        self.delivers(config, alarm) && self.log.has_sent(alarm) && !self.backlog.has_subject_of(alarm)
+        self.sends(config, alarm) && self.log.has_sent(alarm) && !self.backlog.has_subject_of(alarm)
     }
 }
 

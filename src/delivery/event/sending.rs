@@ -1,55 +1,23 @@
-//! One run of an `event` handler: its input, and its entries in the alert log.
+//! One run of an `event` handler: its input when it starts, and what follows when it ends.
 //!
-//! The *log* has the last alert about each subject, and is shared with the other nodes. A run's events, its *batch*, enter
-//! it as *unconfirmed* when the run starts, because even a run that fails may have delivered its message. A success
-//! confirms them, by giving the run a hash, and removes them from the *backlog* of unsent events. After a failure they stay
-//! queued.
-//!
-//! The *record* lists each node's last run. A *local* event is one that only this node knows of, such as the loss of its
-//! quorum.
+//! A run sends a *batch* of events, which `schedule.rs` has chosen. The usual variables describe the most urgent one, and
+//! `message/` adds those about the whole batch. `in_flight.rs` notes the run in the log of sent alerts. A *local* event is
+//! one that only this node knows of, such as the loss of its quorum.
 
 use super::batch::Batch;
+use super::in_flight::InFlight;
 use super::message::AlertMessage;
 use super::publication::Publication;
-use super::replication::event_hash;
 use super::{EventQueue, OutageFindings};
 use crate::delivery::inputs::config::{Config, Mode, Place};
-use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::delivery::inputs::tag::NUMBER_MAX;
 use crate::delivery::inputs::world::AppDecision;
-use crate::delivery::records::alert_log::SentAlert;
-use crate::delivery::records::record::{Record, RunEntry};
 use crate::delivery::runs::context::{HandlerContext, Outbox, Pass};
 use crate::delivery::runs::output::ReportKind;
 use crate::delivery::runs::retry::RunResult;
 use crate::delivery::runs::run::{Run, RunInput};
 use crate::safety::addresses::Addresses;
 use crate::time::Instant;
-
-/// The run that is under way.
-pub(super) struct InFlight {
-    alerts: Vec<OutgoingAlert>,
-    /// The runs that this node knew of when it started.
-    known_runs: Record,
-}
-
-struct OutgoingAlert {
-    alert: SentAlert,
-    /// A later event had already replaced the alert when the run started.
-    is_over: bool,
-}
-
-impl InFlight {
-    /// Whether other nodes have to wait for this run. They need not if it has only local events.
-    pub(super) fn concerns_peers(&self) -> bool {
-        self.alerts.iter().any(|outgoing| !outgoing.alert.event.kind.is_local())
-    }
-
-    fn has_site_down(&self) -> bool {
-        self.alerts.iter().any(|outgoing| outgoing.alert.event.kind == EventKind::SiteDown)
-    }
-}
 
 impl EventQueue {
     pub(super) fn start_run(
@@ -97,7 +65,7 @@ impl EventQueue {
             "retry"
         } else if event.is_reminder() {
             "remind"
-        } else if is_shared && self.runner_since > Some(batch.items[0].seen) {
+        } else if is_shared && self.role.runner_since > Some(batch.items[0].seen) {
             "takeover"
         } else {
             "change"
@@ -107,7 +75,7 @@ impl EventQueue {
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         if result == RunResult::Success {
             if self.in_flight.as_ref().is_some_and(InFlight::has_site_down) {
-                self.site_down_sent_at = Some(now);
+                self.times.site_down_sent_at = Some(now);
             }
             self.log_success();
             self.state.report_end(now, config, out);
@@ -123,77 +91,6 @@ impl EventQueue {
         if self.state.retry.gave_up && !config.place.is_one() {
             self.backlog.drop_all();
         }
-    }
-
-    /// Logs events that the handler does not want, as if a run had sent them.
-    pub(super) fn log_without_run(&mut self, config: &Config, publication: Publication<'_>, batch: &Batch) {
-        self.log_attempt(config, publication, batch);
-        self.log_success();
-    }
-
-    fn log_attempt(&mut self, config: &Config, publication: Publication<'_>, batch: &Batch) {
-        let run = self.add_run();
-        let mut alerts = Vec::new();
-
-        for item in &batch.items {
-            let mentions_dns = config.group.is_some() && item.is_wanted && !item.is_over;
-            let alert = SentAlert {
-                event: item.event.clone(),
-                sender: self.replica.me.clone(),
-                run,
-                needs_follow_up: mentions_dns && publication.lags(config, &item.event),
-            };
-            self.log.record_attempt(alert.clone());
-            self.backlog.mark_in_flight(item.position);
-            alerts.push(OutgoingAlert { alert, is_over: item.is_over });
-        }
-
-        self.in_flight = Some(InFlight { alerts, known_runs: self.replica.record.clone() });
-    }
-
-    fn log_success(&mut self) {
-        let Some(InFlight { alerts, known_runs }) = self.in_flight.take() else { return };
-        self.backlog.remove_in_flight();
-        self.ready_since = None;
-
-        let Some(OutgoingAlert { alert: last, .. }) = alerts.last() else { return };
-        let confirmed = RunEntry { hash: Some(event_hash(&last.event, last.event.incarnation)), ..last.run };
-        self.replica.record.add_run(&last.sender, confirmed);
-
-        for OutgoingAlert { mut alert, is_over } in alerts {
-            // After "it was down", a recipient may take the alarm for open or closed, so it stays unconfirmed.
-            if !is_over {
-                alert.run = confirmed;
-            }
-            self.log.record_success(alert, &known_runs);
-        }
-    }
-
-    fn log_failure(&mut self, now: Instant, config: &Config) {
-        let Some(InFlight { alerts, .. }) = self.in_flight.take() else { return };
-        self.backlog.requeue_in_flight();
-
-        // Other nodes wait for a run only until its timeout. If it ends later, as on a suspended machine, its message
-        // may have arrived after theirs. So it is logged again, as a run that they do not know.
-        let is_late = self.state.last.as_ref().is_some_and(|last| now.since(last.started) > config.timeout);
-        if is_late {
-            self.log_again(alerts.into_iter().map(|outgoing| outgoing.alert).collect());
-        }
-    }
-
-    /// Logs alerts that may have arrived after any other, so that the runner sends the state of their subjects again.
-    pub(super) fn log_again(&mut self, alerts: Vec<SentAlert>) {
-        let run = self.add_run();
-        for alert in alerts {
-            self.log.record_attempt(SentAlert { run, ..alert });
-        }
-    }
-
-    fn add_run(&mut self) -> RunEntry {
-        self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
-        let run = RunEntry { number: self.highest_run_number, hash: None };
-        self.replica.record.add_run(&self.replica.me, run);
-        run
     }
 }
 

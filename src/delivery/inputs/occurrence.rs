@@ -1,8 +1,8 @@
 //! One event for `event` handlers, and what it is about.
 //!
-//! An *outage* begins with an *alarm*, such as `app-down`, and ends with a *recovery*, such as `app-up`. Both have the same
-//! *subject*, such as `web` on par1, and the same *topic*, which is the kind of the usual alarm. An outage is *planned* if
-//! a maintenance explains it. Its *key* names its cause in a form that programs can compare.
+//! An *outage* begins with an *alarm*, such as `app-down`, and ends with a *recovery*, such as `app-up`. Both have the
+//! same *subject*, such as `web` on par1, and the same *topic*, which is the kind of the usual alarm. An outage is
+//! *planned* if a maintenance explains it. Its *key* names its cause in a form that programs can compare.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use super::event_kind::EventKind;
 use crate::check::AppState;
 use crate::encoding::json::objects;
 use crate::encoding::packed::packed;
-use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, NAME_MAX, REASON_MAX};
+use crate::limits::REASON_MAX;
 use crate::membership::Member;
 use crate::safety::ranking::Instance;
 use crate::text::{shortened, visible};
@@ -62,27 +62,10 @@ objects! {
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub was_cut: bool,
     }
-
-    /// An [`Occurrence`] in the state file, or in a record.
-    #[derive(Clone, Debug, PartialEq, Serialize)]
-    pub struct SavedEvent requires kind, node, addrs, state, incarnation, at {
-        kind: Box<str>,
-        app: Option<Box<str>>,
-        node: Box<str>,
-        addrs: Vec<IpAddr>,
-        state: Box<str>,
-        incarnation: u32,
-        /// When the event was seen, in seconds since 1970. It is 0 if that is unknown.
-        pub at: u64,
-        pub attempts: u32,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        outage: Option<Outage>,
-    }
 }
 
 packed! {
     struct Outage { why, key, since, ended, is_reminder, is_planned, fault, was_cut }
-    struct SavedEvent { kind, app, node, addrs, state, incarnation, at, attempts, outage }
 }
 
 impl Occurrence {
@@ -198,47 +181,22 @@ impl Occurrence {
 
     /// Whether two events about one subject say the same.
     pub fn agrees_with(&self, other: &Self) -> bool {
-        // An empty key matches any other, because version 0.3 has no keys. The keys for a failed turn and for a missing
-        // text are exceptions: they must be on both events or on neither.
-        self.kind == other.kind
-            && (self.key() == other.key() || self.key().is_empty() || other.key().is_empty())
+        let differs_in_planning = self.is_alarm() && self.is_planned() != other.is_planned();
+        let differs_in_address = self.kind == EventKind::NodeAddress && self.addrs != other.addrs;
+        self.kind == other.kind && self.has_cause_of(other) && !differs_in_planning && !differs_in_address
+    }
+
+    /// Whether the keys of both events match. An empty key matches any other, because version 0.3 has no keys. The keys
+    /// for a failed turn and for a missing text are exceptions: they must be on both events or on neither.
+    fn has_cause_of(&self, other: &Self) -> bool {
+        let keys_match = self.key() == other.key() || self.key().is_empty() || other.key().is_empty();
+        keys_match
             && self.is_failed_turn() == other.is_failed_turn()
             && self.is_missing_text() == other.is_missing_text()
-            && (!self.is_alarm() || self.is_planned() == other.is_planned())
-            && (self.kind != EventKind::NodeAddress || self.addrs == other.addrs)
     }
 }
 
 /// Turns a cause into one short line of visible characters, for a handler's environment.
 pub fn one_line(why: &str) -> Box<str> {
     shortened(&visible(why), REASON_MAX).into()
-}
-
-impl SavedEvent {
-    pub fn new(event: &Occurrence, at: u64, attempts: u32) -> Self {
-        Self {
-            kind: event.kind.as_str().into(),
-            app: event.app.clone(),
-            node: (*event.node).into(),
-            addrs: event.addrs.clone(),
-            state: event.state.as_str().into(),
-            incarnation: event.incarnation,
-            at,
-            attempts,
-            outage: event.outage.clone(),
-        }
-    }
-
-    /// Reads the event back. Returns `None` if this version does not know its kind, or if it has an invalid name.
-    pub fn occurrence(self) -> Option<Occurrence> {
-        let kind = EventKind::parse(&self.kind)?;
-        let state = AppState::parse(&self.state)?;
-        let Self { app, node, mut addrs, incarnation, mut outage, .. } = self;
-        addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
-        if let Some(Outage { why, key, fault, .. }) = &mut outage {
-            (*why, *key, *fault) = (one_line(why), one_line(key), one_line(fault));
-        }
-        let is_valid = app.iter().chain([&node]).all(|name| name.len() <= NAME_MAX && !name.contains('\0'));
-        is_valid.then(|| Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
-    }
 }

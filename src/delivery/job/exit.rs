@@ -67,10 +67,10 @@ impl Job {
     fn succeed(&mut self, now: Instant, config: &Config, current: &CurrentRun, out: &mut Outbox) {
         self.state.report_end(now, config, out);
         self.merge(now, config, &current.on_success, out);
-        self.is_confirmed = true;
+        self.is_record_trusted = true;
 
-        if self.has_sync_started() && self.record().change_to(&current.desired).is_empty() {
-            self.manual = None;
+        if self.manual.has_started() && self.record().change_to(&current.desired).is_empty() {
+            self.manual.end();
         }
         if !self.has_failed_calls() {
             self.state.retry.succeeded();

@@ -1,13 +1,12 @@
-//! The Resync rule: when a `sync` handler runs although its *record*, this node's note of the published set, is up to date.
+//! The Resync rule: when a `sync` handler runs although its *record*, this node's note of the published set, is up to
+//! date.
 //!
 //! Normally it runs every `resync`. But a missing member may have written to DNS, from the other side of a partition or
-//! while this node was off. So after a member goes missing, or this node gets the right to act while one is missing, there
-//! are *frequent* runs (*repairs*): one a minute for 15 minutes. Then the pauses double. The same schedule follows the
-//! removal of a server, because a push of the whole zone would bring it back.
+//! while this node was off. So after a member goes missing, or this node gets the right to act while one is missing,
+//! there are *frequent* runs (*repairs*): one a minute for 15 minutes. Then the pauses double. The same schedule
+//! follows the removal of a server, because a push of the whole zone would bring it back.
 //!
-//! If a partition splits the voters in halves, the standby publishes itself, because the primary may be dead. The primary
-//! is then *displaced*. So it watches DNS, and takes its name back at once. It then pauses the watch, so that two sides
-//! that both think they have the primary do not overwrite each other every few seconds.
+//! `dns_watch.rs` has one more reason for a resync, which concerns only a primary.
 
 use core::time::Duration;
 
@@ -23,21 +22,10 @@ const PAUSE: Duration = Duration::from_secs(60);
 const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
-/// How often a primary checks DNS while the resyncs are frequent.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// How often a primary checks DNS once the resyncs have slowed down.
-const CHECK_LATER_EVERY: Duration = Duration::from_secs(30);
-/// The longest pause in watching DNS after a primary has restored its address. A former primary that has booted assumes
-/// that this one is dead if DNS stays unchanged (`safety/role/wait.rs`).
-const WATCH_REST: Duration = Duration::from_secs(10 * 60);
 
 /// One job's state for the Resync rule.
 #[derive(Default)]
 pub struct Resync {
-    dns_watch: DnsWatch,
-    /// The name servers' last answer had none of the published addresses. A second such answer in a row starts no further
-    /// run, because the name servers may just be slow to show the first one.
-    was_displaced: bool,
     /// The next resync, while a server is missing or out.
     planned: Option<PlannedResync>,
     /// When the published set last lost an address, while a server is out.
@@ -52,60 +40,7 @@ struct PlannedResync {
     is_frequent: bool,
 }
 
-/// How a primary that has lost its partner watches DNS for its own address.
-#[derive(Clone, Copy, Default, PartialEq)]
-enum DnsWatch {
-    #[default]
-    Off,
-    Watching {
-        next_check: Instant,
-    },
-    /// DNS has lost the primary's address, so a run is due.
-    Displaced,
-    /// The run that restores the address has begun, and DNS is not checked for a while.
-    Resting {
-        until: Instant,
-    },
-}
-
 impl Resync {
-    /// When the name servers are to be asked next.
-    pub fn next_dns_check(&self) -> Option<Instant> {
-        if let DnsWatch::Watching { next_check } = self.dns_watch { Some(next_check) } else { None }
-    }
-
-    pub fn handle_dns_check(&mut self, now: Instant) {
-        let pause = if self.is_repair() { CHECK_EVERY } else { CHECK_LATER_EVERY };
-        self.dns_watch = DnsWatch::Watching { next_check: now + pause };
-    }
-
-    /// Takes an answer of the name servers. `is_displaced` means that they have none of the published addresses.
-    pub fn handle_answer(&mut self, is_displaced: bool) {
-        if is_displaced && !self.was_displaced && self.next_dns_check().is_some() {
-            self.dns_watch = DnsWatch::Displaced;
-        }
-        self.was_displaced = is_displaced;
-    }
-
-    /// Notes that a run begins. If it restores the primary's address, the watch rests afterwards.
-    pub fn handle_run(&mut self, now: Instant) {
-        let resting = DnsWatch::Resting { until: now + WATCH_REST };
-        self.dns_watch = if self.dns_watch == DnsWatch::Displaced { resting } else { DnsWatch::Off };
-    }
-
-    /// Returns whether a run is due, because the other half has taken the primary's name.
-    pub fn watch(&mut self, now: Instant, is_primary_in_half: bool) -> bool {
-        if !is_primary_in_half {
-            self.dns_watch = DnsWatch::Off;
-            self.was_displaced = false;
-        } else if self.dns_watch == DnsWatch::Off
-            || matches!(self.dns_watch, DnsWatch::Resting { until } if until <= now)
-        {
-            self.dns_watch = DnsWatch::Watching { next_check: now };
-        }
-        self.dns_watch == DnsWatch::Displaced
-    }
-
     /// Notes that the published set has lost an address.
     pub fn handle_removal(&mut self, now: Instant) {
         self.removed_at = Some(now);
@@ -127,12 +62,14 @@ impl Resync {
         desired: &[&Instance],
         primary: Option<&str>,
     ) -> Option<Instant> {
-        // An earlier plan only holds while the record has not changed.
+        // An earlier plan only applies while the record has not changed.
         let planned = self.planned.take().filter(|planned| planned.after == last).map(|planned| planned.at);
         // With `withdraw_self`, a member that is cut off removes its own addresses. If it has failed since our last run and
         // we still desire it, an early run would put them back. So the normal interval applies.
-        let may_undo_withdrawal =
-            world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
+        let has_new_failure =
+            desired.iter().any(|server| server.member == State::Dead && server.since > last);
+        let may_undo_withdrawal = world.peers_withdraw && has_new_failure;
+
         let doubted = doubted_since(world, key);
         // The frequent runs count from the later of two causes: a missing member, or a removal. The removal's own run
         // counts as the first of them. Adding half a pause here, and another half in `scheduled`, puts the next a whole
@@ -141,6 +78,7 @@ impl Resync {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
         };
+
         let is_later_half = is_later_half(world, primary);
         let longest = if is_later_half { config.later_half_resync } else { config.resync };
         // A node that has just got the right to act runs at once, if another node may have written before that.
@@ -150,6 +88,7 @@ impl Resync {
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;
         self.planned =
             Some(PlannedResync { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
+
         // Broken servers must not replace the healthy ones that the other side may have published.
         let may_write = doubted.is_none() || desired.iter().any(|it| it.is_good());
         if may_write { Some(at) } else { None }

@@ -1,5 +1,7 @@
-//! What a handler has published or sent, and how copies of that are merged.
+//! What a handler has published or sent, and how the nodes' versions of that are merged.
 
 pub(super) mod alert_log;
+mod change;
+mod merge;
 pub(super) mod record;
 pub(super) mod replica;

@@ -1,16 +1,16 @@
-//! The record: what one handler has published for one app. Every node with the handler holds a copy.
+//! The record: what one handler has published for one app. Every node with the handler keeps its own version.
 //!
-//! A run takes the next number. The addresses that it changes are *doubtful* until it succeeds: they may or may not be in
-//! DNS. A record *knows* a run if it lists that run, or a later one of the same node.
+//! Say par1 and fra1 are published, and run 7 removes par1. When the run begins, par1's address becomes *doubtful*: it
+//! may or may not be in DNS. If the run succeeds, only fra1 is published, and the record is *certain* again. If it
+//! fails, the address stays doubtful, and run 8 removes it again.
 //!
-//! Copies are merged by the runs that they know. If one has `a: 5, b: 6` and the other `a: 5, b: 4`, the first wins. With
-//! `a: 7, b: 4` instead, each lacks a run of the other, as after a partition. Either may have written last, so the
-//! addresses on which they differ become doubtful, and the next run repairs them.
+//! A record *knows* a run if it lists that run, or a later one of the same node. `merge.rs` combines the nodes' versions.
 
 use std::rc::Rc;
 
 use serde::Serialize;
 
+pub use super::change::Change;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::inputs::tag::{NUMBER_MAX, set_hash};
 use crate::encoding::json::objects;
@@ -71,13 +71,6 @@ impl Pack for SortedMap<Rc<str>, RunEntry> {
     }
 }
 
-/// The addresses that a run adds and removes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Change {
-    pub add: Vec<Address>,
-    pub remove: Vec<Address>,
-}
-
 impl Record {
     /// Every address that may be published. The safety rules decide from this set.
     pub fn possibly_published(&self) -> Option<Addresses> {
@@ -112,40 +105,7 @@ impl Record {
         self.certain = self.doubtful.is_empty();
     }
 
-    /// The Merge rule. A record that knows all runs of the other one replaces it. Otherwise either may have written last.
-    pub fn merge(&self, other: &Self) -> Self {
-        let mut merged = match (self.supersedes(other), other.supersedes(self)) {
-            (true, _) => self.clone(),
-            (_, true) => other.clone(),
-            _ => self.combine(other),
-        };
-        merged.known_below = self.known_below.max(other.known_below);
-        self.runs.iter().chain(other.runs.iter()).for_each(|(node, run)| merged.add_run(node, *run));
-        merged
-    }
-
-    /// Whether this record is newer than `other`, and can replace it without losing anything.
-    fn supersedes(&self, other: &Self) -> bool {
-        // Of two records with the same runs, a certain one wins over one that is not.
-        let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
-        let loses_the_set = self.published.is_none() && other.published.is_some();
-        self.knows_all(other) && knows_more && !loses_the_set
-    }
-
-    /// Merges two records of which neither is newer. Every address on which they disagree becomes doubtful.
-    fn combine(&self, other: &Self) -> Self {
-        // The sets only break ties, so that all nodes get the same order.
-        let mut both = [self, other];
-        both.sort_by_key(|record| {
-            (record.published.is_some(), record.generation, &record.published, &record.doubtful)
-        });
-        let [older, newer] = both;
-        let disputed = Change::between(older.addresses(), newer.addresses()).addresses();
-        let doubtful = union(&union(&newer.doubtful, &older.doubtful), &disputed);
-        Self { certain: self.certain && other.certain && doubtful.is_empty(), doubtful, ..newer.clone() }
-    }
-
-    /// Marks `addresses` as doubtful. The record is no longer certain, even if there are none.
+    /// Makes `addresses` doubtful. The record is no longer certain, even if there are none.
     pub fn doubt(&mut self, addresses: &[Address]) {
         self.doubtful = union(&self.doubtful, addresses);
         self.certain = false;
@@ -213,24 +173,6 @@ impl Said {
     /// The line to show the operator: why the handler fails, or else what it last changed.
     pub fn words(&self) -> &str {
         if self.ok && !self.changed.is_empty() { &self.changed } else { &self.text }
-    }
-}
-
-impl Change {
-    pub fn between(before: &[Address], after: &[Address]) -> Self {
-        Self { add: difference(after, before), remove: difference(before, after) }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.add.is_empty() && self.remove.is_empty()
-    }
-
-    pub fn applied_to(&self, set: &[Address]) -> Addresses {
-        union(&self.add, &difference(set, &self.remove)).into()
-    }
-
-    pub fn addresses(&self) -> Vec<Address> {
-        union(&self.add, &self.remove)
     }
 }
 

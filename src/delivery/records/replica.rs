@@ -1,8 +1,8 @@
-//! One node's copy (*replica*) of a *record*, which holds a job's published set and the last run of each node.
+//! One node's version (*replica*) of a *record*, which has a job's published set and the last run of each node.
 //!
 //! A peer's tag shows only the number of its last run and a hash of the set. If the record lacks that run, the run is
 //! *missing*, and the peers are asked for their records. If none supplies it in time, the run is *lost*. This node then
-//! tries to recognize the set by its hash. Failing that, it marks the addresses as *doubtful*, so that the next run writes
+//! tries to recognize the set by its hash. Failing that, it treats the addresses as *doubtful*, so that the next run writes
 //! them all again.
 //!
 //! A run is *forgotten* if it is this node's own, and only a peer's record has it.
@@ -20,7 +20,7 @@ use crate::time::Instant;
 /// A run is lost if no peer supplies a record of it within this time.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
-/// This node's copy of a record.
+/// This node's version of a record.
 #[derive(Default)]
 pub struct Replica {
     pub me: Rc<str>,

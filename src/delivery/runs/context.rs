@@ -36,7 +36,7 @@ pub struct Outbox {
 pub struct HandlerContext<'a> {
     pub config: &'a Config,
     /// The tags should ask other nodes to take over.
-    pub hands_over: bool,
+    pub wants_takeover: bool,
     /// The current run has survived KILL.
     pub run_is_stuck: bool,
     /// Why no run may start here: one is under way, or picored is shutting down.

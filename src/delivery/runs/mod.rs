@@ -2,6 +2,7 @@
 
 pub(super) mod child;
 pub(super) mod context;
+mod ending;
 pub(super) mod output;
 pub(super) mod pace;
 pub(super) mod retest;

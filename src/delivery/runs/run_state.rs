@@ -1,17 +1,18 @@
 //! What all handler modes keep about their runs: the last run, failures, and what the next run is waiting for.
 //!
-//! Each job has one such state, and so has each handler of another mode. Its `availability` goes into this node's tag, from
-//! which all nodes elect the runner. An *orphan* is a run that picored started before its restart. This process cannot
-//! watch it, so it treats the orphan as running until its timeout must have passed.
+//! Each job has one such state, and so has each handler of another mode. Its `availability` goes into this node's tag,
+//! from which all nodes elect the runner. An *orphan* is a run that picored started before its restart. This process
+//! cannot watch it, so it treats the orphan as running until its timeout must have passed.
 
 use core::time::Duration;
 
-use super::context::{Outbox, Pass};
+use super::context::Pass;
 use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
-use super::retry::{RetryState, RunResult, retry_after};
+use super::retry::RetryState;
 use super::waiting::Waiting;
-use crate::delivery::inputs::config::{Config, Mode, Place};
-use crate::delivery::inputs::tag::{self, Availability, Tag};
+use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::tag;
+use crate::delivery::inputs::tag::{Availability, Tag};
 use crate::delivery::inputs::world::World;
 use crate::membership::{Member, State};
 use crate::time::Instant;
@@ -39,8 +40,8 @@ impl RunState {
         Self { key: tag::key(&config.name, app).into(), app: app.map(Into::into), ..Self::default() }
     }
 
-    /// Sets the state that the tag shows. `hands_over` asks other nodes to take over.
-    pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, hands_over: bool) {
+    /// Sets the state that the tag shows. `wants_takeover` asks other nodes to take over.
+    pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, wants_takeover: bool) {
         if let Some(until) = &self.orphan_until
             && pass.has_reached(*until)
         {
@@ -48,7 +49,7 @@ impl RunState {
         }
         self.availability = if running || self.orphan_until.is_some() {
             Availability::Running
-        } else if hands_over || self.retry.gave_up {
+        } else if wants_takeover || self.retry.gave_up {
             Availability::Unable
         } else if self.retry.paused_until.is_some_and(|until| !pass.has_reached(until)) {
             Availability::Paused
@@ -124,58 +125,6 @@ impl RunState {
         self.last = Some(Box::new(run));
         self.waiting = None;
         self.started_unix = pass.world.unix_now;
-    }
-
-    /// Postpones a failed run that has asked to be repeated later, so that it does not count as a failure. Returns
-    /// false if it has not asked, or if the wait is too long.
-    pub fn postpone(&mut self, now: Instant, config: &Config, removes: bool, out: &mut Outbox) -> bool {
-        let (Some(last), Some(wait)) = (self.last.as_deref(), self.asked_wait()) else { return false };
-
-        let is_granted = self.retry.postpone(now, wait, removes);
-        if is_granted {
-            out.report(
-                config,
-                self.app.as_deref(),
-                ReportKind::Postponed { wait, last_line: last.last_line().into() },
-            );
-        }
-        is_granted
-    }
-
-    fn asked_wait(&self) -> Option<Duration> {
-        let last = self.last.as_deref()?;
-        retry_after(last.exit.as_ref()?, &last.output)
-    }
-
-    /// Counts and reports the failure of the last run.
-    pub fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
-        self.last_failure = self.last.as_deref().map(LastRun::last_line).unwrap_or_default().into();
-        let was_paused = self.retry.is_paused(now);
-        self.retry.failed(now, result, &mut out.rng);
-        // A chat may ban a sender that does not wait. A DNS handler keeps track of its provider's limits itself.
-        if config.mode == Mode::Event
-            && let Some(wait) = self.asked_wait()
-        {
-            self.retry.wait_at_least(now, wait);
-        }
-        self.report_end(now, config, out);
-        let app = self.app.as_deref();
-        if self.retry.gave_up {
-            out.report(config, app, ReportKind::Paused { until: None });
-        } else if config.place.is_one() && !was_paused && self.retry.is_paused(now) {
-            out.report(config, app, ReportKind::Paused { until: self.retry.paused_until });
-        }
-    }
-
-    pub fn report_end(&self, now: Instant, config: &Config, out: &mut Outbox) {
-        let Some(last @ LastRun { exit: Some(exit), output, .. }) = self.last.as_deref() else { return };
-        let report = if last.ok {
-            ReportKind::Succeeded { took: now.since(last.started), last_line: last.last_line().into() }
-        } else {
-            let retry_in = self.retry.retry_at.map(|at| at.since(now));
-            ReportKind::Failed { exit: exit.clone(), output: output.clone(), retry_in }
-        };
-        out.report(config, self.app.as_deref(), report);
     }
 
     /// For the state file: when the run that the tag announces started, in seconds since 1970.

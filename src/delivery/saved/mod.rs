@@ -1,15 +1,15 @@
 //! The handlers' part of the state file.
 //!
-//! A job saves its *record*: the published set and each node's last run. An `event` handler saves its *queue*: the events
-//! that it has yet to send, and its log of those that were sent. The open outages are saved too, so that a restart does not
-//! report them as new.
+//! A job saves its *record*: the published set and each node's last run. An `event` handler saves its *queue*: the
+//! events that it has yet to send, and its log of those that were sent. The open outages are saved too, so that a
+//! restart does not report them as new.
 
 pub mod format1;
 
 use serde::Serialize;
 
 use super::inputs::config::Config;
-use super::inputs::occurrence::SavedEvent;
+use super::inputs::saved_event::SavedEvent;
 use super::records::alert_log::SavedAlert;
 use super::records::record::Record;
 use super::runs::retest::SavedRetest;

@@ -45,7 +45,7 @@ impl SerfQueue {
     ) -> Option<Run> {
         let config = handler.config;
         let world = pass.world;
-        self.state.update_availability(pass, false, handler.hands_over);
+        self.state.update_availability(pass, false, handler.wants_takeover);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         if !config.place.is_one() || self.is_runner(config, world) {
             let count = new.dropped + self.push(&new.calls, world.node, config);

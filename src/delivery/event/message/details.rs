@@ -8,7 +8,6 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use super::AlertMessage;
-use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -141,60 +140,6 @@ impl AlertMessage<'_> {
     fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
         let key = if self.world.has_many_apps() { key } else { line };
         alike::add(groups, key, &visible(app), line);
-    }
-
-    /// The published servers of each app, such as `mail: fra1; web: fra1 par1`.
-    pub(super) fn published_by_app(&self) -> String {
-        let mut parts = Vec::new();
-        for app in self.publication.apps(self.config) {
-            parts.push(format!("{}: {}", app.name, self.published(app)));
-        }
-        parts.join("; ")
-    }
-
-    /// The published servers, with equal apps together, such as `blog, shop and 62 more: fra1 par1`.
-    fn published_by_set(&self) -> String {
-        let mut groups = Vec::new();
-        for app in self.publication.apps(self.config) {
-            let servers = self.published(app);
-            alike::add(&mut groups, &servers, &app.name, &servers);
-        }
-
-        let parts = groups.iter().map(|group| format!("{}: {}", alike::few(&group.names), group.text));
-        parts.collect::<Vec<_>>().join("; ")
-    }
-
-    /// The published servers of one app, such as `fra1 par1 (down, to be removed), not yet nyc1`.
-    fn published(&self, app: &AppDecision) -> String {
-        let nodes =
-            sorted_set(self.publication.sets_of(app).flatten().map(|address| &*address.node).collect());
-
-        let mut text = if self.publication.sets_of(app).next().is_none() {
-            "unknown".into()
-        } else if nodes.is_empty() {
-            "none".into()
-        } else {
-            nodes.iter().map(|node| self.published_server(app, node)).collect::<Vec<_>>().join(" ")
-        };
-
-        let healthy =
-            app.instances.iter().filter(|server| app.status(server).is_fit).map(|server| &*server.node);
-        let coming: Vec<&str> =
-            healthy.filter(|node| !nodes.contains(node) && app.overall.desires(node)).collect();
-        if !coming.is_empty() {
-            text += &format!(", not yet {}", coming.join(" "));
-        }
-        text
-    }
-
-    fn published_server(&self, app: &AppDecision, node: &str) -> String {
-        if node.is_empty() {
-            return "the fallback addresses".into();
-        }
-        match self.publication.server(app, node).and_then(|server| server.problem()) {
-            Some(problem) => format!("{node} ({problem})"),
-            None => node.into(),
-        }
     }
 }
 

@@ -1,15 +1,28 @@
-//! The variables that only `event` handlers get. With `group`, they include a finished message: a summary for the
-//! subject line, and a text. The text has the headlines about `sites`, the `sentences` about servers, the `details`,
-//! and the `next_steps`.
+//! The variables that only `event` handlers get. With the setting `group`, they include a finished message.
 //!
-//! A message reports a *batch* of events. An *alarm* begins an outage, and is *firing* while that lasts; a *recovery* ends
-//! it. An event's *subject* is what it is about, such as an app on a node; the mail's subject is always called the subject
-//! line. `log` has what earlier messages have said, and `publication` tells what is in DNS.
+//! A message reports a *batch* of events. An *alarm* begins an outage, and a *recovery* ends it. An event's *subject*
+//! is what it is about, such as an app on a node. `log` has what earlier messages have said, and `publication` tells
+//! what is in DNS.
+//!
+//! | File | Part of the message |
+//! | --- | --- |
+//! | `subject_line` | The mail's subject line. |
+//! | `sites` | The headlines about whole sites, with which the text begins. |
+//! | `sentences`, `states`, `dns_outcome`, `phrases` | The sentences about servers, in the order of their `urgency`. |
+//! | `details`, `published`, `next_steps` | The rest of the text. |
+//! | `incidents` | The same news as lines for a pager. |
 
 mod details;
+mod dns_outcome;
+mod incidents;
 mod next_steps;
+mod phrases;
+mod published;
 mod sentences;
 mod sites;
+mod states;
+mod subject_line;
+mod urgency;
 
 use super::OutageFindings;
 use super::batch::{Batch, Item};
@@ -19,18 +32,11 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::env_file::Variables;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::delivery::inputs::world::{AppDecision, World};
+use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::{AlertLog, SentAlert};
-use crate::safety::copies;
-use crate::text::{alike, shortened, visible};
+use crate::text::alike;
 use sites::Headline;
-
-/// The longest summary. With "picored: " before it, the subject line has at most 72 characters.
-const SUMMARY_MAX: usize = 63;
-/// The longest domain in a summary. A longer one would leave no room to say what has happened.
-const DOMAIN_MAX: usize = 32;
-/// The longest sentence in a line of `PICORED_SUBJECTS`.
-const INCIDENT_TITLE_MAX: usize = 300;
+use urgency::Urgency;
 
 /// What one run reports.
 pub struct AlertMessage<'a> {
@@ -65,18 +71,6 @@ enum Detail {
     Fact,
     /// Like [`Detail::Fact`], but without a removal that went well.
     Least,
-}
-
-/// How urgent an event is. The fields are compared in this order.
-#[derive(PartialEq, PartialOrd)]
-struct Urgency {
-    needs_attention: bool,
-    /// A node without a quorum may be wrong about the others, so it says that first.
-    is_lost_quorum: bool,
-    affects_visitors: bool,
-    /// Older scripts choose their priority by `PICORED_EVENT`, and know no site events. The text still begins with the site.
-    is_about_server: bool,
-    is_site_down: bool,
 }
 
 impl<'a> AlertMessage<'a> {
@@ -126,137 +120,13 @@ impl<'a> AlertMessage<'a> {
             ("PICORED_PUBLISHED", self.published_by_app()),
             ("PICORED_SUBJECTS", self.incidents()),
             ("PICORED_NEXT_STEPS", self.next_steps().join("\n")),
-            ("PICORED_SUMMARY", if is_grouped { self.subject() } else { String::new() }),
+            ("PICORED_SUMMARY", if is_grouped { self.subject_line() } else { String::new() }),
             ("PICORED_TEXT", if is_grouped { self.text() } else { String::new() }),
         ];
         variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     }
 
-    /// One line for each subject whose state the message sets, so that a pager can keep one incident for each.
-    fn incidents(&self) -> String {
-        let mut lines = Vec::new();
-        for item in &self.latest {
-            let title = match self.config.group {
-                Some(_) if item.event.kind.is_about_site() => self.site_sentence(item),
-                Some(_) => self.sentences(&[item], Detail::All).join("; "),
-                None => String::new(),
-            };
-            lines.push(incident_line(self.incident_state(item), &item.event, &title));
-
-            for alarm in self.also_closed_by(&item.event) {
-                lines.push(incident_line("closed", alarm, ""));
-            }
-        }
-        lines.join("\n")
-    }
-
-    /// The first field of a line in `PICORED_SUBJECTS`. `closed` ends an incident. `over` is an outage that had ended
-    /// before the recipients heard of it.
-    fn incident_state(&self, item: &Item) -> &'static str {
-        let event = &item.event;
-        if event.is_planned() {
-            if event.is_alarm() { "planned" } else { "closed" }
-        } else if item.is_firing() {
-            "alarm"
-        } else if event.is_alarm() || self.unreported_alarm(event).is_some() {
-            "over"
-        } else {
-            "closed"
-        }
-    }
-
-    /// The alarms of other subjects that `event` closes, as `node-left` does.
-    fn also_closed_by(&self, event: &'a Occurrence) -> Vec<&'a Occurrence> {
-        let mut closed: Vec<&Occurrence> = Vec::new();
-        for SentAlert { event: alarm, .. } in self.log.open_alarms(event) {
-            // A server that has left may be back, with an alarm that has its own line.
-            let has_line = self.latest.iter().any(|item| item.event.has_subject_of(alarm));
-            if !has_line && !closed.iter().any(|other| other.has_subject_of(alarm)) {
-                closed.push(alarm);
-            }
-        }
-        closed
-    }
-
-    /// The subject line. If it is too long, details are left out first, and then domains.
-    fn subject(&self) -> String {
-        let mut subject = String::new();
-        for naming in [SiteNaming::Domains, SiteNaming::FirstDomain, SiteNaming::ShortDomain] {
-            match (Self { naming, latest: self.latest.clone(), ..*self }).summary() {
-                Ok(whole) => return whole,
-                Err(cut) => subject = cut,
-            }
-        }
-        subject
-    }
-
-    /// The first sentence, with as much detail as fits into a subject line. If even the shortest form is too long, the
-    /// error has it cut to fit.
-    fn summary(&self) -> Result<String, String> {
-        let headlines = self.headlines();
-        let mut other_news = self.shown();
-        other_news.retain(|item| !headlines.iter().any(|headline| headline.explains(&item.event)));
-
-        let mut summary = String::new();
-        for detail in [Detail::All, Detail::Cause, Detail::Fact, Detail::Least] {
-            let sentences = self.opening(&headlines, &other_news, detail);
-            let Some((first, others)) = sentences.split_first() else { break };
-
-            let mut ending = String::new();
-            if !others.is_empty() {
-                ending += &format!(" (and {} more)", others.len());
-            }
-            if self.is_all_well() {
-                ending += "; all is well";
-            } else if headlines.is_empty() {
-                ending += self.consequence();
-            }
-
-            let room = SUMMARY_MAX - ending.len();
-            summary = shortened(first, room).into_owned() + &ending;
-            if first.len() <= room {
-                return Ok(summary);
-            }
-        }
-        Err(summary)
-    }
-
-    /// What a sentence calls the site of `app`.
-    fn title(&self, app: &str) -> String {
-        let has_domains = self.naming != SiteNaming::Apps;
-        let handlers =
-            self.publication.jobs_of(app).filter(|(handler, _)| has_domains && handler.apps.len() == 1);
-        let names = handlers.flat_map(|(handler, _)| &handler.env).find(|(key, _)| **key == *"DNS_NAME");
-        let first =
-            names.and_then(|(_, names)| names.split_ascii_whitespace().find(|name| name.contains('.')));
-        let domain = first.map(|name| name.trim_start_matches("www.").trim_end_matches('.'));
-        visible(&domain.map_or(app.into(), |domain| shortened(domain, DOMAIN_MAX))).into()
-    }
-
-    /// What the failures mean for the site, to end a subject line. It may be empty.
-    fn consequence(&self) -> &'static str {
-        let alarms = self.latest.iter().filter(|item| item.is_firing());
-        let mut servers = alarms.flat_map(|item| self.publication.servers(self.config, &item.event));
-
-        match servers.find_map(|server| server.stand_in()) {
-            Some(standby) if standby.is_read_only => "; standby serves, read-only",
-            Some(_) => "; standby serves",
-            None if self.unmanaged_records().is_some() => "; check DNS",
-            None if self.leaves_one_server() => "; 1 server left",
-            None => "",
-        }
-    }
-
-    /// Whether the message tells of a failure after which a site has no spare server.
-    fn leaves_one_server(&self) -> bool {
-        let failures = self.latest.iter().filter(|item| item.is_firing() && !item.event.is_planned());
-        let mut servers = failures.flat_map(|item| self.publication.servers(self.config, &item.event));
-        servers.any(|server| {
-            let serving = server.app.statuses().filter(|other| other.may_serve);
-            server.is_removed() && serving.count() == 1
-        })
-    }
-
+    /// The body of the message.
     fn text(&self) -> String {
         let shown = self.shown();
         let mut lines = self.opening(&self.headlines(), &shown, Detail::All);
@@ -266,6 +136,7 @@ impl<'a> AlertMessage<'a> {
         lines.join("\n")
     }
 
+    /// The sentences at the top of the text: first those about whole sites, and then those about servers.
     fn opening(&self, headlines: &[Headline<'_>], items: &[&Item], detail: Detail) -> Vec<String> {
         let mut lines: Vec<String> =
             headlines.iter().map(|headline| self.headline_sentence(headline, detail)).collect();
@@ -287,18 +158,6 @@ impl<'a> AlertMessage<'a> {
             _ => return false,
         };
         self.latest.iter().any(|other| other.event.kind == implied_by && other.event.node == event.node)
-    }
-
-    /// Whether nothing is wrong or suspected, DNS has followed, and this message closes the last alarms.
-    fn is_all_well(&self) -> bool {
-        let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
-        let mut servers = self.world.apps.iter().flat_map(AppDecision::statuses);
-
-        self.outages.is_all_well()
-            && !self.world.members.iter().any(|member| copies::differs(member))
-            && !servers.any(|server| server.is_unsteady())
-            && !self.latest.iter().any(|item| self.publication.lags(self.config, &item.event))
-            && sent_alarms.all(|alarm| self.batch.events().any(|event| event.replaces(alarm)))
     }
 
     /// The alarm that `recovery` ends, if the recipients hear of its outage only now.
@@ -323,30 +182,6 @@ impl<'a> AlertMessage<'a> {
         }
         alike::pattern(text, &names)
     }
-}
-
-impl Urgency {
-    fn of(item: &Item) -> Self {
-        let kind = item.event.kind;
-        let is_warning = matches!(
-            kind.topic(),
-            EventKind::CertificateExpiring | EventKind::RetestFailing | EventKind::DiskFailing
-        );
-        Self {
-            needs_attention: item.is_firing() && !item.event.is_planned(),
-            is_lost_quorum: item.is_firing() && kind == EventKind::NoQuorum,
-            affects_visitors: !kind.is_local() && !is_warning,
-            is_about_server: !kind.is_about_site(),
-            is_site_down: kind == EventKind::SiteDown,
-        }
-    }
-}
-
-fn incident_line(state: &str, subject: &Occurrence, title: &str) -> String {
-    let topic = subject.kind.topic();
-    let app = visible(subject.app_name());
-    let node = visible(&subject.node);
-    format!("{state}\t{topic}\t{app}\t{node}\t{}", shortened(title, INCIDENT_TITLE_MAX))
 }
 
 fn number(value: Option<u64>) -> String {

@@ -5,7 +5,7 @@
 //! Such a sentence is a *headline*, and comes before those about single servers. Sites with the same news share one. The
 //! *text* is what a check expects to find in the page.
 
-use super::sentences::{duration_phrase, short_cause};
+use super::phrases::{duration_phrase, short_cause};
 use super::{AlertMessage, Detail};
 use crate::delivery::event::batch::Item;
 use crate::delivery::event::filter;

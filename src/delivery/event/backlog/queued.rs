@@ -1,0 +1,114 @@
+//! One event in a handler's backlog, and when it is ready to be sent.
+//!
+//! A *recovery*, which ends an outage, is normally ready at once. An *alarm* is *pending* until its outage has lasted
+//! for the handler's setting `after`. With `after` at 30 s, an app that is back after 10 s causes no message at all:
+//! its recovery cancels the pending alarm. A handler with the setting `group` writes to people, and delays some alarms
+//! for longer.
+
+use core::time::Duration;
+
+use crate::delivery::event::outages::Outages;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::World;
+use crate::delivery::runs::context::Pass;
+use crate::time::Instant;
+
+/// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
+const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
+
+/// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
+const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
+
+/// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
+/// `group`, a server of that site only gets its own alarm once it has been down for this long.
+const INHIBITED_FOR: Duration = Duration::from_secs(120);
+
+/// An event in the backlog.
+pub struct Queued {
+    pub event: Occurrence,
+    pub due: Due,
+    /// When this node saw the event.
+    pub seen: Instant,
+    /// When this node saw the event, in seconds since 1970. It is 0 if the date was unknown.
+    pub seen_unix: u64,
+    pub attempts: u32,
+    /// When the outage will have lasted long enough for an alarm.
+    pub(super) pending_until: Instant,
+    /// Set while a run is sending the event.
+    pub(super) is_in_flight: bool,
+}
+
+/// Whether the alert log can make a queued event unnecessary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Due {
+    /// The event is dropped if the log has it, or has a newer alert.
+    UnlessSent,
+    /// A reminder, a follow-up or a correction, which is sent whatever the log says.
+    Always,
+}
+
+impl Queued {
+    /// Queues an event that was never attempted. An alarm is pending until its outage has lasted for `after`.
+    pub(super) fn new(seen: Instant, seen_unix: u64, after: Duration, event: Occurrence) -> Self {
+        let pending_until = match &event.outage {
+            Some(outage) if event.is_alarm() => {
+                let age = Duration::from_secs(seen_unix.saturating_sub(outage.since));
+                seen + after.saturating_sub(age)
+            }
+            _ => seen,
+        };
+        Self { event, due: Due::UnlessSent, seen, seen_unix, attempts: 0, pending_until, is_in_flight: false }
+    }
+
+    /// When the outage has lasted long enough for an alarm.
+    fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
+        let is_inhibited = self.event.kind == EventKind::AppDown
+            && !self.event.is_failed_turn()
+            && config.group.is_some()
+            && world.app(self.event.app_name()).is_some_and(|app| app.explains_failure_of(&self.event.node));
+
+        if is_inhibited { self.pending_until.max(self.seen + INHIBITED_FOR) } else { self.pending_until }
+    }
+
+    pub(super) fn is_ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> bool {
+        if !pass.has_reached(self.fires_at(pass.world, config)) {
+            return false;
+        }
+
+        let awaits_end_of_maintenance = config.group.is_some()
+            && self.due == Due::UnlessSent
+            && self.event.is_planned()
+            && outages.is_in_maintenance(&self.event.node);
+        !awaits_end_of_maintenance || pass.has_reached(self.seen + MAINT_REPORTED_AFTER)
+    }
+
+    /// Whether `recovery` makes this alarm unnecessary. That is so if the outage was too short, or if only this node
+    /// was cut off.
+    pub(super) fn is_cancelled_by(&self, pass: &Pass<'_>, config: &Config, recovery: &Occurrence) -> bool {
+        if self.is_in_flight || !recovery.replaces(&self.event) {
+            return false;
+        }
+
+        // `was_cut` means that the member was running all the time, while this node had no quorum.
+        let was_false_alarm = match (&self.event.outage, &recovery.outage) {
+            (Some(begun), Some(ended)) => {
+                self.event.is_alarm() && ended.was_cut && begun.since == ended.since
+            }
+            _ => false,
+        };
+        pass.now < self.fires_at(pass.world, config) || was_false_alarm
+    }
+
+    /// Whether another node could send this event instead.
+    pub(super) fn is_left_to_runner(&self) -> bool {
+        !self.is_in_flight && !self.event.kind.is_local()
+    }
+}
+
+/// How long an outage must last to get an alarm.
+pub(super) fn shortest_outage(world: &World<'_>, config: &Config, kind: EventKind) -> Duration {
+    let is_new_cluster = kind == EventKind::NoQuorum && config.group.is_some() && world.never_seen.is_some();
+    if is_new_cluster { config.after.max(FIRST_QUORUM_WITHIN) } else { config.after }
+}

@@ -1,0 +1,68 @@
+//! The end of a sentence about a server, which says what has become of its addresses.
+//!
+//! After `par1 is down`, that may be ` and was removed; 2 of 3 servers serve`. DNS *lags* if it does not match the
+//! server's state yet, and the *obstacle* is the reason. A server is *expected* in DNS if its node runs and its app may
+//! be up. The *pool* counts the site's servers. `detail` shortens the text for the subject line.
+
+use super::Detail;
+use super::phrases::CAUSE_MAX;
+use crate::delivery::event::publication::PublishedServer;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::safety::ranking::Verdict;
+use crate::text::shortened;
+
+/// What has become of the server's addresses. It continues the sentence about its state.
+pub(super) fn dns_outcome(event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
+    let should_go = event.is_alarm() || event.kind == EventKind::NodeLeft;
+    if should_go { removal(server, detail) } else { addition(server, detail) }
+}
+
+fn removal(server: &PublishedServer<'_>, detail: Detail) -> String {
+    if server.lags() && !server.is_expected() {
+        return format!(" and is STILL PUBLISHED{}", obstacle(server, detail));
+    }
+    if server.lags() || !server.is_removed() || detail == Detail::Least {
+        return String::new();
+    }
+
+    let outcome = if server.app.has_backups { " and is not published" } else { " and was removed" };
+    match server.stand_in() {
+        _ if detail != Detail::All => outcome.into(),
+        Some(standby) => format!("{outcome}; {standby}"),
+        None => format!("{outcome}; {}", server.pool()),
+    }
+}
+
+fn addition(server: &PublishedServer<'_>, detail: Detail) -> String {
+    let verdict = server.status().verdict;
+    if verdict == Verdict::Maintenance {
+        return ", in maintenance".into();
+    }
+    if !server.is_expected() {
+        return format!(", but the app is {} there", verdict.words());
+    }
+    if server.lags() {
+        return format!(" but is NOT PUBLISHED yet{}", obstacle(server, detail));
+    }
+    if verdict == Verdict::Mismatch {
+        return ", but lacks the expected text".into();
+    }
+    if server.is_backup() && detail != Detail::Least {
+        return " and is on standby".into();
+    }
+    if detail != Detail::All {
+        return String::new();
+    }
+
+    let pool = server.pool();
+    if pool.serving < pool.size { format!(" and is published; {pool}") } else { " and is published".into() }
+}
+
+fn obstacle(server: &PublishedServer<'_>, detail: Detail) -> String {
+    if detail == Detail::All {
+        format!(": {}", shortened(&server.obstacle(), CAUSE_MAX))
+    } else {
+        String::new()
+    }
+}

@@ -1,0 +1,112 @@
+//! What reports say about a site that has a primary and standbys. `status`, `why` and the alerts read these values.
+//!
+//! When the primary fails, a standby may serve in its place: it is then the [`StandIn`]. When no server has the data to
+//! be the primary, the site has a [`Vacancy`], and the operator must promote one. Both print as the sentence for the
+//! operator.
+
+use core::fmt;
+
+use super::world::AppDecision;
+use crate::safety::hand_over::{is_out, is_primary, takes_writes};
+use crate::safety::ranking::Instance;
+
+/// A standby that serves in place of the primary.
+pub struct StandIn<'a> {
+    pub node: &'a str,
+    pub primary: &'a str,
+    /// No server takes writes.
+    pub is_read_only: bool,
+    pub instance: &'a Instance,
+}
+
+/// A site without a usable primary. No server can take writes until the operator chooses whose data counts.
+pub struct Vacancy<'a> {
+    app: &'a str,
+    /// A primary that has gone back in time, or has lost its state.
+    older: Option<&'a str>,
+    newest: &'a str,
+    /// The running server with the newest data.
+    pub reporter: &'a str,
+}
+
+impl AppDecision {
+    /// The primary to show in reports. `None` if that is this node, `me`, and it has to refuse writes for now.
+    pub fn confirmed_primary(&self, me: &str) -> Option<&str> {
+        let is_in_doubt = self.instance(me).is_some_and(|own| own.is_only_writer && !is_primary(own));
+        if is_in_doubt { None } else { self.primary.as_deref() }
+    }
+
+    /// The site's vacancy, if it has a read-only standby and no primary with usable data.
+    pub fn vacancy(&self) -> Option<Vacancy<'_>> {
+        let primary = self.instances.iter().find(|server| server.is_only_writer);
+        let is_vacant = primary.map_or(self.primary.is_none(), |primary| primary.stage.lacks_data());
+        if !self.has_read_only_standby || !is_vacant {
+            return None;
+        }
+
+        let running = || self.instances.iter().filter(|server| server.member.is_running());
+        let newest = with_newest_data(self.instances.iter())?;
+        let older = primary
+            .or_else(|| running().find(|server| server.stage.lacks_data() && server.node != newest.node));
+        Some(Vacancy {
+            app: &self.name,
+            older: older.map(|server| &*server.node),
+            newest: &newest.node,
+            reporter: &with_newest_data(running())?.node,
+        })
+    }
+
+    /// The standby that serves in place of the primary, either through DNS or because the primary hands its visitors
+    /// over.
+    pub fn stand_in(&self) -> Option<StandIn<'_>> {
+        if !self.has_jobs {
+            return None;
+        }
+        let primary = self.primary.as_deref()?;
+        let hands_over = self.instance(primary).is_some_and(is_out);
+
+        let desired = self.overall.desired.as_deref()?.iter();
+        let backups = if hands_over { &self.overall.backups[..] } else { &[] };
+        let backups = backups.iter().map(|(address, _)| address);
+        let mut servers = desired.chain(backups).filter_map(|address| self.instance(&address.node));
+        let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
+
+        let is_read_only = self.has_read_only_standby && !self.instances.iter().any(takes_writes);
+        Some(StandIn { node: &standby.node, primary, is_read_only, instance: standby })
+    }
+}
+
+/// The age of a standby's copy of the data, in seconds. The copy was dated by the standby's clock.
+pub fn copy_age(standby: &Instance, unix_now: u64) -> Option<u64> {
+    if standby.copied_at > 0 { Some(unix_now.saturating_sub(standby.copied_at.into())) } else { None }
+}
+
+/// The server with the latest copy of the data. Those that lack data come last.
+fn with_newest_data<'a>(servers: impl Iterator<Item = &'a Instance>) -> Option<&'a Instance> {
+    servers.max_by_key(|server| (!server.stage.lacks_data(), server.copied_at))
+}
+
+impl fmt::Display for StandIn<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let writes = if self.is_read_only { ", and refuses writes" } else { "" };
+        write!(f, "the standby {} serves instead of {}{writes}", self.node, self.primary)
+    }
+}
+
+impl fmt::Display for Vacancy<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { app, newest, .. } = self;
+        match self.older {
+            Some(older) => write!(
+                f,
+                "{older} has older data than {newest}, so no server accepts writes. To keep the newer data, run \
+                 `picored promote {app}` on {newest}. To go on with the older data, run `picored promote {app} --force` \
+                 on {older}"
+            ),
+            None => write!(
+                f,
+                "no server is the primary, so none accepts writes. Run `picored promote {app}` on {newest}"
+            ),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The Due rule: whether a job needs a run, and why.
+//!
+//! A run is due if it would add or remove an address. A `sync` handler gets the whole set, so it also runs without a
+//! change: after a failed or overlapping run (the job's record is then not `certain`), after `picored sync`, and for a
+//! *resync*, which repeats the set in case somebody else has changed DNS. `resync.rs` has the schedule of the resyncs.
+
+use super::audit::is_audited;
+use super::{Job, NextRun};
+use crate::delivery::inputs::config::{Config, Mode};
+use crate::delivery::inputs::world::AppDecision;
+use crate::delivery::records::record::hash;
+use crate::delivery::runs::context::Pass;
+use crate::membership::State;
+use crate::safety::addresses::Addresses;
+use crate::safety::ranking::Instance;
+use crate::safety::ranking::position::Stage;
+
+impl Job {
+    /// Returns the reason for a run, or `None` if none is due.
+    pub(super) fn due(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &NextRun,
+    ) -> Option<&'static str> {
+        // Only a run that publishes the whole set is useful if nothing has changed.
+        let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
+        let is_stale = publishes_all && self.is_resync_due(pass, config, app, plan);
+        let record = self.record();
+        // Reasons to run although no address changes.
+        let repeats = publishes_all && (!record.certain || is_stale || self.manual.is_pending());
+        if plan.change.is_empty() && !repeats {
+            return None;
+        }
+        Some(self.reason(plan))
+    }
+
+    /// The value of `PICORED_REASON` for a run that is due.
+    fn reason(&self, plan: &NextRun) -> &'static str {
+        if self.manual.is_pending() {
+            return "manual";
+        }
+
+        let record = self.record();
+        let unfinished = record.newest_run().filter(|(_, run)| run.hash.is_none());
+        if let Some((node, _)) = unfinished {
+            return if *node == self.replica.me { "retry" } else { "takeover" };
+        }
+
+        let is_published = record.published.as_deref().map(hash) == Some(hash(&plan.desired));
+        if is_published {
+            "resync"
+        } else if self.state.retry.failures > 0 {
+            "retry"
+        } else {
+            "change"
+        }
+    }
+
+    /// Updates the schedule of the Resync rule, and returns whether it asks for a run now.
+    fn is_resync_due(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &NextRun,
+    ) -> bool {
+        let desired: Vec<&Instance> =
+            app.instances.iter().filter(|instance| instance.is_in(&plan.desired)).collect();
+        if app.instances.iter().all(|instance| !is_kept_out(instance, &plan.desired)) {
+            self.resync.handle_none_out();
+        }
+        let due_at = self.resync.due_at(
+            config,
+            pass.world,
+            &self.state.key,
+            self.replica.changed_at,
+            &desired,
+            app.primary.as_deref(),
+        );
+        let is_displaced = self.is_displaced(pass, config, app, &desired);
+        !config.resync.is_zero() && (is_displaced || due_at.is_some_and(|at| pass.has_reached(at)))
+    }
+
+    /// Whether this node is the primary in a split, and the other half has replaced its address in DNS. Also starts or
+    /// stops watching DNS for that.
+    fn is_displaced(
+        &mut self,
+        pass: &mut Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        desired: &[&Instance],
+    ) -> bool {
+        let has_primary = desired.iter().any(|server| {
+            app.primary.as_ref() == Some(&server.node) && server.is_good() && server.stage != Stage::Trial
+        });
+        let can_repair = self.is_runner && pass.world.may_act.is_ok() && is_audited(config);
+        self.dns_watch.update(pass.now, pass.world.is_half && has_primary && can_repair)
+    }
+}
+
+/// Whether the instance is unhealthy and has to stay out of DNS. Suspect and failed members do not count, because the
+/// Resync rule treats them separately.
+fn is_kept_out(instance: &Instance, desired: &Addresses) -> bool {
+    matches!(instance.member, State::Alive | State::Left) && !instance.is_good() && !instance.is_in(desired)
+}

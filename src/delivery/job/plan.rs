@@ -1,0 +1,59 @@
+//! Works out what a job's next run would publish, and which addresses it would add and remove.
+//!
+//! Normally that is the difference between the desired set and the job's record of what is published. There is one
+//! exception, the setting `withdraw_self`: a node without a quorum may then remove its own addresses, and changes
+//! nothing else.
+
+use super::{Job, NextRun};
+use crate::delivery::inputs::config::{Config, Mode};
+use crate::delivery::inputs::world::{AppDecision, World};
+use crate::delivery::records::record::Change;
+use crate::safety::addresses::{Addresses, contains};
+
+impl Job {
+    /// The next run, if it started now. `None` if the safety rules have not decided on a set.
+    pub(super) fn plan(
+        &mut self,
+        world: &World<'_>,
+        config: &Config,
+        app: &AppDecision,
+        runner: Option<&str>,
+    ) -> Option<NextRun> {
+        let decision = app.decision_for(&config.name);
+
+        // A runner that can see this node would add its addresses again.
+        let is_alone = runner.is_none() || !config.place.is_one();
+        let may_withdraw = config.mode == Mode::Sync && is_alone;
+        if may_withdraw && let Some(remaining) = decision.withdrawal.clone() {
+            let change = Change::between(self.record().addresses(), &remaining);
+            return Some(NextRun { desired: remaining, change, withdraws: true });
+        }
+
+        let desired = config.own_part(world.node, decision.desired.as_ref()?);
+        let mut change = self.record().change_to(&desired);
+        self.adjust_for_picored1(world, config, app, &desired, &mut change);
+        Some(NextRun { desired, change, withdraws: false })
+    }
+
+    /// A `picored1` handler is called once for each address of `change`. This adds the calls that `picored sync` asks
+    /// for, and drops those that would add a server that is out of service. It does nothing in mode `sync`.
+    fn adjust_for_picored1(
+        &mut self,
+        world: &World<'_>,
+        config: &Config,
+        app: &AppDecision,
+        desired: &Addresses,
+        change: &mut Change,
+    ) {
+        let Some(calls) = &mut self.calls else { return };
+        if self.manual.is_pending() {
+            calls.repeat_all(world.node, config.place, app, desired);
+        }
+        calls.plan(change, desired, app.decision_for(&config.name));
+
+        // The rule min_up also keeps addresses that a failed run may have removed. That is no reason to add them again.
+        let out_of_service = app.addresses(&|instance| !instance.is_in_service());
+        let published = self.record().addresses();
+        change.add.retain(|address| !out_of_service.contains(address) || contains(published, address.addr));
+    }
+}

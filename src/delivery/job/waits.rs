@@ -1,0 +1,126 @@
+//! What can keep a run that is due from starting. `Job::update` asks three questions, in this order:
+//!
+//! 1. `blocked`: may this node make the run at all? For example, it may lack a quorum, or another node is the runner.
+//! 2. `delay`: does the run have to wait? For example, for the debounce, for a backoff, or for another node's run.
+//! 3. `passes_pace`: would the run start too soon after others of the same program, given the provider's rate limit?
+
+use core::time::Duration;
+
+use super::{Job, NextRun};
+use crate::check::AppState;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::world::AppDecision;
+use crate::delivery::runs::context::{HandlerContext, Pass};
+use crate::delivery::runs::pace::Purpose;
+use crate::delivery::runs::waiting::{FirstRunWait, Waiting};
+use crate::safety::Reason;
+use crate::safety::ranking::Instance;
+
+impl Job {
+    /// Why this node must not make the run that is due.
+    pub(super) fn blocked(
+        &self,
+        pass: &Pass<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &NextRun,
+        first_run: Option<FirstRunWait>,
+        runner: Option<&str>,
+    ) -> Option<Waiting> {
+        if self.state.retry.gave_up {
+            return Some(Waiting::GaveUp);
+        }
+        if !plan.withdraws
+            && let Err(reason) = &pass.world.may_act
+        {
+            return Some(Waiting::Safety(reason.clone()));
+        }
+        if app.awaits_checks {
+            return Some(Waiting::Safety(Reason::NoLocalResult { app: app.name.clone() }));
+        }
+        if let Some(wait) = first_run {
+            return Some(Waiting::FirstRun(wait));
+        }
+
+        let needs_runner = config.place.is_one() && !plan.withdraws && !self.manual.is_pending();
+        if needs_runner && runner != Some(pass.world.node) {
+            return Some(self.state.left_to(pass.now, runner));
+        }
+        None
+    }
+
+    /// What the run still has to wait for.
+    pub(super) fn delay(
+        &mut self,
+        pass: &mut Pass<'_>,
+        handler: &HandlerContext<'_>,
+        app: &AppDecision,
+        plan: &NextRun,
+    ) -> Option<Waiting> {
+        let config = handler.config;
+        let due_since = *self.due_since.get_or_insert(pass.now);
+        // A retry or the next `picored1` call continues the work of the last run.
+        let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
+        let is_next_call = continues && self.calls.is_some();
+        let is_untried_call = self.calls.as_ref().is_some_and(|calls| calls.has_untried(&plan.change));
+        let is_manual = self.manual.is_pending();
+
+        let debounce = Waiting::Debounce { until: due_since + debounce_for(config, app, plan) };
+        let timers = [
+            if continues || is_manual { None } else { Some(debounce) },
+            if is_untried_call || is_manual { None } else { self.state.backoff() },
+            if is_next_call { None } else { self.state.min_interval(config) },
+            handler.other_run.clone(),
+        ];
+        let fetch = self.wait_for_records(handler);
+        let waiting = Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone());
+        if waiting.is_some() {
+            self.verify.reset();
+            return waiting;
+        }
+
+        // The probes of failed members come last, so that their results are fresh when the run starts.
+        self.verify.wait(pass, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
+    }
+
+    /// The wait for a peer that may know of runs that this node does not.
+    fn wait_for_records(&self, handler: &HandlerContext<'_>) -> Option<Waiting> {
+        let peer = self.replica.missing.keys().next().or(handler.unasked_peer)?;
+        Some(Waiting::Fetch { node: peer.clone() })
+    }
+
+    /// Asks the Pace rule to admit the run now. If it refuses, the job notes the wait.
+    pub(super) fn passes_pace(&mut self, pass: &mut Pass<'_>, config: &Config, purpose: Purpose) -> bool {
+        let Err(until) = pass.out.pace.admit(pass.now, config, purpose) else { return true };
+        pass.wake_at(until);
+        // The wait is only shown for a run that changes something.
+        let waiting = if purpose == Purpose::Change { Some(Waiting::Pace) } else { None };
+        self.state.wait(pass, config, waiting);
+        false
+    }
+
+    /// What the run is for. The Pace rule lets changes start sooner than runs that only repeat the set.
+    pub(super) fn purpose(&self, plan: &NextRun) -> Purpose {
+        if !plan.change.is_empty() || !self.record().certain || self.manual.is_pending() {
+            Purpose::Change
+        } else if self.resync.is_repair() {
+            Purpose::Repair
+        } else {
+            Purpose::Resync
+        }
+    }
+}
+
+/// How long a run must have been due before it starts.
+fn debounce_for(config: &Config, app: &AppDecision, plan: &NextRun) -> Duration {
+    let removes_broken =
+        app.instances.iter().any(|instance| is_broken(instance) && instance.is_in(&plan.change.remove));
+    if removes_broken { config.removal_debounce } else { config.debounce }
+}
+
+/// Whether the instance's own checks fail, or it is silent. It takes time to reach either verdict, so a shorter
+/// debounce is enough.
+fn is_broken(instance: &Instance) -> bool {
+    (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
+        || instance.is_silent()
+}
