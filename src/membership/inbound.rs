@@ -1,8 +1,7 @@
-//! A node that reaches its peers while they cannot reach it, as after a change of its address.
+//! Notices that this node reaches its peers while they cannot reach it, as after a change of its address.
 //!
-//! The peers *accuse* such a node of being suspect or dead, and it *refutes* that with a new alive message. With
-//! memberlist's rules it would fail and return forever. Here the peers believe a refutation from an unknown source only
-//! once the member answers at its address. The node itself notices that it is accused again and again, but never pinged.
+//! The sign is that the peers *accuse* it of being suspect or dead again and again, but never ping it.
+//! `refutation_source.rs` has what the peers do about such a node.
 //!
 //! The node has three words for its advertised address. A ping from a peer ends all of them.
 //!
@@ -11,13 +10,12 @@
 //!   that address would show it, and so would the answer to a ping to itself. This outlasts the peers and a restart.
 //! - *Abandoned*: it is lost, and at some time since, no peer was running to test it.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::SocketAddr;
 
-use super::{Member, Membership, State};
+use super::{Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::wire::stream::{PushPull, WireState};
-use crate::wire::{Alive, Claim, Ping};
+use crate::wire::{Claim, Ping};
 
 /// How many answered probes, each after an accusation, make a node conclude that it is unreachable.
 const ACCUSED_PROBES: u32 = 3;
@@ -100,11 +98,11 @@ impl Membership {
     /// The payload for an ack to `asker`. It tells a suspect or failed picored whether the ack went to its advertised
     /// address. A Serf agent gets none, because it logs an error for any payload that is not a network coordinate.
     pub(super) fn ack_payload(&self, asker: &str, to: SocketAddr) -> &'static [u8] {
-        match self.table.get(asker).filter(|member| is_silent(member) && member.tags().has(Name::Version)) {
-            Some(member) if member.addr.ip().to_canonical() == to.ip().to_canonical() => AT_ITS_ADDRESS,
-            Some(_) => ELSEWHERE,
-            None => &[],
+        let Some(member) = self.table.get(asker) else { return &[] };
+        if !member.has_stopped_answering() || !member.tags().has(Name::Version) {
+            return &[];
         }
+        if member.addr.ip().to_canonical() == to.ip().to_canonical() { AT_ITS_ADDRESS } else { ELSEWHERE }
     }
 
     /// Makes [`Membership::awaits_ping`] true until the next ping from a peer.
@@ -138,61 +136,9 @@ impl Membership {
         self.inbound = Inbound::default();
         if let Some(sender) = self.table.get_mut(ping.source.node) {
             sender.pings_from = Some(from.ip());
-            if is_silent(sender) && from.ip() != sender.addr.ip() {
+            if sender.has_stopped_answering() && from.ip() != sender.addr.ip() {
                 sender.seen_at = Some(from.ip());
             }
         }
     }
-
-    /// Returns true if `alive` has to wait until its member answers a ping, which this sends.
-    pub(super) fn defer_refutation(&mut self, now: Instant, alive: &Alive<'_>, from: SocketAddr) -> bool {
-        let Some(member) = self.table.get(alive.node).filter(|member| is_silent(member)) else {
-            return false;
-        };
-        let addr = member.addr;
-        let has_same_address =
-            self.parse_addr(alive.addr, alive.port).is_some_and(|its| its.socket() == addr);
-        if !has_same_address || alive.incarnation <= member.incarnation {
-            return false;
-        }
-        // A refutation from a known source is believed at once, unless the member has been seen at another address. After a
-        // change, a router may go on giving the old source address to datagrams, while connections get the new one.
-        if member.seen_at.is_none() && self.is_known_source(from.ip()) {
-            return false;
-        }
-
-        self.confirm_refutation(now, alive, addr);
-        true
-    }
-
-    /// Applies [`Membership::defer_refutation`] to the `table` that `from` has sent. UDP may be blocked, so this also asks
-    /// the members by TCP. A reply from a member's own address and port needs no further proof.
-    pub(super) fn defer_refutations(&mut self, now: Instant, table: &mut PushPull<'_>, from: SocketAddr) {
-        for node in table.nodes.iter_mut().filter(|node| node.state == WireState::Alive) {
-            let is_own_reply = self.table.get(node.name).is_some_and(|member| member.addr == from);
-            if is_own_reply || !self.defer_refutation(now, &node.as_alive(), from) {
-                continue;
-            }
-
-            // The merge skips entries in this state.
-            node.state = WireState::Unknown;
-            if let Some(member) = self.table.get(node.name)
-                && self.streams.has_spare()
-            {
-                self.sync_with(now, member.addr);
-            }
-        }
-    }
-
-    /// Whether a member advertises `ip`, or is alive and pings from it. A member with several addresses, or behind NAT, may
-    /// always send from another address than it advertises.
-    fn is_known_source(&self, ip: IpAddr) -> bool {
-        let sends_from_it = |member: &Member| member.state == State::Alive && member.pings_from == Some(ip);
-        self.members().any(|member| member.addr.ip() == ip || sends_from_it(member))
-    }
-}
-
-/// Whether the member has stopped answering pings. This is weaker than the deadtime rule's *silent*.
-fn is_silent(member: &Member) -> bool {
-    matches!(member.state, State::Suspect | State::Dead)
 }

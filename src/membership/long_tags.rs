@@ -1,6 +1,6 @@
 //! Long tags: all tags of a member, when they exceed memberlist's 512 bytes of metadata.
 //!
-//! The metadata then has their hash in `t.long`. This file keeps one member's copy, and `sync.rs` exchanges them. Until
+//! The metadata then has their hash in `t.long`. This file keeps those of one member, and `sync/` exchanges them. Until
 //! new long tags arrive, the old ones count, as if the gossip were late. If they stay away, the member's apps are unknown.
 //!
 //! So after a change the tags are *awaited* for 3 s, then *missing*, and 20 s later *overdue*. `announced.is_needed` says

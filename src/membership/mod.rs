@@ -1,20 +1,20 @@
 //! Cluster membership: SWIM with Lifeguard as memberlist implements it, plus the Serf layer. `src/wire/README.md`
 //! describes the protocol and lists where picored deviates from it.
 //!
-//! [`Membership`] is one state machine. This file has its fields and dispatches its inputs. Each of these files
-//! implements one part of it:
+//! [`Membership`] is one state machine. This file has its fields and getters, and each of these implements one part of it:
 //!
-//! - `rules`: how alive, suspect and dead messages change the member table
-//! - `probe`, `enquiry`, `watch`: failure detection, pings that check a doubtful claim, and extra pings of suspects
+//! - `input`: dispatches packets and timeouts
+//! - `rules/`, `forgetting`: how messages change the member table, and when members are removed from it
+//! - `probe/`, `enquiry/`, `watch`: failure detection, pings that settle a doubt, and extra pings of suspects
 //! - `loss`: blocked UDP and packet loss, as the probes show them
-//! - `inbound`: members that send, but no longer answer at their address
-//! - `join`, `sync`: finding the cluster, and exchanging tables
-//! - `serf`, `queries`: intents and leaving; user events, queries and key changes
-//! - `operator`: `picored ping` and `picored join`
-//! - `transmit`, `streams`: UDP and TCP
-//! - `saved`: the state file, and other second-hand knowledge
+//! - `inbound`, `refutation_source`: nodes that send, but no longer answer at their address
+//! - `join/`, `sync/`: finding the cluster, and exchanging member lists
+//! - `serf/`: joining and leaving on purpose; events, queries and key changes
+//! - `operator/`: `picored ping` and `picored join`
+//! - `transmit`, `gossip`, `streams/`: UDP and TCP
+//! - `saved/`: the state file
 //!
-//! The other files hold plain data types that do not depend on [`Membership`].
+//! The other files have plain data types that do not depend on [`Membership`].
 
 mod absence;
 mod awareness;
@@ -23,15 +23,23 @@ mod counters;
 mod dissemination;
 mod enquiry;
 mod event;
+mod forgetting;
+mod gossip;
 mod inbound;
+mod input;
+mod intent;
 mod join;
 mod link;
 mod long_tags;
 mod loss;
 mod member;
+mod member_tags;
+mod nonces;
 mod operator;
+mod own_name;
 mod probe;
-mod queries;
+mod rate_limit;
+mod refutation_source;
 mod retention;
 mod rules;
 mod saved;
@@ -39,14 +47,15 @@ mod serf;
 mod streams;
 mod suspicion;
 mod sync;
-mod target;
+mod table;
 #[cfg(test)]
 mod tests;
 mod transmit;
 mod versions;
 mod watch;
+mod wire_addr;
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::IpAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -54,8 +63,7 @@ use crate::collections::queue;
 use crate::limits;
 use crate::rng::{Rng, Seed};
 use crate::time::Instant;
-use crate::wire::Message;
-use crate::wire::packet::{self, Envelope};
+use crate::wire::packet::Envelope;
 pub use absence::{Absences, SILENCE_LONG};
 pub use config::{Changeable, Cidr, Config, Target, Timing};
 pub use counters::{Counters, Refusal};
@@ -63,20 +71,21 @@ pub use event::{
     Action, Answer, Event, KeyChange, Pinged, QueryId, ResolveId, SendError, StreamEvent, StreamId, Tried,
     TryId,
 };
+pub use forgetting::NotForgotten;
+pub use join::{JoinEntry, JoinError, THIS_MACHINE};
 pub use link::Link;
 pub use long_tags::Knowledge;
 pub use loss::PacketLoss;
-use member::MemberTable;
 pub use member::{Member, State};
 pub use probe::Evidence;
-pub use rules::NotForgotten;
 pub use saved::{Listed, Saved, Saving, stamp};
-pub use target::{JoinEntry, JoinError, THIS_MACHINE};
+use table::MemberTable;
 pub use watch::Watch;
 
 /// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.
 pub struct Membership {
     config: Config,
+    /// The label and the keys with which all messages are wrapped.
     envelope: Rc<Envelope>,
     rng: Rng,
     table: MemberTable,
@@ -90,15 +99,18 @@ pub struct Membership {
     enquiries: Vec<enquiry::Enquiry>,
     watches: Vec<Watch>,
     /// Detects another server with this node's name.
-    own_name: enquiry::OwnName,
+    own_name: own_name::OwnName,
     sync: sync::SyncSchedule,
     joins: join::Joins,
     operator: operator::OperatorRequests,
     serf: serf::Serf,
-    queries: queries::Queries,
+    queries: serf::Queries,
+    /// Set once this node has begun to leave the cluster.
     leaving: Option<serf::Leave>,
 
+    /// What waits to be sent by UDP.
     outbox: transmit::Outbox,
+    /// The open TCP connections.
     streams: streams::Streams,
     actions: VecDeque<Action>,
     events: VecDeque<Event>,
@@ -130,12 +142,12 @@ impl Membership {
             inbound: inbound::Inbound::default(),
             enquiries: Vec::new(),
             watches: Vec::new(),
-            own_name: enquiry::OwnName::default(),
+            own_name: own_name::OwnName::default(),
             sync: sync::SyncSchedule::new(now, config.timing.push_pull_interval, &mut rng),
             joins: join::Joins::new(&config, now),
             operator: operator::OperatorRequests::default(),
             serf: serf::Serf::new(config.delegate_versions),
-            queries: queries::Queries::default(),
+            queries: serf::Queries::default(),
             leaving: None,
             outbox: transmit::Outbox::new(seed.nonce),
             streams: streams::Streams::default(),
@@ -156,97 +168,6 @@ impl Membership {
         membership
     }
 
-    // Inputs.
-
-    pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
-        self.begin_input(now);
-        self.counters.packets_in += 1;
-        self.counters.bytes_in += packet.len() as u64;
-        if self.is_allowed(from.ip()) {
-            let envelope = Rc::clone(&self.envelope);
-            let mut scratch = core::mem::take(&mut self.scratch);
-            let result = packet::open(&envelope, packet, &mut scratch, &mut |message| match message {
-                Ok(message) => self.handle_message(now, from, message),
-                Err(error) => self.counters.count_bad(error),
-            });
-            if let Err(error) = result {
-                self.counters.count_bad(error);
-            }
-            self.scratch = scratch;
-        } else {
-            self.counters.not_allowed += 1;
-        }
-        self.probe_early(now);
-        self.finish_input(now);
-    }
-
-    fn handle_message(&mut self, now: Instant, from: SocketAddr, message: Message<'_>) {
-        // We copy these names into outgoing messages, which must fit a datagram. The handlers check all other
-        // names.
-        let (repeated, incarnation) = match &message {
-            Message::Suspect(claim) | Message::Dead(claim) => (claim.from, claim.incarnation),
-            Message::IndirectPing(request) => (request.node, 0),
-            _ => ("", 0),
-        };
-        let name_fits = self.counters.check(repeated.len() <= limits::NAME_MAX, Refusal::Name);
-        if !name_fits || !self.counters.check_incarnation(incarnation) {
-            return;
-        }
-        match message {
-            Message::Ping(ping) => self.handle_ping(now, from, &ping),
-            Message::IndirectPing(request) => self.handle_indirect_ping(now, from, &request),
-            Message::Ack(ack) => self.handle_ack(now, ack),
-            Message::Nack { seq } => self.handle_nack(now, seq),
-            Message::Suspect(claim) => self.handle_suspect(now, &claim),
-            Message::Dead(claim) => self.handle_dead(now, &claim),
-            Message::Alive(alive) => {
-                let is_deferred = self.defer_refutation(now, &alive, from);
-                if !is_deferred {
-                    self.handle_alive(now, &alive, None);
-                }
-            }
-            Message::User(payload) if self.serf.active => self.handle_user(now, payload),
-            Message::User(payload) => self.pass_on_foreign(now, payload),
-        }
-    }
-
-    /// Records that a datagram could not be sent. That counts against this machine, not against the recipient.
-    pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
-        self.begin_input(now);
-        self.counters.send_errors += 1;
-        self.note_sent(to, false);
-        if let Some(probe) = &mut self.prober.probe {
-            probe.note_send_error(to);
-        }
-        self.enquiries.retain(|enquiry| enquiry.addr != to);
-        self.ping_not_sent(to, error);
-        self.finish_input(now);
-    }
-
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.begin_input(now);
-        self.expire_relays(now);
-        self.expire_enquiries(now);
-        self.probe_when_due(now);
-        self.expire_suspicions(now);
-        if self.outbox.next_gossip.is_some_and(|at| at <= now) {
-            self.outbox.next_gossip = None;
-            self.gossip(now);
-        }
-        if self.sync.next_at <= now {
-            self.periodic_push_pull(now);
-        }
-        self.request_long_tags(now);
-        self.join_when_due(now);
-        self.expire_streams(now);
-        self.expire_pings(now);
-        self.expire_operator_joins(now);
-        self.leave_when_due(now);
-        self.finish_input(now);
-    }
-
-    // Commands and outputs.
-
     /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes. `long` has the
     /// encoded long tags, if `meta` announces any.
     pub fn set_meta(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
@@ -263,6 +184,8 @@ impl Membership {
         }
         self.finish_input(now);
     }
+
+    // Outputs.
 
     pub fn poll_action(&mut self) -> Option<Action> {
         queue::pop(&mut self.actions)
@@ -311,52 +234,6 @@ impl Membership {
     }
 
     // Helpers for all parts.
-
-    /// Runs before every input, and detects that the process was suspended or starved past its deadline. Suspects
-    /// get the lost time back, and outstanding pings are dropped.
-    fn begin_input(&mut self, now: Instant) {
-        let last_input = core::mem::replace(&mut self.last_input, now);
-        let Some(deadline) = self.deadline.take() else { return };
-        // Count a pause only once, even if several inputs follow it.
-        let gap = now.since(deadline.max(last_input));
-        if gap <= limits::LATE {
-            return;
-        }
-        for member in self.table.members_mut() {
-            if let Some(suspicion) = &mut member.suspicion {
-                suspicion.postpone(gap);
-            }
-        }
-        self.prober.handle_pause();
-        self.enquiries.clear();
-        self.watches.clear();
-    }
-
-    /// Runs after every input.
-    fn finish_input(&mut self, now: Instant) {
-        if self.joins.needs_review {
-            self.joins.needs_review = false;
-            self.review_joins(now);
-        }
-        self.report_pings();
-        self.arm_gossip(now);
-        self.deadline = self.earliest_deadline();
-    }
-
-    fn earliest_deadline(&self) -> Option<Instant> {
-        self.members()
-            .filter_map(Member::deadline)
-            .chain(self.prober.deadlines())
-            .chain(self.enquiries.iter().map(|enquiry| enquiry.deadline))
-            // A leaving node starts no joins, so an overdue attempt must not keep waking it.
-            .chain(self.joins.deadlines().filter(|_| self.leaving.is_none()))
-            .chain(self.streams.deadlines())
-            .chain(self.operator.deadlines())
-            .chain(self.outbox.next_gossip)
-            .chain([self.sync.next_at])
-            .chain(self.leaving.and_then(|leave| leave.next_at))
-            .min()
-    }
 
     fn me(&self) -> &Member {
         self.table.get(&self.config.node).expect("this node never leaves its own table")

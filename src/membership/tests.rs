@@ -1,5 +1,6 @@
 //! Tests of the whole state machine: replays of memberlist's traces, and small clusters on a network without delay.
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::*;
@@ -9,7 +10,7 @@ use crate::wire::crypt::KeyRing;
 use crate::wire::packet::Builder;
 use crate::wire::serf::encode_tags;
 use crate::wire::stream::{NodeState, PushPull, WireState};
-use crate::wire::{Alive, Claim};
+use crate::wire::{Alive, Claim, Message};
 use serde_json::Value;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use super::Membership;
 use super::member::State;
-use super::probe::NACK_FROM;
+use super::probe::sends_nacks;
 use super::transmit::Outgoing;
 use crate::time::Instant;
 
@@ -139,10 +139,9 @@ impl Membership {
         self.send(addr, Outgoing::Ping { node: node.clone(), seq: *seq, suspect });
         let me = &self.config.node;
         let count = (self.members().len() / 2).max(RELAYS_MIN);
-        // `vsn[1]` is the highest protocol version that a member understands. Older ones send no nacks.
-        let picked = self.table.pick(&mut self.rng, count, |m| {
-            m.state == State::Alive && m.name != *me && m.vsn[1] >= NACK_FROM
-        });
+        let picked = self
+            .table
+            .pick(&mut self.rng, count, |m| m.state == State::Alive && m.name != *me && sends_nacks(m));
         for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {
             let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);
             let seq = known.unwrap_or_else(|| self.prober.next_seq());

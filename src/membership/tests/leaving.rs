@@ -126,10 +126,10 @@ fn an_intent_about_an_unknown_member_expires() {
         let mut net = Net::new(&["a"]);
         net.run(SECOND);
         hear_leave(&mut net, 0, "x");
-        assert_eq!(net.nodes[0].serf.buffered.len(), 1);
+        assert_eq!(net.nodes[0].serf.early_intents.len(), 1);
         net.run(appears);
         alive_claim(&mut net, 0, "x", 9, 1);
-        assert_eq!(net.nodes[0].serf.buffered.len(), 0, "taken, or too old");
+        assert_eq!(net.nodes[0].serf.early_intents.len(), 0, "taken, or too old");
         let is_known = appears <= 300 * SECOND;
         assert_eq!(net.nodes[0].member("x").expect("new").intent_leaves, is_known);
         let now = net.now + crashes;

@@ -180,7 +180,7 @@ fn an_oversized_table_is_reported_as_too_large() {
     encode_push_pull(true, nodes.iter().copied(), &[], &mut answer);
     let answer = seal(&Envelope::default(), false, [0; 12], &answer);
     let a = &mut net.nodes[0];
-    a.push_pull(net.now, addr(7), super::super::streams::SyncCause::Member);
+    a.push_pull(net.now, addr(7), super::super::sync::SyncCause::Member);
     let opened = core::iter::from_fn(|| a.poll_action()).find_map(|action| match action {
         Action::StreamOpen { id, .. } => Some(id),
         _ => None,

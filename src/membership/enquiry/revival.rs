@@ -1,0 +1,62 @@
+//! Pings failed and suspect members to find out whether they are back. Such a ping is one kind of *enquiry*.
+//!
+//! Only a member itself can end its failure, with an alive message that denies it, a *refutation*. So when a failed member
+//! answers, this node tells it that it is listed as dead.
+
+use core::net::SocketAddr;
+use std::rc::Rc;
+
+use super::EnquiryPurpose;
+use super::pending::PendingAlive;
+use crate::membership::rate_limit::ask_now;
+use crate::membership::{Membership, State};
+use crate::time::Instant;
+use crate::wire::Alive;
+
+impl Membership {
+    /// Pings a failed member that a peer reports as alive.
+    pub(in crate::membership) fn ask_whether_back(&mut self, now: Instant, node: &str) {
+        let Some(member) = self.table.get_mut(node) else { return };
+        if ask_now(&mut member.asked_at, now) {
+            let (node, addr) = (member.name.clone(), member.addr);
+            self.enquire_revival(now, node, addr);
+        }
+    }
+
+    /// Pings the failed member that has waited longest. This runs in every probe round and heals partitions.
+    pub(in crate::membership) fn ping_failed_member(&mut self, now: Instant) {
+        let failed = self.table.members_mut().iter_mut().filter(|m| m.state == State::Dead);
+        let due = failed.filter(|m| m.asked_at.is_none_or(|at| at <= now));
+        let Some(member) = due.min_by_key(|m| m.asked_at) else { return };
+
+        member.asked_at = Some(now);
+        let (node, addr) = (member.name.clone(), member.addr);
+        self.enquire_revival(now, node, addr);
+    }
+
+    pub(in crate::membership) fn enquire_revival(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr) {
+        self.enquire(now, node, addr, EnquiryPurpose::Revival);
+    }
+
+    pub(super) fn revival_answered(&mut self, now: Instant, node: &str, addr: SocketAddr) {
+        self.retention.record_answer(node);
+        // It does not know that we consider it dead. An exchange of member lists makes it refute that.
+        self.sync_with(now, addr);
+    }
+
+    /// Pings a member at `addr`, and applies its refutation `alive` only once it answers. This replaces a running ping that
+    /// only asks whether the member is back.
+    pub(in crate::membership) fn confirm_refutation(
+        &mut self,
+        now: Instant,
+        alive: &Alive<'_>,
+        addr: SocketAddr,
+    ) {
+        if let Some(claim) = PendingAlive::new(alive) {
+            self.enquiries.retain(|enquiry| {
+                *enquiry.node != *alive.node || !matches!(enquiry.purpose, EnquiryPurpose::Revival)
+            });
+            self.enquire(now, alive.node.into(), addr, EnquiryPurpose::Refutation { claim });
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Removes members that have failed or left from the member table, which is called *forgetting* them.
+//!
+//! That happens at an operator's request, after the time `forget_after`, or when the table is full. Peers may still gossip
+//! that such a member is alive. So in the first two cases a *tombstone* remembers it for a day, and it is taken back only
+//! if it answers a ping or announces something new.
+
+use core::net::SocketAddr;
+use std::rc::Rc;
+
+use super::rate_limit::ask_now;
+use super::retention::Tombstone;
+use super::{Event, Member, Membership, State};
+use crate::time::Instant;
+use crate::wire::Alive;
+
+/// Why a member is not forgotten.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotForgotten {
+    Unknown,
+    /// It is this node.
+    Oneself,
+    /// It is alive or suspect.
+    Running(State),
+}
+
+impl Membership {
+    /// Forgets a failed or left member at an operator's request, and stops trying the entries of `join` that lead only to
+    /// it.
+    ///
+    /// Returns whether the setting `members` or `join` names it, in which case the next start expects it again. An error
+    /// changes nothing.
+    pub fn forget_member(&mut self, now: Instant, node: &str) -> Result<bool, NotForgotten> {
+        let member = self.table.get(node).ok_or(NotForgotten::Unknown)?;
+        if *node == *self.config.node {
+            return Err(NotForgotten::Oneself);
+        }
+        if member.state.is_running() {
+            return Err(NotForgotten::Running(member.state));
+        }
+        let is_expected = self.is_expected(member);
+        let addr = member.addr;
+        self.retention.record_forgotten(now, member);
+
+        self.begin_input(now);
+        for join in &mut self.joins.targets {
+            join.forget(addr);
+        }
+        self.enquiries.retain(|enquiry| *enquiry.node != *node);
+        self.forget(|m| *m.name == *node);
+        self.finish_input(now);
+        Ok(is_expected)
+    }
+
+    /// Forgets the members that have been gone for `forget_after`. Runs whenever all members have been probed once.
+    pub(super) fn forget_old(&mut self, now: Instant) {
+        let expired: Vec<Rc<str>> =
+            self.table.members().iter().filter(|m| self.is_overdue(now, m)).map(|m| m.name.clone()).collect();
+        // Peers may forget them a little later, and must not bring them back meanwhile.
+        for member in expired.iter().filter_map(|node| self.table.get(node)) {
+            self.retention.record_forgotten(now, member);
+        }
+        self.forget(|m| expired.contains(&m.name));
+    }
+
+    /// Forgets the member that has been gone for the longest, of those that are not expected back. Returns false if there
+    /// is none.
+    pub(super) fn make_room(&mut self) -> bool {
+        let candidates = self.members().filter(|m| self.is_dispensable(m) && !self.is_expected(m));
+        let Some(oldest) = candidates.min_by_key(|m| m.since) else { return false };
+        let name = oldest.name.clone();
+        self.forget(|m| m.name == name);
+        true
+    }
+
+    fn forget(&mut self, gone: impl FnMut(&Member) -> bool) {
+        for node in self.table.remove_if(gone) {
+            self.events.push_back(Event::Forgotten { node });
+        }
+    }
+
+    /// Whether `member` is due to be forgotten.
+    pub(super) fn is_overdue(&self, now: Instant, member: &Member) -> bool {
+        self.is_dispensable(member)
+            && now.since(member.since) > self.config.forget_after
+            && (member.state == State::Left || !self.is_expected(member))
+    }
+
+    /// Whether `member` is gone and no longer published. The node that removes an address must know whose it was, and an
+    /// operator must be able to forget that member by name.
+    fn is_dispensable(&self, member: &Member) -> bool {
+        let Member { name, state, .. } = member;
+        !state.is_running() && !self.retention.kept.contains(name) && *name != self.config.node
+    }
+
+    /// Whether `members` names the member, or `join` has its address.
+    pub(super) fn is_expected(&self, member: &Member) -> bool {
+        self.config.members.iter().any(|name| **name == *member.name) || self.joins.has_target_at(member.addr)
+    }
+
+    /// Exempts these members from `forget_after`. An operator can still forget them.
+    pub fn set_kept(&mut self, names: Vec<Rc<str>>) {
+        self.retention.kept = names;
+    }
+
+    /// Whether `node` was forgotten recently and has not come back.
+    pub fn is_forgotten(&self, now: Instant, node: &str) -> bool {
+        self.retention.tombstones.iter().any(|tombstone| *tombstone.node == *node && now < tombstone.until)
+    }
+
+    /// Returns true if `alive` may be stale gossip about a forgotten member, and pings that member to find out.
+    pub(super) fn check_forgotten(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) -> bool {
+        let mut tombstones = self.retention.tombstones.iter_mut();
+        let Some(tombstone) = tombstones.find(|tombstone| casts_doubt_on(now, tombstone, alive, addr)) else {
+            return false;
+        };
+        if ask_now(&mut tombstone.asked_at, now) {
+            let node = tombstone.node.clone();
+            self.enquire_revival(now, node, addr);
+        }
+        true
+    }
+}
+
+/// Whether the tombstone is in force, and `alive` says nothing that was not known when its member was forgotten.
+fn casts_doubt_on(now: Instant, tombstone: &Tombstone, alive: &Alive<'_>, addr: SocketAddr) -> bool {
+    let is_in_force = now < tombstone.until && !tombstone.answered;
+    let is_same_member = *tombstone.node == *alive.node && tombstone.addr == addr;
+    is_in_force && is_same_member && alive.incarnation <= tombstone.incarnation
+}

@@ -1,0 +1,58 @@
+//! Spreads the news that waits in the gossip queues. Such a message is called a *broadcast*.
+//!
+//! Broadcasts are *piggybacked*: `transmit.rs` adds them to the packets that go out anyway. While any are waiting, this
+//! node also sends a packet to a few random members in each `gossip_interval`.
+
+use core::net::SocketAddr;
+
+use super::Membership;
+use super::dissemination::retransmit_limit;
+use super::transmit::Outgoing;
+use crate::time::Instant;
+use crate::wire::stream::WireState;
+
+impl Membership {
+    /// Schedules gossip only while there are broadcasts and peers, so that an idle node does not wake up for it.
+    pub(super) fn arm_gossip(&mut self, now: Instant) {
+        if !self.has_news() {
+            self.outbox.next_gossip = None;
+        } else if self.outbox.next_gossip.is_none() && self.has_running_peers() {
+            let due = self.outbox.last_gossip + self.config.timing.gossip_interval;
+            self.outbox.next_gossip = Some(due.max(now));
+        }
+    }
+
+    /// Sends broadcasts to a few random members, which may include recently failed ones.
+    pub(super) fn gossip(&mut self, now: Instant) {
+        self.outbox.last_gossip = now;
+        let dead_time = self.config.timing.gossip_to_the_dead;
+        let me = &self.config.node;
+        let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, |m| {
+            m.name != *me && m.wire_state() != WireState::Left && m.is_current(now, dead_time)
+        });
+        let targets: Vec<SocketAddr> = targets.iter().map(|m| m.addr).collect();
+        for to in targets {
+            self.send(to, Outgoing::Gossip);
+        }
+    }
+
+    /// Fills the packet with broadcasts: membership first, then Serf's intents, queries and events.
+    pub(super) fn piggyback(&mut self, now: Instant) {
+        let limit = retransmit_limit(self.config.timing.retransmit_mult, self.estimated_members(now));
+        let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
+        let mut put = |bytes: &[u8]| {
+            let fits = bytes.len() <= builder.room(envelope);
+            if fits {
+                builder.push(bytes);
+            }
+            fits
+        };
+        self.outbox.broadcasts.take(limit, &mut put);
+        self.serf.broadcasts.take(limit, &mut put);
+        self.queries.take(limit, &mut put);
+    }
+
+    pub(super) fn has_news(&self) -> bool {
+        !self.outbox.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
+    }
+}

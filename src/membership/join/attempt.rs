@@ -1,0 +1,134 @@
+//! One attempt to join a *target*, which is an address or a host name from the setting `join`.
+//!
+//! The attempt has the driver look the name up. It then runs a *push/pull*, an exchange of member lists over TCP, with each
+//! of the addresses in turn. A parameter `index` is the target's position in the setting.
+
+use core::net::{IpAddr, SocketAddr};
+
+use super::target::{JoinPhase, LeadsTo};
+use super::{JoinError, other_addrs};
+use crate::limits;
+use crate::membership::sync::SyncCause;
+use crate::membership::{Action, Event, Membership, ResolveId, Target};
+use crate::time::Instant;
+
+impl Membership {
+    /// Starts an attempt for each target that is due, or postpones it if too many are running.
+    pub(super) fn start_due_attempts(&mut self, now: Instant) {
+        let count = self.joins.targets.len();
+        let mut running =
+            self.joins.targets.iter().filter(|join| join.phase == JoinPhase::Exchanging).count();
+        // Start at a random target, or all nodes would ask the same servers, and dead ones would delay the rest.
+        let first = if count > limits::JOINS_MAX { self.rng.below(count) } else { 0 };
+
+        for index in (first..count).chain(0..first) {
+            let is_due = self.joins.targets[index].next_try().is_some_and(|at| at <= now);
+            if !is_due {
+                continue;
+            }
+            if running < limits::JOINS_MAX {
+                self.start_attempt(now, index);
+            } else {
+                self.joins.targets[index].postpone(now);
+            }
+            if self.joins.targets[index].phase == JoinPhase::Exchanging {
+                running += 1;
+            }
+        }
+    }
+
+    fn start_attempt(&mut self, now: Instant, index: usize) {
+        let targets = &mut self.joins.targets;
+        targets[index].next_addr = 0;
+        let Target::Name { host, .. } = &targets[index].target else {
+            return self.join_next_address(now, index);
+        };
+
+        let lookups = targets.iter().filter(|join| matches!(join.phase, JoinPhase::Resolving(_))).count();
+        if lookups >= limits::RESOLVES_MAX {
+            return targets[index].postpone(now);
+        }
+        let id = self.streams.next_id();
+        self.actions.push_back(Action::Resolve { id, host: host.clone() });
+        targets[index].phase = JoinPhase::Resolving(id);
+    }
+
+    /// Takes the result of a lookup. If `addresses` is empty, `error` says why. See also [`super::THIS_MACHINE`].
+    pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
+        self.begin_input(now);
+        match self.joins.targets.iter().position(|join| join.phase == JoinPhase::Resolving(id)) {
+            Some(index) => self.target_resolved(now, index, addresses, error),
+            None => self.operator_join_resolved(now, id, addresses, error),
+        }
+        self.finish_input(now);
+    }
+
+    fn target_resolved(&mut self, now: Instant, index: usize, addresses: &[IpAddr], error: &str) {
+        let result = self.classify_lookup(&self.joins.targets[index].target, addresses, error);
+        let join = &mut self.joins.targets[index];
+        let Target::Name { host, port } = &join.target else { return };
+        join.leads_to = match result {
+            Ok(leads_to) => leads_to,
+            Err(error) => {
+                self.events.push_back(Event::NotResolved { host: host.clone(), error: error.into() });
+                join.record_error(None, JoinError::new(error));
+                return join.back_off(now, &mut self.rng);
+            }
+        };
+        if !addresses.is_empty() {
+            join.addrs = other_addrs(addresses, *port, self.config.advertise);
+        }
+        self.joins.needs_review = true;
+        match join.leads_to {
+            LeadsTo::Others => self.join_next_address(now, index),
+            LeadsTo::ThisNode => join.phase = JoinPhase::Idle,
+            LeadsTo::ThisNodeSoFar => join.back_off(now, &mut self.rng),
+        }
+    }
+
+    /// Starts a push/pull with the next address at which no member is known to run, or ends the attempt. The attempt
+    /// continues after a success, because four nodes behind one name could otherwise form two pairs.
+    fn join_next_address(&mut self, now: Instant, index: usize) {
+        let join = &mut self.joins.targets[index];
+        join.phase = JoinPhase::Idle;
+        while let Some(&to) = join.addrs.get(join.next_addr) {
+            join.next_addr += 1;
+            let has_member = self.table.members().iter().any(|m| m.addr == to && m.is_known_to_run());
+            if has_member || self.leaving.is_some() {
+                continue;
+            }
+
+            if self.push_pull(now, to, SyncCause::Target(index)) {
+                self.joins.targets[index].phase = JoinPhase::Exchanging;
+            } else {
+                self.joins.targets[index].postpone(now);
+            }
+            return;
+        }
+    }
+
+    /// Takes the result of the push/pull with the address `to`, and goes on to the next address.
+    pub(in crate::membership) fn target_tried(
+        &mut self,
+        now: Instant,
+        index: usize,
+        to: SocketAddr,
+        error: Option<JoinError>,
+    ) {
+        let is_repeat = self.joins.targets[index].record_exchange(to, error.clone());
+        if error.is_none() {
+            self.announce_first_join();
+        }
+        self.join_next_address(now, index);
+        if error.is_some() && self.joins.targets[index].phase == JoinPhase::Idle {
+            self.joins.targets[index].back_off(now, &mut self.rng);
+        }
+        self.joins.needs_review = true;
+        // A target behind a NAT is retried forever. Reporting each success as a join would flood the event log.
+        self.events.push_back(Event::Synced {
+            addr: to,
+            join: !is_repeat,
+            error: error.map(|error| error.text),
+        });
+    }
+}

@@ -1,0 +1,152 @@
+//! Finds the cluster, by contacting the servers in the setting `join` and the members from the state file.
+//!
+//! A *target* is an entry of `join`: an address or a host name. To join it is to exchange member lists with it over TCP.
+//! It is tried again whenever no member is known to run there. This file keeps the list of targets, and matches them with
+//! the members.
+//!
+//! - `target`: the state of one target
+//! - `attempt`: one attempt to join a target
+//! - `lookup`: whether a host name means this node or other servers
+//! - `reply`: whether the peer's member list counts as a join
+//! - `rejoin`: contacts the members from the state file
+//! - `error`: why an attempt failed
+
+mod attempt;
+mod error;
+mod lookup;
+mod rejoin;
+mod reply;
+mod target;
+
+use core::net::SocketAddr;
+
+use super::{Changeable, Config, Member, Membership, Target};
+use crate::time::Instant;
+pub use error::JoinError;
+pub use lookup::THIS_MACHINE;
+pub(super) use lookup::{is_own_name, other_addrs};
+pub(super) use reply::IS_SELF;
+pub use target::JoinEntry;
+pub(super) use target::RETRY_MIN;
+use target::{Join, LeadsTo};
+
+pub(super) struct Joins {
+    pub targets: Vec<Join>,
+    /// Addresses from the state file that have not been tried yet. Each is tried once.
+    pub restored: Vec<SocketAddr>,
+    /// When to contact the first addresses in `restored`. Like every join, this waits for the next timeout, by which time
+    /// this node's tags take the restored members into account.
+    pub rejoin_at: Option<Instant>,
+    /// A member or a target changed during this input, so [`Membership::review_joins`] must run.
+    pub needs_review: bool,
+}
+
+impl Joins {
+    pub fn new(config: &Config, now: Instant) -> Self {
+        let targets = config.join.iter().map(|target| Join::new(target.clone(), config.advertise, now));
+        Self { targets: targets.collect(), restored: Vec::new(), rejoin_at: None, needs_review: true }
+    }
+
+    pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.targets.iter().filter_map(Join::next_try).chain(self.rejoin_at)
+    }
+
+    pub fn has_target_at(&self, addr: SocketAddr) -> bool {
+        self.targets.iter().any(|join| join.addrs.contains(&addr))
+    }
+
+    /// Returns, for each target, a member at one of its addresses. Both lists may have 1,000 entries and this runs after
+    /// every change, so it searches a sorted list of the addresses instead of comparing each pair.
+    fn members_by_address<'m>(&self, members: &'m [Member]) -> Vec<Option<&'m Member>> {
+        let mut targets_by_addr: Vec<(SocketAddr, usize)> = Vec::new();
+        for (index, join) in self.targets.iter().enumerate() {
+            targets_by_addr.extend(join.addrs.iter().map(|addr| (*addr, index)));
+        }
+        targets_by_addr.sort_unstable();
+
+        let mut found = vec![None; self.targets.len()];
+        for member in members {
+            let first = targets_by_addr.partition_point(|(addr, _)| *addr < member.addr);
+            for &(_, index) in targets_by_addr[first..].iter().take_while(|(addr, _)| *addr == member.addr) {
+                found[index] = prefer_running(found[index], Some(member));
+            }
+        }
+        found
+    }
+}
+
+impl Membership {
+    /// Starts the attempts that are due.
+    pub(super) fn join_when_due(&mut self, now: Instant) {
+        if self.leaving.is_none() {
+            self.start_rejoining(now);
+            self.start_due_attempts(now);
+        }
+    }
+
+    /// Matches targets with members, and retries the targets at which no member is known to run. That includes a server
+    /// that answers but advertises another address; it costs one push/pull a minute.
+    pub(super) fn review_joins(&mut self, now: Instant) {
+        let by_address = self.joins.members_by_address(self.table.members());
+        let knows_somebody = self.knows_somebody();
+        for (join, by_address) in self.joins.targets.iter_mut().zip(by_address) {
+            if knows_somebody && join.leads_to == LeadsTo::ThisNodeSoFar {
+                join.leads_to = LeadsTo::ThisNode;
+            }
+            let member = prefer_running(by_address, join.member_by_name(&self.table, &self.config.node));
+            join.review(now, member, &self.config.node, &mut self.rng);
+        }
+    }
+
+    /// Returns the entries of `join` that stand for other servers. It omits those that an operator forgot, and
+    /// those that answered but advertise another address, because their member is already in the table.
+    pub fn join_entries(&self) -> impl Iterator<Item = JoinEntry<'_>> {
+        self.joins.targets.iter().filter_map(Join::entry)
+    }
+
+    /// Whether every join target was reached at least once, and every running member from the state file was heard
+    /// or has failed.
+    pub fn is_joined(&self) -> bool {
+        !self.joins.targets.iter().any(Join::is_missing)
+            && !self.table.members().iter().any(rejoin::is_unheard)
+    }
+
+    /// Applies new settings. Existing join targets keep their state, and new ones are tried at once.
+    pub fn reconfigure(&mut self, now: Instant, changes: Changeable) {
+        self.begin_input(now);
+        let Changeable { join, members, allow, forget_after } = changes;
+        self.replace_targets(now, &join);
+        self.config.join = join;
+        self.config.members = members;
+        self.config.allow = allow;
+        self.config.forget_after = forget_after;
+        self.joins.needs_review = true;
+        self.finish_input(now);
+    }
+
+    fn replace_targets(&mut self, now: Instant, targets: &[Target]) {
+        // A target that stays is taken out of this list, which leaves `None` in its place.
+        let mut old: Vec<Option<Join>> =
+            core::mem::take(&mut self.joins.targets).into_iter().map(Some).collect();
+        let mut new_indexes = vec![None; old.len()];
+
+        for (new_index, target) in targets.iter().enumerate() {
+            let mut kept = None;
+            if let Some(old_index) =
+                old.iter().position(|join| matches!(join, Some(join) if join.target == *target))
+            {
+                new_indexes[old_index] = Some(new_index);
+                kept = old[old_index].take();
+            }
+            let join = kept.unwrap_or_else(|| Join::new(target.clone(), self.config.advertise, now));
+            self.joins.targets.push(join);
+        }
+        // Running exchanges refer to their target by its index.
+        self.streams.renumber_targets(|old_index| new_indexes.get(old_index).copied().flatten());
+    }
+}
+
+/// Returns the first member that is known to run, or else the first one.
+fn prefer_running<'m>(a: Option<&'m Member>, b: Option<&'m Member>) -> Option<&'m Member> {
+    a.into_iter().chain(b).find(|member| member.is_known_to_run()).or(a).or(b)
+}

@@ -1,0 +1,232 @@
+//! One entry of the setting `join`, a *target*: where it leads, which member is there, and when to try it next.
+//!
+//! Operators put the same `join` list on every server, and an entry without a known member counts as a missing voter. So an
+//! entry means this node, a known member, or a server that is still missing.
+//!
+//! An *attempt* looks the name up, and then runs a *push/pull*, an exchange of member lists over TCP, with each address.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::JoinError;
+use crate::membership::table::MemberTable;
+use crate::membership::{Member, ResolveId, Target};
+use crate::rng::Rng;
+use crate::time::Instant;
+
+/// The pause between two attempts starts here and doubles up to `RETRY_MAX`.
+pub(in crate::membership) const RETRY_MIN: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(60);
+const RETRY_JITTER_PERCENT: u32 = 20;
+
+/// The state of one target. It is retried for as long as no member is known to run there.
+pub(in crate::membership) struct Join {
+    pub target: Target,
+
+    // Where it leads.
+    /// The literal address, or the result of the last successful lookup without this node's addresses.
+    pub addrs: Vec<SocketAddr>,
+    pub leads_to: LeadsTo,
+    /// The name of the member there.
+    member: Option<Rc<str>>,
+    /// An operator has removed that member with `picored forget`. The target is not tried until a member runs there again.
+    forgotten: bool,
+
+    // The current or next attempt.
+    pub phase: JoinPhase,
+    /// The index in `addrs` at which the current attempt continues.
+    pub next_addr: usize,
+    /// The pause after the next failure.
+    backoff: Duration,
+
+    // The results so far.
+    /// The target was reached at least once since this process started.
+    reached: bool,
+    /// The addresses whose last push/pull succeeded.
+    answered: Vec<SocketAddr>,
+    failure: Option<LastFailure>,
+}
+
+struct LastFailure {
+    /// `None` if the lookup has failed.
+    addr: Option<SocketAddr>,
+    error: JoinError,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::membership) enum LeadsTo {
+    /// Other servers, as far as is known.
+    Others,
+    /// Only this node. The entry is never tried again.
+    ThisNode,
+    /// Only this node, but the name is not ours. It may be a round-robin name that returns one server at a time, so it
+    /// is looked up again until another member is known.
+    ThisNodeSoFar,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::membership) enum JoinPhase {
+    Idle,
+    Waiting {
+        until: Instant,
+    },
+    Resolving(ResolveId),
+    /// A push/pull with one of the addresses is running.
+    Exchanging,
+}
+
+/// A target that does not lead to this node, as the safety rules and `status` see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JoinEntry<'a> {
+    pub target: &'a Target,
+    /// The member at this target, if known.
+    pub member: Option<&'a str>,
+    /// The literal address, or the result of the last successful lookup.
+    pub addrs: &'a [SocketAddr],
+    /// Why the last attempt failed.
+    pub error: Option<&'a JoinError>,
+}
+
+impl Join {
+    /// `own` is this node's advertised address. The first attempt is due at once.
+    pub fn new(target: Target, own: SocketAddr, now: Instant) -> Self {
+        Self {
+            addrs: target.addr().into_iter().collect(),
+            leads_to: if target == Target::Addr(own) { LeadsTo::ThisNode } else { LeadsTo::Others },
+            target,
+            phase: JoinPhase::Waiting { until: now },
+            next_addr: 0,
+            backoff: RETRY_MIN,
+            reached: false,
+            answered: Vec::new(),
+            failure: None,
+            member: None,
+            forgotten: false,
+        }
+    }
+
+    pub fn next_try(&self) -> Option<Instant> {
+        match self.phase {
+            JoinPhase::Waiting { until } if !self.forgotten && self.leads_to != LeadsTo::ThisNode => {
+                Some(until)
+            }
+            _ => None,
+        }
+    }
+
+    /// Waits after a failure, each time for longer.
+    pub fn back_off(&mut self, now: Instant, rng: &mut Rng) {
+        self.phase = JoinPhase::Waiting { until: now + rng.jitter(self.backoff, RETRY_JITTER_PERCENT) };
+        self.backoff = (self.backoff * 2).min(RETRY_MAX);
+    }
+
+    /// Waits briefly, because this node has no connection or lookup to spare.
+    pub fn postpone(&mut self, now: Instant) {
+        self.phase = JoinPhase::Waiting { until: now + RETRY_MIN };
+    }
+
+    /// Stops or resumes the attempts, depending on whether `member`, the one at this target, is running.
+    pub fn review(&mut self, now: Instant, member: Option<&Member>, own_name: &str, rng: &mut Rng) {
+        if let Some(member) = member.filter(|m| *m.name != *own_name) {
+            self.member = Some(member.name.clone());
+        }
+        if self.leads_to == LeadsTo::ThisNode || member.is_some_and(Member::is_known_to_run) {
+            self.stop_trying();
+        } else if self.phase == JoinPhase::Idle {
+            self.back_off(now, rng);
+        }
+    }
+
+    fn stop_trying(&mut self) {
+        self.reached = true;
+        self.forgotten = false;
+        self.backoff = RETRY_MIN;
+        // An earlier refusal must not be blamed when the member fails.
+        if let Some(failure) = &mut self.failure {
+            failure.error.is_refusal = false;
+        }
+        if let JoinPhase::Waiting { .. } = self.phase {
+            self.phase = JoinPhase::Idle;
+        }
+    }
+
+    /// Records the result of a push/pull with `peer`. Returns true if both this one and the previous one succeeded.
+    pub fn record_exchange(&mut self, peer: SocketAddr, error: Option<JoinError>) -> bool {
+        let answered_before = self.answered.contains(&peer);
+        self.answered.retain(|addr| *addr != peer && self.addrs.contains(addr));
+        if let Some(error) = error {
+            self.record_error(Some(peer), error);
+            return false;
+        }
+        self.failure = None;
+        self.answered.push(peer);
+        self.reached = true;
+        answered_before
+    }
+
+    /// Stores `error`, unless that would hide the more useful fact that another address answers and refuses us.
+    pub fn record_error(&mut self, addr: Option<SocketAddr>, error: JoinError) {
+        let another_refuses = self.refusing_addr().is_some_and(|refusing| Some(refusing) != addr);
+        if error.is_refusal || !another_refuses {
+            self.failure = Some(LastFailure { addr, error });
+        }
+    }
+
+    /// The address of the last failure, if that was a refusal and the target still has the address.
+    fn refusing_addr(&self) -> Option<SocketAddr> {
+        let failure = self.failure.as_ref()?;
+        let addr = failure.addr?;
+        if failure.error.is_refusal && self.addrs.contains(&addr) { Some(addr) } else { None }
+    }
+
+    /// The address that was just tried turned out to be this node's.
+    pub fn remove_own_address(&mut self, own: SocketAddr) {
+        self.addrs.retain(|addr| *addr != own);
+        self.next_addr = self.next_addr.saturating_sub(1);
+        if self.addrs.is_empty() {
+            self.leads_to = LeadsTo::ThisNode;
+        }
+    }
+
+    /// An operator forgot the member at `addr`. A target that also has other addresses is still tried.
+    pub fn forget(&mut self, addr: SocketAddr) {
+        self.forgotten |= !self.addrs.is_empty() && self.addrs.iter().all(|known| *known == addr);
+    }
+
+    /// Matches a failing host name with the member of that name. The member may be reachable at another address, or DNS
+    /// may be down. Without the match, that server would count as two voters, one of them always missing.
+    pub fn member_by_name<'t>(&self, table: &'t MemberTable, own: &str) -> Option<&'t Member> {
+        let Target::Name { host, port } = &self.target else { return None };
+        let short = host.split('.').next().unwrap_or_default();
+        let member = table.get(host).or_else(|| table.get(short));
+        member.filter(|m| self.failure.is_some() && m.addr.port() == *port && *m.name != *own)
+    }
+
+    /// Whether the entry stands for another server that belongs to the cluster.
+    fn is_expected(&self) -> bool {
+        self.leads_to == LeadsTo::Others && !self.forgotten
+    }
+
+    pub fn is_missing(&self) -> bool {
+        self.is_expected() && !self.reached
+    }
+
+    /// Whether this is a host name that has resolved to another server or matches a member.
+    pub fn is_known_name(&self) -> bool {
+        matches!(self.target, Target::Name { .. }) && (!self.addrs.is_empty() || self.member.is_some())
+    }
+
+    pub fn entry(&self) -> Option<JoinEntry<'_>> {
+        let advertises_another_address = self.reached && self.member.is_none();
+        if !self.is_expected() || advertises_another_address {
+            return None;
+        }
+        Some(JoinEntry {
+            target: &self.target,
+            member: self.member.as_deref(),
+            addrs: &self.addrs,
+            error: self.failure.as_ref().map(|failure| &failure.error),
+        })
+    }
+}

@@ -1,0 +1,50 @@
+//! Reads and replaces a member's tags.
+//!
+//! Gossip carries up to 512 bytes of encoded tags, the *metadata* (`meta`). A member with more has *long tags*: its
+//! metadata only announces them, and they are fetched over TCP. These methods keep the two in step.
+
+use super::Member;
+use super::long_tags::{Knowledge, LongTags};
+use crate::tags::{Name, Tags};
+use crate::time::Instant;
+
+impl Member {
+    pub fn tags(&self) -> Tags<'_> {
+        match &self.long_tags {
+            Some(long) => long.packed.tags(),
+            None => self.meta.tags(),
+        }
+    }
+
+    /// Whether [`Member::tags`] are the current ones, or long tags are still missing.
+    pub fn knowledge(&self) -> Knowledge {
+        self.long_tags.as_ref().map_or(Knowledge::Current, |long| long.knowledge())
+    }
+
+    /// Whether the member runs, and its long tags have been missing for longer than a join takes.
+    pub fn has_overdue_tags(&self) -> bool {
+        self.is_known_to_run() && self.long_tags.as_ref().is_some_and(|long| long.is_overdue())
+    }
+
+    /// Replaces the metadata. `is_same_process` is true if the old tags are from the same process, and it has not been
+    /// away.
+    pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], is_same_process: bool) {
+        if *self.meta != *meta {
+            let long =
+                LongTags::announced(now, meta, self.tags(), self.long_tags.as_deref(), is_same_process);
+            self.long_tags = long.map(Box::new);
+            self.meta = meta.into();
+        }
+    }
+
+    /// Sets metadata and long tags that come together. The long tags may be empty or outdated.
+    pub(super) fn set_tags(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
+        self.long_tags = LongTags::announced(now, meta, Tags::of(long), None, false).map(Box::new);
+        self.meta = meta.into();
+    }
+
+    /// Whether `meta` is from another process than the present metadata.
+    pub(super) fn has_restarted(&self, meta: &[u8]) -> bool {
+        Tags::of(meta).get(Name::Start) != self.meta.tags().get(Name::Start)
+    }
+}

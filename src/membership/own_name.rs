@@ -1,0 +1,46 @@
+//! Detects that the cluster knows another server under this node's name, as after a server was cloned.
+//!
+//! Both servers see alive messages that *claim* their name for the other's address. The members ping only the one that they
+//! know by that name. So a server that sees such a claim and gets no pings is the one that the cluster ignores.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use crate::time::Instant;
+use crate::wire::Ping;
+
+/// The longest time between two pings to a node that the cluster knows. The usual time is about one probe interval.
+const PING_GAP_MAX: Duration = Duration::from_secs(60);
+/// How long another server's claim to our name counts. Every exchange of member lists repeats the claim, and those are six
+/// minutes apart in the largest clusters.
+const CLAIM_LIFETIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Default)]
+pub(super) struct OwnName {
+    /// When another member pinged this node by its name.
+    pinged_at: Option<Instant>,
+    /// The time and address of the last conflicting claim.
+    claimed: Option<(Instant, SocketAddr)>,
+}
+
+impl OwnName {
+    /// Records a UDP or TCP ping.
+    pub fn pinged(&mut self, now: Instant, ping: &Ping<'_>, own: &str) {
+        if *ping.node == *own && *ping.source.node != *own {
+            self.pinged_at = Some(now);
+            self.claimed = None;
+        }
+    }
+
+    /// Records a conflicting claim, unless this node was pinged by its name recently.
+    pub fn claimed_at(&mut self, now: Instant, addr: SocketAddr) {
+        if self.pinged_at.is_none_or(|at| now.since(at) > PING_GAP_MAX) {
+            self.claimed = Some((now, addr));
+        }
+    }
+
+    /// The server that the others know by this node's name.
+    pub fn namesake(&self, now: Instant) -> Option<SocketAddr> {
+        self.claimed.filter(|(at, _)| now.since(*at) <= CLAIM_LIFETIME).map(|(_, addr)| addr)
+    }
+}

@@ -1,0 +1,38 @@
+//! Collects the signs that this node itself is at fault when its probes fail.
+//!
+//! The agent gives them to the self-check rule in `safety`, which keeps such a node from changing DNS.
+
+use core::net::SocketAddr;
+
+use crate::membership::Membership;
+use crate::time::Instant;
+
+/// Signs that this node itself has a problem. The self-check rule reads them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Evidence {
+    /// Lifeguard's health score.
+    pub score: u32,
+    /// The number of other running members.
+    pub others: usize,
+    /// The number of other running members to which the last send failed.
+    pub unsendable: usize,
+    /// Probe rounds begun since the start.
+    pub rounds: u64,
+    /// Another server that the cluster knows under this node's name.
+    pub namesake: Option<SocketAddr>,
+    /// This node's advertised address, while it reaches its peers but they cannot reach it there.
+    pub unreachable_at: Option<SocketAddr>,
+}
+
+impl Membership {
+    pub fn evidence(&self, now: Instant) -> Evidence {
+        Evidence {
+            score: self.health_score(),
+            others: self.running_peers().count(),
+            unsendable: self.running_peers().filter(|m| m.unsendable).count(),
+            rounds: self.prober.rounds,
+            namesake: self.own_name.namesake(now),
+            unreachable_at: self.unreachable_at(),
+        }
+    }
+}

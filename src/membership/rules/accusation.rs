@@ -1,0 +1,143 @@
+//! Applies suspect and dead messages to the member table (memberlist's suspectNode and deadNode).
+//!
+//! Both are *accusations*, of the type [`Claim`]: the member `from` says that `node` has stopped answering. An accusation
+//! names the *incarnation* that it is about, a counter that only the accused raises. The accused *refutes* it with an alive
+//! message of a higher incarnation. A suspect that does not do so in time is declared dead.
+//!
+//! A member that leaves on purpose first gossips Serf's *leave intent*, and then its *goodbye*, a dead message about
+//! itself.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use crate::membership::suspicion::Suspicion;
+use crate::membership::{Event, Member, Membership, State, suspicion};
+use crate::time::Instant;
+use crate::wire::{Claim, Message};
+
+/// The longest expected time from a leave intent to the first suspicion. It is twice the sum of the two steps of
+/// leaving (5 s each), the next probe and a slow prober's second attempt.
+pub(super) const LEAVE_TIME: Duration = Duration::from_secs(30);
+
+impl Membership {
+    /// Handles a suspect message. It starts a suspicion, or confirms the running one, which then ends sooner.
+    pub(in crate::membership) fn handle_suspect(&mut self, now: Instant, claim: &Claim<'_>) {
+        self.inbound.handle_accusation(claim, &self.config.node);
+        let cluster_size = self.estimated_members(now);
+        let Some(member) = self.table.get_mut(claim.node) else { return };
+        if claim.incarnation < member.incarnation {
+            return self.repeat_refutation(claim);
+        }
+
+        // Peers that already list a member as failed send no confirmations. If the member is alive only according to the
+        // state file, their table counts as confirmation. memberlist would wait for the longest timeout.
+        let is_confirmed = member.failed_elsewhere && !member.heard;
+        if let Some(suspicion) = &mut member.suspicion {
+            if is_confirmed {
+                suspicion.shorten();
+            } else if suspicion.confirm(claim.from) {
+                self.broadcast(claim.node, &Message::Suspect(*claim));
+            }
+            return;
+        }
+        if member.state != State::Alive {
+            return;
+        }
+        if *claim.node == *self.config.node {
+            return self.refute(claim.incarnation);
+        }
+
+        let timing = &self.config.timing;
+        let mut suspicion =
+            Suspicion::new(now, claim.from, cluster_size, timing.suspicion_mult, timing.probe_interval);
+        if is_confirmed {
+            suspicion.shorten();
+        }
+        member.suspicion = Some(Box::new(suspicion));
+        member.incarnation = claim.incarnation;
+        member.set_state(now, State::Suspect);
+        self.broadcast(claim.node, &Message::Suspect(*claim));
+        self.events.push_back(Event::Suspected { node: claim.node.into(), from: claim.from.into() });
+    }
+
+    /// Handles a dead message.
+    pub(in crate::membership) fn handle_dead(&mut self, now: Instant, claim: &Claim<'_>) {
+        self.inbound.handle_accusation(claim, &self.config.node);
+        let intent_lifetime = self.leave_intent_lifetime(now);
+        let me = self.config.node.clone();
+        let Some(member) = self.table.get_mut(claim.node) else {
+            return self.sync_about_unknown_dead(now, claim);
+        };
+        if claim.incarnation < member.incarnation {
+            return self.repeat_refutation(claim);
+        }
+        if member.may_mean_previous_owner(now, claim, self.config.timing.gossip_to_the_dead) {
+            // The message may be about a server that had this name before. Reduce it to a suspicion, which the new server
+            // can refute. The accuser must not be the member itself.
+            let from = if is_goodbye(claim) { &*me } else { claim.from };
+            return self.handle_suspect(now, &Claim { from, ..*claim });
+        }
+
+        member.suspicion = None;
+        if !member.state.is_running() {
+            return;
+        }
+        let has_leave_intent = member.leave_heard.is_some_and(|at| now.since(at) <= intent_lifetime);
+        if *claim.node != *me {
+            self.apply_dead(now, claim, has_leave_intent);
+        } else if self.leaving.is_some() {
+            // A leaving node does not refute its death. It turns the message into its own goodbye.
+            self.apply_dead(now, &Claim { from: &me, ..*claim }, has_leave_intent);
+        } else {
+            self.refute(claim.incarnation);
+        }
+    }
+
+    /// Accepts a dead message, gossips it, and reports that the member has left or failed.
+    fn apply_dead(&mut self, now: Instant, claim: &Claim<'_>, has_leave_intent: bool) {
+        let Some(member) = self.table.get_mut(claim.node) else { return };
+        // As in Serf, a member that dies after a leave intent has left. Its goodbye may have been lost.
+        let has_left = is_goodbye(claim) || has_leave_intent;
+        member.incarnation = claim.incarnation;
+        member.said_goodbye = is_goodbye(claim);
+        member.set_state(now, if has_left { State::Left } else { State::Dead });
+
+        self.joins.needs_review = true;
+        self.broadcast(claim.node, &Message::Dead(*claim));
+        let node: Rc<str> = claim.node.into();
+        let event =
+            if has_left { Event::Left { node } } else { Event::Failed { node, from: claim.from.into() } };
+        self.events.push_back(event);
+    }
+
+    /// How long a leave intent turns a death into a departure: until the slowest suspicion would have ended.
+    fn leave_intent_lifetime(&self, now: Instant) -> Duration {
+        let timing = &self.config.timing;
+        let members = self.estimated_members(now);
+        LEAVE_TIME + suspicion::timeout_max(timing.suspicion_mult, members, timing.probe_interval)
+    }
+
+    /// Declares the suspects dead that did not refute in time.
+    pub(in crate::membership) fn expire_suspicions(&mut self, now: Instant) {
+        while let Some(member) = self.table.members().iter().find(|member| is_suspicion_over(now, member)) {
+            let node = member.name.clone();
+            self.declare_dead(now, &node);
+        }
+    }
+
+    /// Declares `node` dead in this node's name. Such a claim is always about the present owner of the name.
+    pub(in crate::membership) fn declare_dead(&mut self, now: Instant, node: &str) {
+        let Some(member) = self.table.get_mut(node) else { return };
+        member.previous_owner = None;
+        let claim = Claim { node, from: &self.config.node.clone(), incarnation: member.incarnation };
+        self.handle_dead(now, &claim);
+    }
+}
+
+fn is_goodbye(dead: &Claim<'_>) -> bool {
+    dead.from == dead.node
+}
+
+fn is_suspicion_over(now: Instant, member: &Member) -> bool {
+    member.suspicion.as_ref().is_some_and(|suspicion| suspicion.deadline() <= now)
+}

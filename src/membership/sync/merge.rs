@@ -1,0 +1,104 @@
+//! Merges a peer's member list (its *table*) into ours.
+//!
+//! Each entry is treated like the gossip message that says the same: an entry that lists par1 as alive is an alive
+//! message about par1. So the usual rules decide whether it is news. They compare *incarnations*, the counters that order
+//! the messages about a member.
+
+use core::net::SocketAddr;
+
+use crate::limits;
+use crate::membership::member::MemberSource;
+use crate::membership::versions::{Versions, verify_protocol};
+use crate::membership::wire_addr::WireAddr;
+use crate::membership::{Event, Membership, State};
+use crate::time::Instant;
+use crate::wire::Claim;
+use crate::wire::stream::{NodeState, PushPull, WireState};
+
+impl Membership {
+    /// Merges a peer's table. `from` is the peer's address if we opened the stream. An error changes nothing.
+    pub(in crate::membership) fn merge(
+        &mut self,
+        now: Instant,
+        table: &PushPull<'_>,
+        from: Option<SocketAddr>,
+    ) -> Result<(), Box<str>> {
+        self.verify_versions(now, table)?;
+        let mut nodes: Vec<&NodeState<'_>> =
+            table.nodes.iter().filter(|node| self.counters.check_incarnation(node.incarnation)).collect();
+        // memberlist sends them unordered. In name order, inserting many new members moves few entries.
+        nodes.sort_by_key(|node| node.name);
+
+        for node in &nodes {
+            self.merge_entry(now, node, from);
+        }
+        // Serf's part says which of the dead members have left on purpose, so it comes before they are added.
+        self.handle_user_state(now, table.user_state);
+        for node in nodes.iter().filter(|node| node.state == WireState::Dead) {
+            self.merge_failed(now, node);
+        }
+        for node in &nodes {
+            self.take_long_tags(node);
+        }
+        Ok(())
+    }
+
+    fn merge_entry(&mut self, now: Instant, node: &NodeState<'_>, from: Option<SocketAddr>) {
+        let me = self.config.node.clone();
+        if *node.name == *me {
+            self.report_own_entry(node);
+        }
+
+        let incarnation = node.incarnation;
+        match node.state {
+            WireState::Alive => self.handle_alive(now, &node.as_alive(), from),
+            // A dead message in the member's own name means that it has left.
+            WireState::Left => {
+                self.handle_dead(now, &Claim { node: node.name, from: node.name, incarnation })
+            }
+            // As in memberlist, a death in a peer's table only starts a suspicion.
+            WireState::Dead | WireState::Suspect => {
+                if let Some(member) = self.table.get_mut(node.name) {
+                    member.failed_elsewhere |= node.state == WireState::Dead && member.state.is_running();
+                }
+                self.handle_suspect(now, &Claim { node: node.name, from: &me, incarnation });
+            }
+            WireState::Unknown => {}
+        }
+    }
+
+    /// Reports a peer's entry for this node if its tags (`meta`) differ from ours.
+    fn report_own_entry(&mut self, node: &NodeState<'_>) {
+        let me = self.me();
+        let is_here = WireAddr::parse(node.addr, node.port) == Some(me.wire_addr());
+        let is_other_server = !is_here && node.state == WireState::Alive;
+        if is_other_server || *node.meta == *me.meta || node.meta.len() > limits::META_MAX {
+            return;
+        }
+        let long = node.long_tags.filter(|long| (1..=limits::LONG_TAGS_MAX).contains(&long.len()));
+        self.events.push_back(Event::OwnSeen { meta: long.unwrap_or(node.meta).into() });
+    }
+
+    /// Checks that the members of both tables have a protocol version in common (memberlist's verifyProtocol).
+    fn verify_versions(&self, now: Instant, table: &PushPull<'_>) -> Result<(), Box<str>> {
+        let dead_time = self.config.timing.gossip_to_the_dead;
+        let first_hand = self
+            .table
+            .members()
+            .iter()
+            .filter(|m| m.is_current(now, dead_time) && m.source == MemberSource::Own);
+        let local = first_hand.map(|m| Versions {
+            name: &m.name,
+            alive: m.state == State::Alive,
+            vsn: m.vsn,
+            known: true,
+        });
+        let remote = table.nodes.iter().map(|node| Versions {
+            name: node.name,
+            alive: node.state == WireState::Alive,
+            vsn: node.vsn.try_into().unwrap_or([0; 6]),
+            known: node.vsn.len() == 6,
+        });
+        verify_protocol(local.chain(remote))
+    }
+}
