@@ -3,20 +3,15 @@
 //! A *sealed* message is a version byte, the nonce, the ciphertext and GCM's authentication tag. Version 0 pads the
 //! plaintext, and is only read. Version 1 does not. `aad` is additional data that the tag covers but that is not encrypted,
 //! such as the cluster's label.
+//!
+//! `crypt/key.rs` has one key, and `crypt/ring.rs` the rules for adding and removing keys.
 
-use core::fmt;
-
-use aes_gcm::aead::array::Array;
-use aes_gcm::aead::consts::U12;
-use aes_gcm::aead::{AeadInOut, KeyInit};
-use aes_gcm::aes::Aes192;
-use aes_gcm::{Aes128Gcm, Aes256Gcm, AesGcm};
+mod key;
+mod ring;
 
 use super::Error;
-use crate::encoding::packed::{Pack, Packer, Unpacker, packed};
-use crate::limits::KEYS_MAX;
-
-type Aes192Gcm = AesGcm<Aes192, U12>;
+pub use key::Key;
+pub use ring::{KeyError, KeyRing};
 
 /// Version byte and nonce, before the ciphertext.
 pub(super) const HEAD: usize = 1 + 12;
@@ -27,172 +22,7 @@ const OVERHEAD: usize = HEAD + TAG;
 /// AES's block: version 0 pads to it (PKCS#7, 1 to 16 bytes).
 const BLOCK: usize = 16;
 
-/// One key. Debug output does not reveal it.
-#[derive(Clone)]
-pub struct Key {
-    bytes: Box<[u8]>,
-    cipher: Cipher,
-}
-
-// Boxed: the expanded keys are of different sizes, up to a KiB, and there are few of them.
-#[derive(Clone)]
-enum Cipher {
-    Aes128(Box<Aes128Gcm>),
-    Aes192(Box<Aes192Gcm>),
-    Aes256(Box<Aes256Gcm>),
-}
-
-impl Key {
-    /// A key of 16, 24 or 32 bytes (AES-128, -192, -256); `None` for any other length.
-    pub fn new(bytes: &[u8]) -> Option<Self> {
-        let cipher = match bytes.len() {
-            16 => Cipher::Aes128(Box::new(Aes128Gcm::new_from_slice(bytes).ok()?)),
-            24 => Cipher::Aes192(Box::new(Aes192Gcm::new_from_slice(bytes).ok()?)),
-            32 => Cipher::Aes256(Box::new(Aes256Gcm::new_from_slice(bytes).ok()?)),
-            _ => return None,
-        };
-        Some(Self { bytes: bytes.into(), cipher })
-    }
-
-    /// The secret bytes. Use them only for the key file and `serf keys -list`.
-    pub fn bytes(&self) -> &[u8] {
-        &self.bytes
-    }
-
-    /// Returns eight hex digits that identify the key without revealing it. They are the start of the GCM tag of an
-    /// empty message under a fixed nonce.
-    pub fn fingerprint(&self) -> String {
-        let tag = self.encrypt(&[0xFF; 12], b"picored key fingerprint", &mut []);
-        tag.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
-    }
-
-    fn encrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8]) -> [u8; TAG] {
-        let nonce = Array::from(*nonce);
-        let tag = match &self.cipher {
-            Cipher::Aes128(aes) => aes.encrypt_inout_detached(&nonce, aad, text.into()),
-            Cipher::Aes192(aes) => aes.encrypt_inout_detached(&nonce, aad, text.into()),
-            Cipher::Aes256(aes) => aes.encrypt_inout_detached(&nonce, aad, text.into()),
-        };
-        tag.expect("only 64 GiB and more are too much for GCM").into()
-    }
-
-    /// Leaves `text` unchanged unless the tag verifies.
-    fn decrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8], tag: &[u8; TAG]) -> bool {
-        let (nonce, tag) = (Array::from(*nonce), Array::from(*tag));
-        let result = match &self.cipher {
-            Cipher::Aes128(aes) => aes.decrypt_inout_detached(&nonce, aad, text.into(), &tag),
-            Cipher::Aes192(aes) => aes.decrypt_inout_detached(&nonce, aad, text.into(), &tag),
-            Cipher::Aes256(aes) => aes.decrypt_inout_detached(&nonce, aad, text.into(), &tag),
-        };
-        result.is_ok()
-    }
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Key(..)")
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        self.bytes == other.bytes
-    }
-}
-
-impl Eq for Key {}
-
-impl Pack for Key {
-    fn pack(&self, packer: &mut Packer) {
-        packer.bytes(&self.bytes);
-    }
-
-    fn unpack(unpacker: &mut Unpacker<'_>) -> Self {
-        Self::new(unpacker.bytes()).unwrap_or_else(|| {
-            unpacker.fail();
-            Self::new(&[0; 16]).expect("AES-128 has keys of 16 bytes")
-        })
-    }
-}
-
-/// Why a key change was refused. `serf keys` shows the text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyError {
-    /// Neither 16 nor 24 nor 32 bytes.
-    Length,
-    /// The ring already has [`KEYS_MAX`] keys.
-    Full,
-    /// The key is not installed.
-    Unknown,
-    /// The one that encrypts cannot be removed.
-    Primary,
-}
-
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Length => f.write_str("this is not a key: keys have 16, 24 or 32 bytes"),
-            Self::Full => write!(f, "there are {KEYS_MAX} keys already; remove one first"),
-            Self::Unknown => f.write_str("this key is not installed here; install it first"),
-            Self::Primary => write!(f, "this is the primary key; switch to another key before you remove it"),
-        }
-    }
-}
-
-/// The keys of this node: the first encrypts, all decrypt. No keys: nothing is encrypted.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyRing {
-    pub keys: Vec<Key>,
-}
-
-packed! {
-    struct KeyRing { keys }
-}
-
 impl KeyRing {
-    pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
-    }
-
-    // These follow Serf's rules for a key ring. Each returns whether the ring changed.
-
-    /// Adds a key for decryption. An existing key keeps its position.
-    pub fn install(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
-        let key = Key::new(bytes).ok_or(KeyError::Length)?;
-        if self.keys.contains(&key) {
-            return Ok(false);
-        }
-        if self.keys.len() >= KEYS_MAX {
-            return Err(KeyError::Full);
-        }
-        self.keys.push(key);
-        Ok(true)
-    }
-
-    /// Lets an installed key encrypt.
-    pub fn make_primary(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
-        let at = self.position(bytes).ok_or(KeyError::Unknown)?;
-        let key = self.keys.remove(at);
-        self.keys.insert(0, key);
-        Ok(at > 0)
-    }
-
-    /// Removes a key. Removing an unknown key is not an error.
-    pub fn remove(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
-        match self.position(bytes) {
-            None => Ok(false),
-            Some(0) => Err(KeyError::Primary),
-            Some(at) => {
-                self.keys.remove(at);
-                Ok(true)
-            }
-        }
-    }
-
-    fn position(&self, bytes: &[u8]) -> Option<usize> {
-        self.keys.iter().position(|key| *key.bytes == *bytes)
-    }
-
     /// Bytes that encryption adds (version 1): 29, or 0 without keys.
     pub fn overhead(&self) -> usize {
         if self.is_empty() { 0 } else { OVERHEAD }
@@ -229,12 +59,12 @@ impl KeyRing {
         let (nonce, rest) = rest.split_first_chunk_mut::<12>().ok_or(Error::NotAuthentic)?;
         let (text, tag) = rest.split_last_chunk_mut::<TAG>().ok_or(Error::NotAuthentic)?;
         // Version 0 is always padded to whole blocks, one at least.
-        let sound = match version {
+        let is_well_formed = match version {
             0 => !text.is_empty() && text.len().is_multiple_of(BLOCK),
             1 => true,
             _ => false,
         };
-        if !sound || !self.keys.iter().any(|key| key.decrypt(nonce, aad, text, tag)) {
+        if !is_well_formed || !self.keys.iter().any(|key| key.decrypt(nonce, aad, text, tag)) {
             return Err(Error::NotAuthentic);
         }
         let len = if version == 0 { unpadded(text)? } else { text.len() };
@@ -250,14 +80,15 @@ impl KeyRing {
 fn unpadded(text: &[u8]) -> Result<usize, Error> {
     let padding = usize::from(*text.last().ok_or(Error::Malformed)?);
     let len = text.len().checked_sub(padding).ok_or(Error::Malformed)?;
-    let sound =
+    let is_well_formed =
         (1..=BLOCK).contains(&padding) && text[len..].iter().all(|&byte| usize::from(byte) == padding);
-    if sound { Ok(len) } else { Err(Error::Malformed) }
+    if is_well_formed { Ok(len) } else { Err(Error::Malformed) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::KEYS_MAX;
 
     fn ring(keys: &[&[u8]]) -> KeyRing {
         KeyRing { keys: keys.iter().map(|key| Key::new(key).unwrap()).collect() }

@@ -1,12 +1,16 @@
-//! memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted
-//! keys, and nil for empty values.
+//! Reads memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted keys, and
+//! nil for empty values. `msgpack/writer.rs` writes it, and `msgpack/skip.rs` skips unknown values.
 //!
-//! Only the markers come from `rmp`. Its readers and writers do not know the old raw type, and their errors
-//! make it awkward to distinguish an incomplete stream from a malformed one.
+//! Each value begins with a *marker*, a byte that gives its type. Only the markers come from `rmp`. Its readers and
+//! writers do not know the old raw type, and their errors make it awkward to distinguish an incomplete stream from a
+//! malformed one.
 
-use rmp::Marker;
+mod skip;
+mod writer;
 
 use super::Error;
+use rmp::Marker;
+pub use writer::{write_array, write_bool, write_bytes, write_map, write_str, write_uint};
 
 const FIXSTR_EMPTY: u8 = 0xA0;
 const FIXSTR_LONGEST: u8 = 0xBF;
@@ -61,8 +65,8 @@ impl<'a> Reader<'a> {
     pub fn map(&mut self) -> Result<u32, Error> {
         match self.marker()? {
             Marker::FixMap(n) => Ok(u32::from(n)),
-            Marker::Map16 => self.be(2).map(|n| n as u32),
-            Marker::Map32 => self.be(4).map(|n| n as u32),
+            Marker::Map16 => self.big_endian(2).map(|n| n as u32),
+            Marker::Map32 => self.big_endian(4).map(|n| n as u32),
             _ => Err(Error::Malformed),
         }
     }
@@ -72,8 +76,8 @@ impl<'a> Reader<'a> {
         match self.marker()? {
             Marker::Null => Ok(0),
             Marker::FixArray(n) => Ok(u32::from(n)),
-            Marker::Array16 => self.be(2).map(|n| n as u32),
-            Marker::Array32 => self.be(4).map(|n| n as u32),
+            Marker::Array16 => self.big_endian(2).map(|n| n as u32),
+            Marker::Array32 => self.big_endian(4).map(|n| n as u32),
             _ => Err(Error::Malformed),
         }
     }
@@ -94,14 +98,14 @@ impl<'a> Reader<'a> {
             Marker::Null => Ok(0),
             Marker::FixPos(n) => Ok(i128::from(n)),
             Marker::FixNeg(n) => Ok(i128::from(n)),
-            Marker::U8 => self.be(1).map(i128::from),
-            Marker::U16 => self.be(2).map(i128::from),
-            Marker::U32 => self.be(4).map(i128::from),
-            Marker::U64 => self.be(8).map(i128::from),
-            Marker::I8 => self.be(1).map(|n| i128::from(n as u8 as i8)),
-            Marker::I16 => self.be(2).map(|n| i128::from(n as u16 as i16)),
-            Marker::I32 => self.be(4).map(|n| i128::from(n as u32 as i32)),
-            Marker::I64 => self.be(8).map(|n| i128::from(n as i64)),
+            Marker::U8 => self.big_endian(1).map(i128::from),
+            Marker::U16 => self.big_endian(2).map(i128::from),
+            Marker::U32 => self.big_endian(4).map(i128::from),
+            Marker::U64 => self.big_endian(8).map(i128::from),
+            Marker::I8 => self.big_endian(1).map(|n| i128::from(n as u8 as i8)),
+            Marker::I16 => self.big_endian(2).map(|n| i128::from(n as u16 as i16)),
+            Marker::I32 => self.big_endian(4).map(|n| i128::from(n as u32 as i32)),
+            Marker::I64 => self.big_endian(8).map(|n| i128::from(n as i64)),
             _ => Err(Error::Malformed),
         }
     }
@@ -133,51 +137,6 @@ impl<'a> Reader<'a> {
         if elements.iter().all(|&byte| byte < 0x80) { Ok(elements) } else { Err(Error::Malformed) }
     }
 
-    /// Skips one value and all that it contains. It does not recurse: an array or map only raises the count
-    /// of values left to skip.
-    pub fn skip(&mut self) -> Result<(), Error> {
-        let mut left: u64 = 1;
-        while left > 0 {
-            left -= 1;
-            self.count()?;
-            let (bytes, values) = self.extent()?;
-            self.take(bytes)?;
-            left = left.saturating_add(values);
-        }
-        Ok(())
-    }
-
-    /// Reads a marker and returns how many bytes and how many values follow it.
-    fn extent(&mut self) -> Result<(usize, u64), Error> {
-        Ok(match self.marker()? {
-            Marker::FixPos(_) | Marker::FixNeg(_) | Marker::Null | Marker::True | Marker::False => (0, 0),
-            Marker::U8 | Marker::I8 => (1, 0),
-            Marker::U16 | Marker::I16 => (2, 0),
-            Marker::U32 | Marker::I32 | Marker::F32 => (4, 0),
-            Marker::U64 | Marker::I64 | Marker::F64 => (8, 0),
-            Marker::FixStr(n) => (usize::from(n), 0),
-            Marker::Str8 | Marker::Bin8 => (self.be(1)? as usize, 0),
-            Marker::Str16 | Marker::Bin16 => (self.be(2)? as usize, 0),
-            Marker::Str32 | Marker::Bin32 => (self.be(4)? as usize, 0),
-            // The type byte of an extension counts with its data.
-            Marker::FixExt1 => (2, 0),
-            Marker::FixExt2 => (3, 0),
-            Marker::FixExt4 => (5, 0),
-            Marker::FixExt8 => (9, 0),
-            Marker::FixExt16 => (17, 0),
-            Marker::Ext8 => ((self.be(1)? as usize).saturating_add(1), 0),
-            Marker::Ext16 => ((self.be(2)? as usize).saturating_add(1), 0),
-            Marker::Ext32 => ((self.be(4)? as usize).saturating_add(1), 0),
-            Marker::FixArray(n) => (0, u64::from(n)),
-            Marker::Array16 => (0, self.be(2)?),
-            Marker::Array32 => (0, self.be(4)?),
-            Marker::FixMap(n) => (0, 2 * u64::from(n)),
-            Marker::Map16 => (0, 2 * self.be(2)?),
-            Marker::Map32 => (0, 2 * self.be(4)?),
-            Marker::Reserved => return Err(Error::Malformed),
-        })
-    }
-
     /// Like [`Reader::str`], but accepts any bytes.
     pub fn raw(&mut self) -> Result<&'a [u8], Error> {
         // Nearly all tags are fixstr, and reading them is most of a large cluster's work.
@@ -192,21 +151,12 @@ impl<'a> Reader<'a> {
         let len = match self.marker()? {
             Marker::Null => 0,
             Marker::FixStr(n) => u64::from(n),
-            Marker::Str8 | Marker::Bin8 => self.be(1)?,
-            Marker::Str16 | Marker::Bin16 => self.be(2)?,
-            Marker::Str32 | Marker::Bin32 => self.be(4)?,
+            Marker::Str8 | Marker::Bin8 => self.big_endian(1)?,
+            Marker::Str16 | Marker::Bin16 => self.big_endian(2)?,
+            Marker::Str32 | Marker::Bin32 => self.big_endian(4)?,
             _ => return Err(Error::Malformed),
         };
         self.take(len as usize)
-    }
-
-    fn marker(&mut self) -> Result<Marker, Error> {
-        Ok(Marker::from_u8(self.be(1)? as u8))
-    }
-
-    /// A big-endian number of `width` bytes, 8 at most.
-    fn be(&mut self, width: usize) -> Result<u64, Error> {
-        Ok(self.take(width)?.iter().fold(0, |n, &byte| n << 8 | u64::from(byte)))
     }
 
     /// The next `len` bytes, raw.
@@ -216,65 +166,20 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
+    fn marker(&mut self) -> Result<Marker, Error> {
+        Ok(Marker::from_u8(self.big_endian(1)? as u8))
+    }
+
+    /// A big-endian number of `width` bytes, 8 at most.
+    fn big_endian(&mut self, width: usize) -> Result<u64, Error> {
+        Ok(self.take(width)?.iter().fold(0, |n, &byte| n << 8 | u64::from(byte)))
+    }
+
+    /// Counts one value against the limit.
     fn count(&mut self) -> Result<(), Error> {
         self.values = self.values.checked_sub(1).ok_or(Error::TooLong)?;
         Ok(())
     }
-}
-
-/// Appends the head of a map of `entries` entries.
-pub fn write_map(out: &mut Vec<u8>, entries: usize) {
-    write_head(out, entries, 16, [Marker::FixMap(entries as u8), Marker::Map16, Marker::Map32]);
-}
-
-/// Appends the head of an array of `elements` elements.
-pub fn write_array(out: &mut Vec<u8>, elements: usize) {
-    write_head(out, elements, 16, [Marker::FixArray(elements as u8), Marker::Array16, Marker::Array32]);
-}
-
-/// Appends a text: fixstr, raw16 or raw32, never `str8` (go-msgpack 0.5.5 does not write it).
-pub fn write_str(out: &mut Vec<u8>, text: &str) {
-    write_raw(out, text.as_bytes());
-}
-
-/// Appends bytes as [`write_str`] does; nil if there are none.
-pub fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    if bytes.is_empty() { out.push(Marker::Null.to_u8()) } else { write_raw(out, bytes) }
-}
-
-/// Appends a number in the shortest unsigned form.
-pub fn write_uint(out: &mut Vec<u8>, n: u64) {
-    match n {
-        0..=0x7F => out.push(n as u8),
-        0x80..=0xFF => write_be(out, Marker::U8, n, 1),
-        0x100..=0xFFFF => write_be(out, Marker::U16, n, 2),
-        0x1_0000..=0xFFFF_FFFF => write_be(out, Marker::U32, n, 4),
-        _ => write_be(out, Marker::U64, n, 8),
-    }
-}
-
-/// Appends true or false.
-pub fn write_bool(out: &mut Vec<u8>, value: bool) {
-    out.push(if value { Marker::True } else { Marker::False }.to_u8());
-}
-
-fn write_raw(out: &mut Vec<u8>, bytes: &[u8]) {
-    write_head(out, bytes.len(), 32, [Marker::FixStr(bytes.len() as u8), Marker::Str16, Marker::Str32]);
-    out.extend_from_slice(bytes);
-}
-
-/// Appends the shortest of three markers that can hold `len`.
-fn write_head(out: &mut Vec<u8>, len: usize, fixed_below: usize, [fixed, short, long]: [Marker; 3]) {
-    match len {
-        _ if len < fixed_below => out.push(fixed.to_u8()),
-        ..=0xFFFF => write_be(out, short, len as u64, 2),
-        _ => write_be(out, long, len as u64, 4),
-    }
-}
-
-fn write_be(out: &mut Vec<u8>, marker: Marker, n: u64, width: usize) {
-    out.push(marker.to_u8());
-    out.extend_from_slice(&n.to_be_bytes()[8 - width..]);
 }
 
 #[cfg(test)]

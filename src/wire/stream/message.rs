@@ -6,9 +6,10 @@
 //! source.
 
 use crate::limits::{STREAM_MAX, STREAM_NODES_MAX};
+use crate::wire::message::checked_vsn;
 use crate::wire::msgpack::{self, Reader};
 use crate::wire::structs::{Value, field, go_struct, read_field};
-use crate::wire::{ACK, Ack, Alive, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER, checked_vsn};
+use crate::wire::{ACK, Ack, Alive, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER};
 
 /// Member states on the wire (`pushNodeState.State`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
