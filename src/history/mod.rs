@@ -13,6 +13,7 @@ mod format;
 mod numbers;
 pub mod row;
 pub mod span;
+mod span_format;
 
 use serde::Serialize;
 

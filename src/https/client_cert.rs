@@ -9,7 +9,8 @@ use rustls::crypto::CryptoProvider;
 use rustls::sign::CertifiedKey;
 
 use crate::https::certificate::{Certificate, element};
-use crate::https::file::{CertificateFile, CertificatesAndKeys};
+use crate::https::file::CertificateFile;
+use crate::https::file_contents::CertificatesAndKeys;
 
 const NO_KEY: &str = "has no private key; append the certificate's key to the file, in PEM format";
 const UNSUPPORTED: &str = "its key is of an unsupported kind, such as P-521; use P-256, P-384, Ed25519, or RSA with \

@@ -6,7 +6,7 @@ use crate::check::attempt::{HttpTarget, Outcome};
 use crate::driver::net::error_text;
 use rustls::{AlertDescription, Error};
 
-use crate::https::trust;
+use crate::https::refused;
 
 /// Says what an error means and what to do about it.
 pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
@@ -14,7 +14,7 @@ pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return Outcome::Fail(error_text(error).into());
     };
-    if let Some(refusal) = trust::refusal(error) {
+    if let Some(refusal) = refused::refusal(error) {
         return refusal;
     }
     let text = match error {

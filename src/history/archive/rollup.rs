@@ -5,9 +5,9 @@
 //! time before it, and spans the time after it.
 
 use super::loss::lost_ms;
-use crate::history::format::weight;
 use crate::history::row::{DAY, Row, Sum, period};
 use crate::history::span::Span;
+use crate::history::span_format::weight;
 use crate::limits::{HISTORY_DNS_CHANGES_MAX, HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
 
 impl Row {
