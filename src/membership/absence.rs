@@ -9,9 +9,9 @@ use core::time::Duration;
 
 use crate::time::{Instant, flap};
 
-/// The longest silence that does not count as an absence.
-const SILENCE_SHORT: Duration = Duration::from_secs(4);
-/// The silence beyond which an absence counts as an outage, like a failure. Packet loss rarely causes such a long one.
+/// The longest time without an answer that does not count as an absence.
+const ABSENCE_FROM: Duration = Duration::from_secs(4);
+/// The length beyond which an absence counts as an outage, like a failure. Packet loss rarely causes such a long one.
 pub const SILENCE_LONG: Duration = Duration::from_secs(10);
 /// How long after a pause a server is likely to pause again.
 const PAUSES_FOR: Duration = Duration::from_secs(3_600);
@@ -29,13 +29,13 @@ pub struct Absences {
 }
 
 impl Absences {
-    /// Records that the member is back after `silence`, which is [`Duration::MAX`] if it had failed.
-    pub(super) fn handle_return(&mut self, now: Instant, silence: Duration, is_new_process: bool) {
-        if silence <= SILENCE_SHORT {
+    /// Records that the member is back after it was `away_for` so long. That is [`Duration::MAX`] if it had failed.
+    pub(super) fn handle_return(&mut self, now: Instant, away_for: Duration, is_new_process: bool) {
+        if away_for <= ABSENCE_FROM {
             return;
         }
 
-        let is_outage = silence > SILENCE_LONG;
+        let is_outage = away_for > SILENCE_LONG;
         if !self.had_outage(now) {
             self.flaps = 0;
         } else if is_outage {
@@ -49,7 +49,7 @@ impl Absences {
         self.paused = (!is_new_process).then_some(now).or(self.paused);
     }
 
-    /// Whether a new silence is probably just another pause. It is never so for a server that flaps.
+    /// Whether a new absence is probably just another pause. It is never so for a server that flaps.
     pub fn may_be_pausing(&self, now: Instant) -> bool {
         self.paused.is_some_and(|at| now.since(at) < PAUSES_FOR) && !(self.flaps > 0 && self.had_outage(now))
     }

@@ -22,7 +22,7 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// This node's copy of one member's long tags.
+/// What this node has of one member's long tags.
 #[derive(Clone, Debug)]
 pub(super) struct LongTags {
     /// The tags that count now.

@@ -6,10 +6,8 @@
 //! A *link* is the path to one member. A *gap* is a run of pings on it that got no direct ack. A *detour* is an answer that
 //! came only through another member or by TCP, which proves that the member was running and a packet was dropped.
 
-use std::rc::Rc;
-
 use super::link::{Losses, ProbeReply};
-use super::{Event, Member, Membership};
+use super::{Event, Member, Membership, PacketLoss};
 use crate::tags::Name;
 
 /// The number of probes that are judged, over all links. More than a quarter of them must be lost. A ping needs two
@@ -26,47 +24,6 @@ const DETOURS_MIN: u32 = 4;
 const CALM_ROUNDS: u32 = 100;
 /// How many calm rounds each lost ping cancels. The alarm therefore lasts while more than about 3 % of packets are lost.
 const ROUNDS_PER_LOSS: u32 = 20;
-/// The value of `t.loss` if the node has found the loss on several links.
-const MOST_LINKS: &str = "*";
-
-/// The packet loss at a server.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum PacketLoss {
-    #[default]
-    Low,
-    /// The loss is heavy. If `only_peer` is set, there was just one link to judge, so that member may be at fault instead.
-    Heavy { only_peer: Option<Rc<str>> },
-}
-
-impl PacketLoss {
-    pub fn announced_by(member: &Member) -> Self {
-        Self::from_tag(member.tags().get(Name::PacketLoss))
-    }
-
-    pub fn from_tag(value: Option<&str>) -> Self {
-        match value {
-            None => Self::Low,
-            Some(MOST_LINKS) => Self::Heavy { only_peer: None },
-            Some(peer) => Self::Heavy { only_peer: Some(peer.into()) },
-        }
-    }
-
-    /// The value of `t.loss`. The state file has it too.
-    pub fn tag(&self) -> Option<&str> {
-        match self {
-            Self::Low => None,
-            Self::Heavy { only_peer } => Some(only_peer.as_deref().unwrap_or(MOST_LINKS)),
-        }
-    }
-
-    /// The text that says how a heavy loss was detected.
-    pub fn evidence(only_peer: Option<&str>) -> String {
-        match only_peer {
-            Some(peer) => format!("on the link to {peer}; either of the two may be at fault"),
-            None => "over 25 % of its pings to the other servers were lost".into(),
-        }
-    }
-}
 
 #[derive(Default)]
 pub(super) struct LossDetector {
@@ -167,9 +124,8 @@ fn is_loss_heavy(peers: &[&Member]) -> bool {
         }
     }
 
-    // Most links are lossy, over a quarter of all pings are lost, and outages or stalls do not explain that.
-    lossy_links > links / 2
-        && total.pings > links * probes_per_link / 4
-        && total.gaps >= GAPS_MIN
-        && total.detours >= DETOURS_MIN
+    let are_most_links_lossy = lossy_links > links / 2;
+    let is_quarter_lost = total.pings > links * probes_per_link / 4;
+    let may_be_outages = total.gaps < GAPS_MIN || total.detours < DETOURS_MIN;
+    are_most_links_lossy && is_quarter_lost && !may_be_outages
 }

@@ -11,13 +11,14 @@ use super::Absences;
 use super::intent::Intent;
 use super::link::Link;
 use super::long_tags::LongTags;
+use super::previous_owner::PreviousOwner;
 use super::suspicion::Suspicion;
 use super::wire_addr::WireAddr;
 use crate::encoding::names::names;
 use crate::tags::Meta;
 use crate::time::{Instant, earliest};
+use crate::wire::Alive;
 use crate::wire::stream::WireState;
-use crate::wire::{Alive, Claim};
 
 names! {
     /// A member's state. The variants have memberlist's names.
@@ -105,17 +106,6 @@ pub(super) enum MemberSource {
     File,
     /// A peer listed it as failed.
     Peer,
-}
-
-/// The server that had a member's name before another address took it over.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PreviousOwner {
-    /// When the name was taken over.
-    pub since: Instant,
-    /// The previous owner's last incarnation.
-    pub incarnation: u32,
-    /// The last incarnation that the present owner of the name has announced itself.
-    pub successor: u32,
 }
 
 impl Member {
@@ -209,7 +199,7 @@ impl Member {
         self.state.is_running() || now.since(self.since) <= dead_time
     }
 
-    /// Its state in memberlist's terms.
+    /// Its state as memberlist would have it.
     pub(super) fn wire_state(&self) -> WireState {
         match self.state {
             State::Alive => WireState::Alive,
@@ -233,19 +223,5 @@ impl Member {
                 long.as_ref().and_then(|long| long.deadline(self.is_known_to_run())),
             ]),
         }
-    }
-
-    /// Whether the dead message `claim` may be late gossip about the previous owner of the name. If a member has sent it
-    /// about itself, it is the previous owner's only if the present owner has not reached its incarnation.
-    pub(super) fn may_mean_previous_owner(
-        &self,
-        now: Instant,
-        claim: &Claim<'_>,
-        dead_time: Duration,
-    ) -> bool {
-        let Some(previous) = &self.previous_owner else { return false };
-        let is_recent = now.since(previous.since) <= dead_time;
-        let is_successors_goodbye = claim.from == claim.node && claim.incarnation <= previous.successor;
-        is_recent && claim.incarnation <= previous.incarnation && !is_successors_goodbye
     }
 }

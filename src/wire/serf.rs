@@ -3,12 +3,13 @@
 //! This file has the messages that travel as memberlist's *user messages*. An *intent* announces that a member joins or
 //! leaves on purpose. An `ltime` is a Lamport time: a counter that orders messages without a clock.
 //!
-//! - [`query`]: events and queries
+//! - [`query`], `response`: events, queries and their answers
 //! - `metadata`: a member's tags
 //! - `user_state`: Serf's part of an exchange of member lists
 
 mod metadata;
 pub mod query;
+mod response;
 mod user_state;
 
 use super::Error;
@@ -25,6 +26,9 @@ const PUSH_PULL: u8 = 2;
 const USER_EVENT: u8 = 3;
 const QUERY: u8 = 4;
 const RELAY: u8 = 9;
+
+/// The flag of a query that wants an acknowledgement, and of the response that is one.
+const FLAG_ACK: u32 = 1;
 
 /// A Serf message in a memberlist user message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

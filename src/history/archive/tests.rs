@@ -3,9 +3,10 @@ use proptest::test_runner::{Config, RngSeed};
 
 use super::report::UptimeReport;
 use super::*;
+use crate::history::Pending;
 use crate::history::clock::{Clock, ClockReading};
 use crate::history::row::{DAY, HOUR};
-use crate::history::span::{Authority, Observation, State};
+use crate::history::span::{Authority, Observation, Span, State};
 use crate::history::{Page, Reboot};
 use crate::limits::{HISTORY_DNS_CHANGES_MAX, HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
 

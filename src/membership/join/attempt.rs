@@ -71,7 +71,7 @@ impl Membership {
             Ok(leads_to) => leads_to,
             Err(error) => {
                 self.events.push_back(Event::NotResolved { host: host.clone(), error: error.into() });
-                join.record_error(None, JoinError::new(error));
+                join.results.record_error(&join.addrs, None, JoinError::new(error));
                 return join.back_off(now, &mut self.rng);
             }
         };
@@ -115,7 +115,8 @@ impl Membership {
         to: SocketAddr,
         error: Option<JoinError>,
     ) {
-        let is_repeat = self.joins.targets[index].record_exchange(to, error.clone());
+        let join = &mut self.joins.targets[index];
+        let is_repeat = join.results.record_exchange(&join.addrs, to, error.clone());
         if error.is_none() {
             self.announce_first_join();
         }

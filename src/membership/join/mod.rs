@@ -4,7 +4,7 @@
 //! It is tried again whenever no member is known to run there. This file keeps the list of targets, and matches them with
 //! the members.
 //!
-//! - `target`: the state of one target
+//! - `target`, `results`: the state of one target, and what its attempts have shown
 //! - `attempt`: one attempt to join a target
 //! - `lookup`: whether a host name means this node or other servers
 //! - `reply`: whether the peer's member list counts as a join
@@ -16,6 +16,7 @@ mod error;
 mod lookup;
 mod rejoin;
 mod reply;
+mod results;
 mod target;
 
 use core::net::SocketAddr;

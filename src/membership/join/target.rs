@@ -10,6 +10,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::JoinError;
+use super::results::Results;
 use crate::membership::table::MemberTable;
 use crate::membership::{Member, ResolveId, Target};
 use crate::rng::Rng;
@@ -39,19 +40,7 @@ pub(in crate::membership) struct Join {
     pub next_addr: usize,
     /// The pause after the next failure.
     backoff: Duration,
-
-    // The results so far.
-    /// The target was reached at least once since this process started.
-    reached: bool,
-    /// The addresses whose last push/pull succeeded.
-    answered: Vec<SocketAddr>,
-    failure: Option<LastFailure>,
-}
-
-struct LastFailure {
-    /// `None` if the lookup has failed.
-    addr: Option<SocketAddr>,
-    error: JoinError,
+    pub(super) results: Results,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -98,9 +87,7 @@ impl Join {
             phase: JoinPhase::Waiting { until: now },
             next_addr: 0,
             backoff: RETRY_MIN,
-            reached: false,
-            answered: Vec::new(),
-            failure: None,
+            results: Results::default(),
             member: None,
             forgotten: false,
         }
@@ -139,45 +126,12 @@ impl Join {
     }
 
     fn stop_trying(&mut self) {
-        self.reached = true;
+        self.results.record_running_member();
         self.forgotten = false;
         self.backoff = RETRY_MIN;
-        // An earlier refusal must not be blamed when the member fails.
-        if let Some(failure) = &mut self.failure {
-            failure.error.is_refusal = false;
-        }
         if let JoinPhase::Waiting { .. } = self.phase {
             self.phase = JoinPhase::Idle;
         }
-    }
-
-    /// Records the result of a push/pull with `peer`. Returns true if both this one and the previous one succeeded.
-    pub fn record_exchange(&mut self, peer: SocketAddr, error: Option<JoinError>) -> bool {
-        let answered_before = self.answered.contains(&peer);
-        self.answered.retain(|addr| *addr != peer && self.addrs.contains(addr));
-        if let Some(error) = error {
-            self.record_error(Some(peer), error);
-            return false;
-        }
-        self.failure = None;
-        self.answered.push(peer);
-        self.reached = true;
-        answered_before
-    }
-
-    /// Stores `error`, unless that would hide the more useful fact that another address answers and refuses us.
-    pub fn record_error(&mut self, addr: Option<SocketAddr>, error: JoinError) {
-        let another_refuses = self.refusing_addr().is_some_and(|refusing| Some(refusing) != addr);
-        if error.is_refusal || !another_refuses {
-            self.failure = Some(LastFailure { addr, error });
-        }
-    }
-
-    /// The address of the last failure, if that was a refusal and the target still has the address.
-    fn refusing_addr(&self) -> Option<SocketAddr> {
-        let failure = self.failure.as_ref()?;
-        let addr = failure.addr?;
-        if failure.error.is_refusal && self.addrs.contains(&addr) { Some(addr) } else { None }
     }
 
     /// The address that was just tried turned out to be this node's.
@@ -200,7 +154,7 @@ impl Join {
         let Target::Name { host, port } = &self.target else { return None };
         let short = host.split('.').next().unwrap_or_default();
         let member = table.get(host).or_else(|| table.get(short));
-        member.filter(|m| self.failure.is_some() && m.addr.port() == *port && *m.name != *own)
+        member.filter(|m| self.results.error().is_some() && m.addr.port() == *port && *m.name != *own)
     }
 
     /// Whether the entry stands for another server that belongs to the cluster.
@@ -209,7 +163,7 @@ impl Join {
     }
 
     pub fn is_missing(&self) -> bool {
-        self.is_expected() && !self.reached
+        self.is_expected() && !self.results.reached
     }
 
     /// Whether this is a host name that has resolved to another server or matches a member.
@@ -218,7 +172,7 @@ impl Join {
     }
 
     pub fn entry(&self) -> Option<JoinEntry<'_>> {
-        let advertises_another_address = self.reached && self.member.is_none();
+        let advertises_another_address = self.results.reached && self.member.is_none();
         if !self.is_expected() || advertises_another_address {
             return None;
         }
@@ -226,7 +180,7 @@ impl Join {
             target: &self.target,
             member: self.member.as_deref(),
             addrs: &self.addrs,
-            error: self.failure.as_ref().map(|failure| &failure.error),
+            error: self.results.error(),
         })
     }
 }

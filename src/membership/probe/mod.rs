@@ -3,7 +3,7 @@
 //! A *round* begins once in each probe interval, and *probes* one member: it pings the member, and suspects it if no answer
 //! comes. The members take turns in a random order.
 //!
-//! - `running`: the steps of one probe
+//! - `steps`, `running`: the steps of one probe, and its state
 //! - `pings`: answers the pings of others, and finds the ping to which an answer belongs
 //! - `relay`: pings that one member sends for another
 //! - `evidence`: what the probes show about this node itself
@@ -12,6 +12,7 @@ mod evidence;
 mod pings;
 mod relay;
 mod running;
+mod steps;
 
 use core::time::Duration;
 

@@ -71,7 +71,9 @@ impl Membership {
         if claim.incarnation < member.incarnation {
             return self.repeat_refutation(claim);
         }
-        if member.may_mean_previous_owner(now, claim, self.config.timing.gossip_to_the_dead) {
+        if let Some(previous) = &member.previous_owner
+            && previous.may_be_meant_by(now, claim, self.config.timing.gossip_to_the_dead)
+        {
             // The message may be about a server that had this name before. Reduce it to a suspicion, which the new server
             // can refute. The accuser must not be the member itself.
             let from = if is_goodbye(claim) { &*me } else { claim.from };

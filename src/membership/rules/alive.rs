@@ -55,7 +55,7 @@ impl Membership {
         } else if may_have_restarted(now, member) {
             self.ask_whether_back(now, alive.node);
         } else if alive.incarnation == member.incarnation {
-            self.mark_heard(alive.node);
+            self.note_heard(alive.node);
         }
     }
 

@@ -6,7 +6,7 @@
 use core::net::SocketAddr;
 
 use super::Familiarity;
-use crate::membership::member::PreviousOwner;
+use crate::membership::previous_owner::PreviousOwner;
 use crate::membership::wire_addr::WireAddr;
 use crate::membership::{Event, Member, Membership, State};
 use crate::time::Instant;

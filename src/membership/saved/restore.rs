@@ -116,7 +116,7 @@ impl Membership {
     }
 
     /// Confirms that a member from the state file is running.
-    pub(in crate::membership) fn mark_heard(&mut self, node: &str) {
+    pub(in crate::membership) fn note_heard(&mut self, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.heard || !member.state.is_running() {
             return;

@@ -1,24 +1,17 @@
-//! Serf's user events and queries, and the responses about keys and name conflicts.
+//! Reads Serf's user events and queries, and the responses that this node is asked to forward.
 //!
-//! A *query* is gossiped to all members, and those that match its *filters* answer its sender directly. Serf itself uses
-//! queries to change the encryption keys, and to ask who owns a name that two members claim. An `ltime` is a Lamport time:
-//! a counter that orders messages without a clock.
+//! A *query* is gossiped to all members, and those that match its *filters* answer its sender directly. `response.rs`
+//! writes those answers. An `ltime` is a Lamport time: a counter that orders messages without a clock.
 
-use super::{Error, tags};
-use crate::wire::crypt::Key;
+use super::FLAG_ACK;
+pub use super::response::{QueryResponse, Record, Status, key_response, requested_key};
+use crate::wire::Error;
 use crate::wire::msgpack::{self, Reader};
-use crate::wire::structs::{Value, field, go_struct, read_field};
-use crate::wire::{Vsn, base64};
+use crate::wire::structs::{Value, go_struct};
 
-// Serf's own type bytes.
-const QUERY_RESPONSE: u8 = 5;
-const CONFLICT_RESPONSE: u8 = 6;
-const KEY_REQUEST: u8 = 7;
-const KEY_RESPONSE: u8 = 8;
 // Kinds of filters.
 const FILTER_NODES: u8 = 0;
-// Flags of a query. Responses use only the first.
-const FLAG_ACK: u32 = 1;
+// Flags of a query, besides `FLAG_ACK`.
 const FLAG_DO_NOT_PASS_ON: u32 = 2;
 
 go_struct! {
@@ -58,7 +51,7 @@ impl Query<'_> {
         self.flags & FLAG_DO_NOT_PASS_ON == 0
     }
 
-    /// Whether all filters match `node`. Tag filters need regular expressions and never match here. Staying silent
+    /// Whether all filters match `node`. Tag filters need regular expressions and never match here. Not answering
     /// is safer than answering a query meant for others.
     pub fn asks(&self, node: &str) -> bool {
         self.meets_filters(node).unwrap_or(false)
@@ -100,31 +93,7 @@ impl<'a> Value<'a> for Filters<'a> {
     }
 }
 
-/// A response to a query, or with `ack` only its acknowledgement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueryResponse<'a> {
-    pub ltime: u64,
-    pub id: u32,
-    /// The responding node.
-    pub from: &'a str,
-    pub ack: bool,
-    pub payload: &'a [u8],
-}
-
-impl QueryResponse<'_> {
-    /// Appends the payload of a user message.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        out.push(QUERY_RESPONSE);
-        msgpack::write_map(out, 5);
-        field(out, "Flags", if self.ack { FLAG_ACK } else { 0 });
-        field(out, "From", self.from);
-        field(out, "ID", self.id);
-        field(out, "LTime", self.ltime);
-        field(out, "Payload", self.payload);
-    }
-}
-
-/// A response that the receiver should forward. Serf sends such copies to survive packet loss.
+/// A response that the receiver should forward. Serf sends such duplicates to survive packet loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Relay<'a> {
     /// The destination, in 4 or 16 bytes.
@@ -151,70 +120,6 @@ impl<'a> Relay<'a> {
         })?;
         Ok(Self { message: reader.rest(), ..relay })
     }
-}
-
-/// Serf's member status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
-    Alive = 1,
-    Left = 3,
-    Failed = 4,
-}
-
-/// A member in the form of Serf's `Member` struct.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record<'a> {
-    pub name: &'a str,
-    /// 4 or 16 bytes.
-    pub addr: &'a [u8],
-    pub port: u16,
-    pub meta: &'a [u8],
-    pub status: Status,
-    pub vsn: Vsn,
-}
-
-impl Record<'_> {
-    /// Encodes the payload of a response to `_serf_conflict`.
-    pub fn conflict_response(&self) -> Vec<u8> {
-        let [protocol_min, protocol_max, protocol, delegate_min, delegate_max, delegate] = self.vsn;
-        let mut out = vec![CONFLICT_RESPONSE];
-        msgpack::write_map(&mut out, 11);
-        field(&mut out, "Addr", self.addr);
-        field(&mut out, "DelegateCur", delegate);
-        field(&mut out, "DelegateMax", delegate_max);
-        field(&mut out, "DelegateMin", delegate_min);
-        field(&mut out, "Name", self.name);
-        field(&mut out, "Port", self.port);
-        field(&mut out, "ProtocolCur", protocol);
-        field(&mut out, "ProtocolMax", protocol_max);
-        field(&mut out, "ProtocolMin", protocol_min);
-        field(&mut out, "Status", self.status as u8);
-        msgpack::write_str(&mut out, "Tags");
-        msgpack::write_map(&mut out, tags(self.meta).count());
-        tags(self.meta).for_each(|(name, value)| field(&mut out, name, value));
-        out
-    }
-}
-
-/// The key in the payload of a query about keys.
-pub fn requested_key(payload: &[u8]) -> Result<&[u8], Error> {
-    let Some((&KEY_REQUEST, body)) = payload.split_first() else { return Err(Error::Malformed) };
-    read_field(&mut Reader::new(body), "Key", Reader::bytes)
-}
-
-/// Encodes the payload of a response to a key query. `keys` is the ring with the primary key first, or empty if the
-/// query did not ask for it.
-pub fn key_response(result: bool, message: &str, keys: &[Key]) -> Vec<u8> {
-    let text = |key: &Key| base64::encode(key.bytes());
-    let mut out = vec![KEY_RESPONSE];
-    msgpack::write_map(&mut out, 4);
-    msgpack::write_str(&mut out, "Keys");
-    msgpack::write_array(&mut out, keys.len());
-    keys.iter().for_each(|key| msgpack::write_str(&mut out, &text(key)));
-    field(&mut out, "Message", message);
-    field(&mut out, "PrimaryKey", &*keys.first().map(text).unwrap_or_default());
-    field(&mut out, "Result", result);
-    out
 }
 
 #[cfg(test)]

@@ -80,15 +80,16 @@ impl Reader {
         result.map_err(|failure| if self.accepted { failure } else { failure.error.into() })
     }
 
-    /// Bytes held at the moment, for the budget of all streams.
+    /// The size of the buffer, for the budget of all streams.
     pub fn held(&self) -> usize {
         self.buffer.capacity()
     }
 
     /// What [`Reader::held`] would be after `more` bytes. The buffer doubles, up to the limit.
     pub fn held_with(&self, more: usize) -> usize {
-        let (needed, held) = ((self.buffer.len() + more).min(STREAM_MAX), self.buffer.capacity());
-        if needed > held { needed.max((2 * held).min(STREAM_MAX)) } else { held }
+        let needed = (self.buffer.len() + more).min(STREAM_MAX);
+        let capacity = self.buffer.capacity();
+        if needed > capacity { needed.max((2 * capacity).min(STREAM_MAX)) } else { capacity }
     }
 
     /// Advances as far as the buffered bytes allow. Returns `Ok(None)` if more are needed.

@@ -1,0 +1,31 @@
+//! Remembers the server that had a member's name before another address took it over.
+//!
+//! Suppose that par1 dies, and a new server takes its name. Gossip that par1 is dead may still arrive, and must not
+//! remove the new server. The *incarnation* in the message, the counter that orders the messages about a member, hints at
+//! which is meant.
+
+use core::time::Duration;
+
+use crate::time::Instant;
+use crate::wire::Claim;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PreviousOwner {
+    /// When the name was taken over.
+    pub since: Instant,
+    /// The previous owner's last incarnation.
+    pub incarnation: u32,
+    /// The last incarnation that the present owner of the name has announced itself.
+    pub successor: u32,
+}
+
+impl PreviousOwner {
+    /// Whether the dead message `claim` may be about the previous owner. Gossip about it ends within `dead_time`.
+    pub fn may_be_meant_by(&self, now: Instant, claim: &Claim<'_>, dead_time: Duration) -> bool {
+        let is_recent = now.since(self.since) <= dead_time;
+        // A member that leaves sends a dead message about itself. That is the present owner's if it has reached the
+        // incarnation.
+        let is_present_owner_leaving = claim.from == claim.node && claim.incarnation <= self.successor;
+        is_recent && claim.incarnation <= self.incarnation && !is_present_owner_leaving
+    }
+}
