@@ -1,0 +1,74 @@
+//! The state of the probe that is under way. `steps.rs` drives it.
+//!
+//! A probe first pings its member directly. If no ack comes, it asks a few other members, the *relays*, to ping it too. A
+//! relay that gets no ack either replies with a *nack*, which shows that this node's own network works.
+
+use core::net::SocketAddr;
+use std::rc::Rc;
+
+use crate::time::Instant;
+
+/// The probe that is under way.
+#[derive(Debug)]
+pub(in crate::membership) struct RunningProbe {
+    pub node: Rc<str>,
+    pub addr: SocketAddr,
+    /// The member's incarnation when the probe began. A suspicion would name this one.
+    pub incarnation: u32,
+    pub seq: u32,
+    /// When to try relays and TCP; `None` once that is done.
+    pub ask_others_at: Option<Instant>,
+    pub ends: Instant,
+    /// This machine could not send the ping. That alone is no reason for a suspicion.
+    pub send_failed: bool,
+    /// The relays that we could send a request to.
+    pub relays: Vec<SocketAddr>,
+    /// Indirect pings have their own sequence number, because an ack's source address does not show which way it
+    /// came.
+    pub relayed_seq: Option<u32>,
+    pub nacks_wanted: u32,
+    pub nacks: u32,
+    pub tcp_answered: bool,
+}
+
+impl RunningProbe {
+    pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.ask_others_at.into_iter().chain([self.ends])
+    }
+
+    pub fn is_direct_ping_overdue(&self, now: Instant) -> bool {
+        self.ask_others_at.is_some_and(|at| at <= now)
+    }
+
+    pub fn note_send_error(&mut self, to: SocketAddr) {
+        self.send_failed |= to == self.addr;
+        self.relays.retain(|relay| *relay != to);
+    }
+
+    /// Whether the ack with the number `seq` answers this probe, directly or through a relay.
+    pub fn is_answered_by(&self, seq: u32) -> bool {
+        self.seq == seq || self.relayed_seq == Some(seq)
+    }
+
+    /// Counts a nack. Returns false if it belongs to another ping.
+    pub fn handle_nack(&mut self, seq: u32) -> bool {
+        if self.relayed_seq != Some(seq) {
+            return false;
+        }
+        self.nacks = (self.nacks + 1).min(self.nacks_wanted);
+        true
+    }
+
+    /// By how much the failure of this probe worsens the health score: by 1 for each missing nack, or by 1 if no relay
+    /// could have sent one.
+    pub fn health_penalty(&self) -> i32 {
+        if self.nacks_wanted == 0 { 1 } else { self.nacks_wanted.saturating_sub(self.nacks) as i32 }
+    }
+}
+
+/// A probe that only relays or TCP answered. A slow direct ack still counts until the next round begins.
+#[derive(Debug)]
+pub(in crate::membership) struct Missed {
+    pub node: Rc<str>,
+    pub seq: u32,
+}
