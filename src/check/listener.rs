@@ -2,8 +2,10 @@
 //!
 //! The driver asks the kernel. The answer only moves a check forward, and never counts as a result.
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
+use super::App;
 use super::schedule::Schedule;
 use crate::time::Instant;
 
@@ -20,6 +22,24 @@ pub struct Listener {
 struct ListenerLookup {
     at: Instant,
     exists: bool,
+}
+
+impl App {
+    /// Returns an address for which [`App::handle_listener`] is due. This has no deadline, so it causes no wake-up.
+    pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
+        let due = self.config.checks.iter().zip(&self.checks);
+        due.filter(|(_, check)| check.listener.is_due(now, &check.schedule))
+            .find_map(|(config, _)| config.listener)
+    }
+
+    /// Records whether a socket listens at `addr`. If that has changed, the checks of that address run after `delay`.
+    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool, delay: Duration) {
+        for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
+            if config.listener == Some(addr) && check.listener.update(now, exists) {
+                check.schedule.run_early(now + delay, exists);
+            }
+        }
+    }
 }
 
 impl Listener {

@@ -7,12 +7,12 @@
 //!
 //! *Trouble* is the record of these failures. Even a single failure opens it; its [`TroubleLevel`] says whether they amount
 //! to strain. Apart from that, an app *still answers* while its last right answer, even a late one, is recent. After that
-//! it is *silent*, which here means broken rather than busy, and has nothing to do with a silent member.
+//! it counts as broken rather than busy.
 
 use core::fmt;
 use core::time::Duration;
 
-use super::{AppState, CheckConfig, Trend};
+use super::{AppState, CheckConfig, Config, Trend};
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub struct Score {
     trouble: Option<Box<Trouble>>,
     /// When the app stops counting as answering: [`silence_max`] after its last correct response, even a late one.
     /// `None` if the port has closed since.
-    silent_at: Option<Instant>,
+    answers_until: Option<Instant>,
     /// When the current run should have its answer, if the app is as slow as before. The app counts as answering until
     /// then.
     awaited_until: Option<Instant>,
@@ -88,16 +88,16 @@ impl Score {
         let trouble = Trouble { points, level, failed_at: now, ..Trouble::default() };
         Self {
             trouble: Some(Box::new(trouble)),
-            silent_at: Some(now + silence_max(config)),
+            answers_until: Some(now + silence_max(config)),
             awaited_until: None,
         }
     }
 
     /// If an app that still answers has been late before, gives this run as long as that answer took, plus the timeout. The
-    /// app does not turn silent during that wait.
+    /// app still counts as answering during that wait.
     pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
         self.awaited_until = None;
-        if self.silent_at > Some(now)
+        if self.answers_until > Some(now)
             && let Some(delay) = self.trouble().and_then(|trouble| trouble.delay)
         {
             self.awaited_until = Some(now + delay + config.timeout);
@@ -109,7 +109,7 @@ impl Score {
     }
 
     pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
-        self.silent_at = Some(now + silence_max(config));
+        self.answers_until = Some(now + silence_max(config));
 
         let Some(trouble) = &mut self.trouble else { return };
         trouble.points = trouble.points.saturating_sub(1);
@@ -127,7 +127,7 @@ impl Score {
 
     pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &FailedRun<'_>) {
         if failure.is_late {
-            self.silent_at = Some(now + silence_max(config));
+            self.answers_until = Some(now + silence_max(config));
         } else if !self.still_answers(now) && !failure.has_timed_out {
             // The app has given only errors for `silence_max`. That is a plain outage, so its earlier score is dropped.
             self.trouble = Some(Box::new(Trouble { bursts: 1, ..Trouble::default() }));
@@ -139,7 +139,7 @@ impl Score {
     /// Handles a run that found the port closed. That adds no points: it is no sign of load, and restarts of the web
     /// server must not add up.
     pub fn handle_closed_port(&mut self) {
-        self.silent_at = None;
+        self.answers_until = None;
     }
 
     pub fn level(&self) -> TroubleLevel {
@@ -180,12 +180,12 @@ impl Score {
 
     /// Whether the app has given a right answer lately. That tells a busy app from a broken one.
     pub fn still_answers(&self, now: Instant) -> bool {
-        self.silent_at() > Some(now)
+        self.answers_until() > Some(now)
     }
 
     /// When [`Score::still_answers`] ends.
-    pub fn silent_at(&self) -> Option<Instant> {
-        self.silent_at.max(self.awaited_until)
+    pub fn answers_until(&self) -> Option<Instant> {
+        self.answers_until.max(self.awaited_until)
     }
 }
 
@@ -254,8 +254,15 @@ impl fmt::Display for Trouble {
     }
 }
 
+impl Config {
+    /// How long the checks must pass until their failures are forgotten.
+    pub fn calm_time(&self) -> Duration {
+        self.checks.iter().map(calm_time).max().unwrap_or_default()
+    }
+}
+
 /// How long a check must pass until its failures are forgotten: 5 minutes by default.
-pub fn calm_time(config: &CheckConfig) -> Duration {
+fn calm_time(config: &CheckConfig) -> Duration {
     (config.fastinter * u32::from(FLAKY_POINTS)).min(CALM_TIME_MAX)
 }
 

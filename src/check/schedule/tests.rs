@@ -1,5 +1,6 @@
 use super::super::attempt::{ExecTarget, Target};
 use super::*;
+use crate::check::AppState;
 use crate::check::tests::check as config;
 
 const MAX_GAP: Duration = Duration::from_secs(1);

@@ -1,0 +1,52 @@
+//! One check as its app sees it: the schedule, the number by which the driver knows the check, and what its attempts have
+//! shown about the web server.
+
+use std::rc::Rc;
+
+use super::attempt::{Expiry, HttpTarget, Outcome, Target};
+use super::listener::Listener;
+use super::schedule::{Schedule, Step};
+use super::{Action, CheckConfig, redirect};
+
+pub(super) struct AppCheck {
+    /// Identifies the check in an [`Action`] and in the report of its outcome.
+    pub(super) number: usize,
+    pub(super) schedule: Schedule,
+    pub(super) listener: Listener,
+    /// The expiry of the certificate that this check has seen last.
+    pub(super) certificate: Option<Expiry>,
+    /// The request that a redirect has led to. It replaces the configured one until it fails.
+    pub(super) redirected: Option<Rc<HttpTarget>>,
+}
+
+impl AppCheck {
+    pub(super) fn new(number: usize, schedule: Schedule) -> Self {
+        Self { number, schedule, listener: Listener::default(), certificate: None, redirected: None }
+    }
+
+    /// Sends later runs to the name that a redirect has led to. A failure, or a redirect back, ends that.
+    pub(super) fn remember_redirect(&mut self, outcome: &Outcome) {
+        if !outcome.passed() {
+            self.redirected = None;
+        } else if outcome.remarks().was_redirected {
+            self.redirected = match (&self.redirected, &self.schedule.config().target) {
+                (None, Target::Http(request)) => Some(redirect::of_other_name(request).into()),
+                _ => None,
+            };
+        }
+    }
+
+    /// Turns a step of the schedule into an action for the driver.
+    pub(super) fn action(&self, step: Step) -> Action {
+        let CheckConfig { target, .. } = self.schedule.config();
+        let check = self.number;
+        match step {
+            Step::Start => {
+                let target = self.redirected.clone().map_or_else(|| target.clone(), Target::Http);
+                Action::Start { check, target, timeout: self.schedule.time_limit() }
+            }
+            Step::Abort => Action::Abort { check },
+            Step::Kill => Action::Kill { check },
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Records the outcome of one run of a check. A right answer after `timeout` is *late*, and counts as a failure. Each
+//! result goes to three places:
+//!
+//! - the streak of passes or failures, which makes the check up or down;
+//! - the score, which finds an app that fails now and then;
+//! - the loss meter, which takes the run as a sample of what visitors get.
+
+use core::time::Duration;
+
+use super::Schedule;
+use super::patience::PATIENCE_MAX;
+use crate::check::AppState;
+use crate::check::attempt::Outcome;
+use crate::check::loss::Visit;
+use crate::check::score::{FailedRun, silence_max};
+use crate::time::{Instant, duration};
+
+/// What is known about a run that has ended, apart from its outcome.
+struct EndedRun {
+    took: Duration,
+    /// The answer was right, but came after the timeout.
+    is_late: bool,
+    /// The run has used up its `timeout`.
+    is_timeout: bool,
+    /// The previous run passed.
+    follows_pass: bool,
+    /// The check was down before this run.
+    was_down: bool,
+}
+
+impl Schedule {
+    /// Records the result of a run. `failures_count` is false while the app is starting.
+    pub(super) fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, failures_count: bool) {
+        let run = EndedRun {
+            took,
+            is_late: outcome.passed() && took > self.config.timeout,
+            // `picored-https` gives up early, by at most a tenth of the timeout.
+            is_timeout: took >= self.config.timeout * 9 / 10,
+            follows_pass: self.streak.passes > 0,
+            was_down: self.streak.state == AppState::Down,
+        };
+        if outcome.passed() {
+            self.note_right_answer(&outcome, took);
+        }
+        if run.is_late {
+            outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
+        }
+
+        self.is_confirming = false;
+        self.patience.handle_result(&outcome, run.is_timeout, self.halfway_to(now));
+        self.streak.add(now, &outcome, &self.config, failures_count);
+        if outcome.passed() {
+            self.failing_since = None;
+        } else {
+            self.note_failure(now, &outcome);
+        }
+
+        let visit = self.update_score(now, &outcome, &run, failures_count);
+        self.loss.add(now - took, visit, silence_max(&self.config));
+        if visit == Visit::Failed {
+            self.loss.extend_failure(now, PATIENCE_MAX);
+        }
+        self.last = Some((now, outcome));
+    }
+
+    /// Notes what a right answer shows, even a late one.
+    fn note_right_answer(&mut self, outcome: &Outcome, took: Duration) {
+        self.latency.add(took, self.config.timeout);
+        if !outcome.remarks().is_rate_limited {
+            self.lacks_text = outcome.remarks().lacks_text;
+        }
+    }
+
+    fn note_failure(&mut self, now: Instant, outcome: &Outcome) {
+        self.has_failed_by_answer = outcome.is_wrong_answer();
+        if self.failing_since.is_none() {
+            self.failing_since = Some(self.halfway_to(now));
+        }
+        self.lacks_text |= self.streak.state == AppState::Down && matches!(outcome, Outcome::Mismatch(..));
+    }
+
+    /// Updates the score, and returns what a visitor would have got in place of this run.
+    fn update_score(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        run: &EndedRun,
+        failures_count: bool,
+    ) -> Visit {
+        self.score.handle_run_end();
+        // A run that could not be started is excused for a while. After that it counts like a closed port.
+        let is_unexcused = !outcome.was_tried() && !self.is_untried();
+
+        if outcome.passed() {
+            self.score.handle_pass(now, &self.config);
+        } else if matches!(outcome, Outcome::Closed(_)) || is_unexcused {
+            self.score.handle_closed_port();
+        } else if outcome.was_tried() && failures_count {
+            self.score_failure(now, outcome, run);
+            return self.visit_during_failure(run);
+        }
+        Visit::Served
+    }
+
+    fn score_failure(&mut self, now: Instant, outcome: &Outcome, run: &EndedRun) {
+        if self.is_in_maintenance {
+            return;
+        }
+        let failure = FailedRun {
+            cause: outcome.text(),
+            follows_pass: run.follows_pass,
+            is_late: run.is_late,
+            was_busy: self.was_busy(),
+            took: run.took,
+            is_down: self.streak.state == AppState::Down,
+            has_timed_out: self.patience.has_timed_out,
+        };
+        self.score.handle_failure(now, &self.config, &failure);
+    }
+
+    /// What a visitor would have got in place of this failed run. A visitor waits for twice the timeout.
+    fn visit_during_failure(&self, run: &EndedRun) -> Visit {
+        if run.is_late && run.took <= 2 * self.config.timeout {
+            return Visit::ServedLate;
+        }
+        let was_given_up = run.is_timeout && run.took <= self.config.timeout;
+        if !was_given_up || run.was_down {
+            return Visit::Failed;
+        }
+        // The run did not wait as long as a visitor would. A busy app has probably answered a moment later.
+        if self.was_busy() { Visit::ServedLate } else { Visit::CutShort }
+    }
+
+    /// The best guess at when a change began that this result is the first to show.
+    fn halfway_to(&self, now: Instant) -> Instant {
+        self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2)
+    }
+}

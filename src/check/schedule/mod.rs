@@ -1,0 +1,256 @@
+//! Runs one check of an app again and again, and keeps its results. The driver performs each [`Step`] and reports the
+//! outcome. This file follows one attempt, or *run*, from its start to its end.
+//!
+//! - `intervals`: when the next run starts.
+//! - `patience`: how long a run may take.
+//! - `counting`: how the outcome of a run is recorded.
+//! - `streak`: how passes and failures in a row make the check up or down.
+//! - `results`: what the app can ask about the results, and how it resets them.
+
+mod counting;
+mod intervals;
+mod patience;
+mod results;
+mod streak;
+
+use core::time::Duration;
+
+use super::CheckConfig;
+use super::attempt::Outcome;
+use super::latency::Latency;
+use super::loss::LossMeter;
+use super::score::Score;
+use crate::rng::Rng;
+use crate::time::{Instant, duration};
+use patience::Patience;
+use streak::Streak;
+
+/// One check of an app.
+///
+/// Runs never overlap: a program that is over its timeout must be reported as ended before the next starts.
+#[derive(Debug)]
+pub struct Schedule {
+    /// The check's settings, raised to the lower limits of [`bounded`].
+    config: CheckConfig,
+    phase: RunPhase,
+    /// A random time that is taken off the first interval, so that checks which start together drift apart. It is zero
+    /// afterwards.
+    spread: Duration,
+    /// Whether the check runs every `fastinter`, because another server shows a change that may affect this one too.
+    is_hurried: bool,
+    /// Whether the next result is the retry that the setting `confirms_fall` asks for.
+    is_confirming: bool,
+    patience: Patience,
+
+    /// How the last run ended, and when.
+    last: Option<(Instant, Outcome)>,
+    streak: Streak,
+    /// When the current failures probably began: halfway between the last pass and the result after it.
+    failing_since: Option<Instant>,
+    /// Tells whether the last pass took much longer than usual.
+    latency: Latency,
+    /// Judges the failures that do not come in a row, and knows whether the app has given a right answer lately.
+    score: Score,
+    /// Estimates for how long the app has failed its visitors.
+    loss: LossMeter,
+    /// The last failure was a wrong status or body.
+    has_failed_by_answer: bool,
+    /// Whether the page lacks the expected text. It is set when the check goes down for that reason, or is allowed to pass
+    /// without the text. A pass with the text clears it.
+    lacks_text: bool,
+    /// Whether the app is in maintenance. Failures do not add to the score then.
+    pub(super) is_in_maintenance: bool,
+}
+
+/// What the driver should do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Start,
+    /// Close the connection, or send TERM to the process group.
+    Abort,
+    /// Send KILL to the process group.
+    Kill,
+}
+
+#[derive(Debug)]
+enum RunPhase {
+    /// Between two runs.
+    Waiting { run_at: Instant },
+    /// A run is under way. It counts as failed at `give_up_at`.
+    Running { started: Instant, give_up_at: Instant },
+    /// The program was aborted, but has not exited yet. It is killed at `kill_at`. The next run is due at `next_at`.
+    Ending { kill_at: Instant, next_at: Instant },
+    /// The program was killed, but has not exited yet. If it is still there at `missed_at`, that counts as a failed run.
+    Killed { missed_at: Instant, next_at: Instant },
+}
+
+impl Schedule {
+    /// Schedules the first run within a second, or within the interval if that is shorter.
+    pub fn new(config: &CheckConfig, rng: &mut Rng, now: Instant) -> Self {
+        let config = bounded(config);
+        Self {
+            phase: RunPhase::Waiting {
+                run_at: now + rng.duration_below(config.interval.min(FIRST_RUN_WITHIN)),
+            },
+            // At most half, so that consecutive runs are still spaced out.
+            spread: rng.duration_below(config.interval / 2),
+            config,
+            is_hurried: false,
+            is_confirming: false,
+            patience: Patience::default(),
+            last: None,
+            streak: Streak::default(),
+            failing_since: None,
+            latency: Latency::default(),
+            score: Score::default(),
+            loss: LossMeter::default(),
+            has_failed_by_answer: false,
+            lacks_text: false,
+            is_in_maintenance: false,
+        }
+    }
+
+    /// Applies new settings for the same target. The counters, the state and any current run stay.
+    pub fn reconfigure(&mut self, config: &CheckConfig, now: Instant) {
+        self.config = bounded(config);
+        match &mut self.phase {
+            RunPhase::Waiting { run_at } => *run_at = (*run_at).min(now + self.config.interval),
+            RunPhase::Running { started, give_up_at } => *give_up_at = *started + self.config.timeout,
+            RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
+                *next_at = (*next_at).min(now + self.config.interval);
+            }
+        }
+    }
+
+    /// Returns a step that is due. Call it until it returns `None`. `failures_count` is false while the app is
+    /// starting (the setting `grace`).
+    pub fn handle_timeout(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
+        if now < self.next_deadline() {
+            return None;
+        }
+        match self.phase {
+            RunPhase::Waiting { .. } => {
+                let limit = self.patience.time_limit(now, &self.config, &self.streak, &self.score);
+                self.phase = RunPhase::Running { started: now, give_up_at: now + limit };
+                self.score.handle_run_start(now, &self.config);
+                Some(Step::Start)
+            }
+            RunPhase::Running { .. } => {
+                let reason = format!("no answer within {}", duration::exact(self.config.timeout));
+                self.count(now, Outcome::Fail(reason.into()), self.time_limit(), failures_count);
+                self.abort(now)
+            }
+            RunPhase::Ending { next_at, .. } => {
+                self.phase = RunPhase::Killed { missed_at: next_at.max(now + KILL_AFTER), next_at };
+                Some(Step::Kill)
+            }
+            RunPhase::Killed { .. } => {
+                // A program blocked on a dead disk survives KILL. Count each missed run as a failure, so that
+                // the app goes down.
+                self.count(
+                    now,
+                    Outcome::Fail("the last run does not end".into()),
+                    Duration::ZERO,
+                    failures_count,
+                );
+                let next_at = self.next_run(now, now);
+                self.phase = RunPhase::Killed { missed_at: next_at, next_at };
+                None
+            }
+        }
+    }
+
+    /// Handles the end of a run. After [`Step::Abort`] the outcome is ignored, because the timeout was already
+    /// counted.
+    pub fn handle_report(&mut self, now: Instant, outcome: Outcome, failures_count: bool) {
+        match self.phase {
+            RunPhase::Waiting { .. } => {}
+            RunPhase::Running { .. } if self.needs_confirmation(&outcome) => {
+                self.is_confirming = true;
+                self.phase = RunPhase::Waiting { run_at: now };
+            }
+            RunPhase::Running { started, .. } => {
+                // If picored itself was stalled, the answer may have waited for it. That does not make it late.
+                let took = now.since(started).min(self.time_limit());
+                let is_prompt = outcome.was_tried() && took <= self.config.timeout;
+                self.count(now, outcome, took, failures_count);
+
+                let run_at = self.next_run_after_result(started, now, is_prompt);
+                self.phase = RunPhase::Waiting { run_at };
+            }
+            RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
+                self.phase = RunPhase::Waiting { run_at: next_at.max(now) };
+            }
+        }
+    }
+
+    /// Whether this error response is retried before it takes the check down. Without the retry, an app that fails 1 %
+    /// of its requests would go down about four times a year.
+    fn needs_confirmation(&self, outcome: &Outcome) -> bool {
+        let is_wrong = outcome.is_wrong_answer() || matches!(outcome, Outcome::NoStatus(_));
+        self.config.confirms_fall && is_wrong && self.streak.is_decisive(&self.config) && !self.is_confirming
+    }
+
+    /// Aborts the current run without counting it. Returns `None` if there is nothing to abort.
+    pub fn abort(&mut self, now: Instant) -> Option<Step> {
+        let RunPhase::Running { started, .. } = self.phase else { return None };
+        let next_at = self.next_run(started, now);
+        // A program has to be waited for; a connection is gone at once.
+        self.phase = match self.config.target.is_child() {
+            true => RunPhase::Ending { kill_at: now + KILL_AFTER, next_at },
+            false => RunPhase::Waiting { run_at: next_at },
+        };
+        Some(Step::Abort)
+    }
+
+    /// Whether no run is active or being aborted.
+    pub fn is_idle(&self) -> bool {
+        matches!(self.phase, RunPhase::Waiting { .. })
+    }
+
+    /// Whether an aborted run has yet to exit.
+    pub fn is_ending(&self) -> bool {
+        matches!(self.phase, RunPhase::Ending { .. } | RunPhase::Killed { .. })
+    }
+
+    pub fn next_deadline(&self) -> Instant {
+        match self.phase {
+            RunPhase::Waiting { run_at } => run_at,
+            RunPhase::Running { give_up_at, .. } => give_up_at,
+            RunPhase::Ending { kill_at, .. } => kill_at,
+            RunPhase::Killed { missed_at, .. } => missed_at,
+        }
+    }
+
+    /// How long the current run may take.
+    pub fn time_limit(&self) -> Duration {
+        match self.phase {
+            RunPhase::Running { started, give_up_at } => give_up_at.since(started),
+            _ => self.config.timeout,
+        }
+    }
+    pub fn config(&self) -> &CheckConfig {
+        &self.config
+    }
+}
+
+/// Raises the settings to the lowest values that the schedule can work with.
+fn bounded(config: &CheckConfig) -> CheckConfig {
+    CheckConfig {
+        interval: config.interval.max(INTERVAL_MIN),
+        fastinter: config.fastinter.max(INTERVAL_MIN),
+        rise: config.rise.max(1),
+        fall: config.fall.max(1),
+        ..config.clone()
+    }
+}
+
+/// The first run of a check comes within this time.
+const FIRST_RUN_WITHIN: Duration = Duration::from_secs(1);
+/// The time between TERM and KILL.
+const KILL_AFTER: Duration = Duration::from_secs(2);
+/// The shortest interval. Zero would cause a busy loop.
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+#[cfg(test)]
+mod tests;

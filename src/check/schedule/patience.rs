@@ -1,0 +1,106 @@
+//! Decides how long a run of an HTTP check may take. Normally that is `timeout`. After a timeout, later runs may wait longer,
+//! to tell an app that is only slow from one that *hangs* and gives no answer at all. A late answer still counts as a failure,
+//! but a slow server may stay in DNS if the site needs it.
+//!
+//! For example, with the defaults a run waits 5 s, and 10 s after a timeout. Once the check is down, it waits up to 60 s if
+//! the server is *in demand*, which means that a late answer would keep it in DNS.
+
+use core::time::Duration;
+
+use super::streak::Streak;
+use super::{RunPhase, Schedule};
+use crate::check::attempt::{Outcome, Target};
+use crate::check::score::{Score, silence_max};
+use crate::check::{AppState, CheckConfig};
+use crate::time::Instant;
+
+/// The longest wait for a late answer. No visitor waits longer, and nginx gives up on an app by then
+/// (`proxy_read_timeout`).
+pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(60);
+/// A check that hangs waits for a late answer once in this many times [`silence_max`]: every ten minutes by default.
+const RETRIAL_PERIODS: u32 = 10;
+
+/// What decides whether a run waits beyond its `timeout`.
+#[derive(Debug, Default)]
+pub(super) struct Patience {
+    /// A run has used up its `timeout` since the last pass.
+    pub(super) has_timed_out: bool,
+    /// When the current series of timeouts probably began. A pass, an error response or a closed port ends it.
+    hanging_since: Option<Instant>,
+    /// Since when a late answer would keep this server in DNS.
+    in_demand_since: Option<Instant>,
+}
+
+impl Patience {
+    /// The time limit of a run that starts now.
+    pub(super) fn time_limit(
+        &self,
+        now: Instant,
+        config: &CheckConfig,
+        streak: &Streak,
+        score: &Score,
+    ) -> Duration {
+        let CheckConfig { timeout, interval, .. } = *config;
+        if !self.has_timed_out || !matches!(config.target, Target::Http(_)) {
+            return timeout;
+        }
+        if streak.is_decisive(config) {
+            return timeout; // A longer wait would delay the moment at which the check goes down.
+        }
+
+        // A long wait may delay the return of an app that hangs. It is only worth that while a late answer would keep
+        // the app in DNS.
+        let may_be_slow = self.is_long_wait_due(now, config) || score.still_answers(now);
+        let waits_long = streak.state == AppState::Down && self.in_demand_since.is_some() && may_be_slow;
+        let limit = if waits_long {
+            silence_max(config)
+        } else {
+            interval.min(streak.startup_interval.unwrap_or(interval))
+        };
+        limit.min(PATIENCE_MAX).max(timeout)
+    }
+
+    /// Whether a run that starts now should test if the app is only slow. A hang may turn into slow answers, so runs do
+    /// that at the beginning of a hang, and then once in every [`RETRIAL_PERIODS`] times [`silence_max`].
+    fn is_long_wait_due(&self, now: Instant, config: &CheckConfig) -> bool {
+        let Some(hanging_since) = self.hanging_since else { return true };
+        let since = hanging_since.max(self.in_demand_since.unwrap_or(hanging_since));
+        let time = now.since(since);
+
+        let longest = silence_max(config);
+        let period = (RETRIAL_PERIODS * longest).as_millis();
+        // With the defaults: during the first two minutes, and then during the first 20 s of every ten minutes. The window
+        // is two intervals long, so that a run starts within it.
+        time < 2 * longest || time.as_millis() % period < 2 * config.interval.as_millis()
+    }
+
+    /// Records how a run has ended. If it is the first of a hang, that hang probably began at `changed_at`.
+    pub(super) fn handle_result(&mut self, outcome: &Outcome, is_timeout: bool, changed_at: Instant) {
+        self.has_timed_out = !outcome.passed() && (self.has_timed_out || is_timeout);
+
+        let hangs = is_timeout && !outcome.passed() && !outcome.is_wrong_answer();
+        if !hangs {
+            self.hanging_since = None;
+        } else if self.hanging_since.is_none() {
+            self.hanging_since = Some(changed_at);
+        }
+    }
+}
+
+impl Schedule {
+    /// Sets whether a late answer would keep this server in DNS, and remembers since when.
+    pub(in crate::check) fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
+        if !is_in_demand {
+            self.patience.in_demand_since = None;
+        } else if self.patience.in_demand_since.is_none() {
+            self.patience.in_demand_since = Some(now);
+        }
+    }
+
+    /// Lets the current run wait no longer than its `timeout`.
+    pub fn end_patience(&mut self, now: Instant) {
+        if let RunPhase::Running { started, give_up_at } = &mut self.phase {
+            *give_up_at = (*started + self.config.timeout).max(now).min(*give_up_at);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Turns a check's results into its state. `rise` passes in a row make it up, and `fall` failures in a row make it down (the
+//! names are HAProxy's). Anything less changes nothing, so one slow reply never reaches a handler.
+//!
+//! A check is *untried* while this machine lacks the resources to start it. That counts as no result, until it has lasted
+//! for ten minutes. Then the check goes down at once.
+
+use core::time::Duration;
+
+use crate::check::attempt::Outcome;
+use crate::check::{AppState, CheckConfig};
+use crate::time::Instant;
+
+/// The first value of `startup_interval`. It doubles with each failure once the check is down.
+const STARTUP_INTERVAL_FIRST: Duration = Duration::from_secs(10);
+/// How long a check may be impossible to start before it counts as down.
+pub(super) const UNTRIED_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
+pub(super) struct Streak {
+    /// `Unknown` at first, then `Up` or `Down`.
+    pub(super) state: AppState,
+    /// Passes in a row.
+    pub(super) passes: u16,
+    /// Failures in a row.
+    pub(super) fails: u16,
+    /// Since when the check could not be started. That counts as a failure only after [`UNTRIED_MAX`].
+    pub(super) untried_since: Option<Instant>,
+    /// An upper limit on the interval while the check has never been up. It is `None` afterwards.
+    pub(super) startup_interval: Option<Duration>,
+}
+
+impl Default for Streak {
+    fn default() -> Self {
+        Self {
+            state: AppState::Unknown,
+            passes: 0,
+            fails: 0,
+            untried_since: None,
+            startup_interval: Some(STARTUP_INTERVAL_FIRST),
+        }
+    }
+}
+
+impl Streak {
+    /// Counts one result. `failures_count` is false while the app is starting.
+    pub(super) fn add(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        config: &CheckConfig,
+        failures_count: bool,
+    ) {
+        if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
+            return self.add_untried(now, config);
+        }
+
+        self.untried_since = None;
+        if outcome.passed() {
+            self.add_pass(config);
+        } else if failures_count {
+            self.add_failure(config);
+        } else {
+            self.passes = 0;
+        }
+    }
+
+    fn add_pass(&mut self, config: &CheckConfig) {
+        self.passes = self.passes.saturating_add(1);
+        self.fails = 0;
+        if self.passes >= config.rise {
+            self.state = AppState::Up;
+            self.startup_interval = None;
+        }
+    }
+
+    fn add_failure(&mut self, config: &CheckConfig) {
+        self.passes = 0;
+        self.fails = self.fails.saturating_add(1);
+        if self.fails >= config.fall {
+            self.state = AppState::Down;
+            self.startup_interval = self.startup_interval.map(|interval| interval.saturating_mul(2));
+        }
+    }
+
+    fn add_untried(&mut self, now: Instant, config: &CheckConfig) {
+        let untried_since = self.untried_since.take().unwrap_or(now);
+        if now.since(untried_since) < UNTRIED_MAX {
+            self.untried_since = Some(untried_since);
+        } else {
+            self.state = AppState::Down;
+            self.passes = 0;
+            self.fails = config.fall;
+        }
+    }
+
+    /// Makes the check up, as if it had passed `rise` times.
+    pub(super) fn set_up(&mut self, config: &CheckConfig) {
+        self.state = AppState::Up;
+        self.passes = config.rise;
+        self.fails = 0;
+        self.startup_interval = None;
+    }
+
+    /// Makes the check down, so that it needs `rise` new passes.
+    pub(super) fn set_down(&mut self) {
+        self.state = AppState::Down;
+        self.passes = 0;
+    }
+
+    /// Whether the last results contradict the state, but are too few to change it.
+    pub(super) fn is_changing(&self) -> bool {
+        (self.passes > 0 && self.state != AppState::Up) || (self.fails > 0 && self.state != AppState::Down)
+    }
+
+    /// Whether the next failure takes the check down.
+    pub(super) fn is_decisive(&self, config: &CheckConfig) -> bool {
+        self.state != AppState::Down && self.fails >= config.fall - 1
+    }
+}

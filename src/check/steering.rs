@@ -1,0 +1,84 @@
+//! The ways in which the safety rules and the operator's commands steer an app's checks. The checks know only this server.
+//! The callers also know the rest of the site, for example that it needs this server, or that another one has just failed.
+//!
+//! The *hold* is the time for which a recovered app still counts as down. It grows with each *flap*, an outage soon after
+//! another.
+
+use super::App;
+use super::hold::Hold;
+use crate::time::Instant;
+
+impl App {
+    /// Sets whether a late answer would keep the server in DNS. If so, the checks may wait longer than `timeout` for
+    /// one.
+    pub fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
+        for check in &mut self.checks {
+            check.schedule.set_in_demand(now, is_in_demand);
+        }
+    }
+
+    /// Sets whether the checks run every `fastinter`, because another server shows a change that may affect this one
+    /// too.
+    pub fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
+        for check in &mut self.checks {
+            check.schedule.set_hurried(now, is_hurried);
+        }
+    }
+
+    /// Brings the next run of each check forward to `time`.
+    pub fn run_checks_by(&mut self, time: Instant) {
+        for check in &mut self.checks {
+            check.schedule.run_by(time);
+        }
+    }
+
+    /// Runs the checks that get error responses now, so that a repair is noticed without waiting for their interval.
+    pub fn repeat_wrong_checks(&mut self, now: Instant) {
+        for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
+            check.schedule.end_patience(now);
+            check.schedule.run_early(now, true);
+        }
+    }
+
+    /// Sets whether the checks go by the status alone, as they do while no server has their text. A change applies at
+    /// once.
+    pub fn set_ignores_text(&mut self, now: Instant, ignores_text: bool) {
+        if self.ignores_text == ignores_text {
+            return;
+        }
+        self.ignores_text = ignores_text;
+
+        if ignores_text && self.findings.is_mismatch {
+            for check in &mut self.checks {
+                check.schedule.excuse_missing_text();
+            }
+            self.hold = Hold::default();
+            self.failure = None;
+        }
+        self.run_checks_by(now);
+        self.update_state(now);
+    }
+
+    /// Forgets earlier failures, because a turn's command may have repaired the app. `is_tested` says that the checks
+    /// have passed since that command.
+    pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
+        for check in &mut self.checks {
+            check.schedule.forget_score(is_tested);
+        }
+        self.forget_flaps();
+        if is_tested {
+            self.hold.end(now);
+        }
+        self.update_state(now);
+    }
+
+    pub fn forget_flaps(&mut self) {
+        self.hold.forget_flaps();
+    }
+
+    /// Ends `hold_up`, because the site needs this server.
+    pub fn end_hold(&mut self, now: Instant) {
+        self.hold.end(now);
+        self.update_state(now);
+    }
+}
