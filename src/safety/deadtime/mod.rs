@@ -1,0 +1,106 @@
+//! The deadtime rule: a server loses an app's addresses as soon as neither its node nor that app has answered for the time
+//! `deadtime`. The server is then *silent*. That is quicker than waiting until gossip declares it failed.
+//!
+//! For example, par1 loses power, and fra1 suspects it. fra1 pings par1, requests its site, and asks ams1 to ping it too.
+//! After 8 s without any answer, fra1 removes par1 from DNS. Had ams1 not confirmed the silence, fra1 would have waited,
+//! because its own network might be the cause.
+//!
+//! `agent/inputs/evidence.rs` calls the rule. `pair` adapts it to two servers, and `endpoint` judges the requests to the app.
+
+mod endpoint;
+mod pair;
+
+use core::time::Duration;
+
+use super::Config;
+use super::ranking::Instance;
+use super::voters::{Voters, Votes};
+use crate::membership::{State, Watch};
+use crate::time::Instant;
+pub use endpoint::{Endpoint, PROBES};
+
+/// How long another node's confirmation counts. A node that has just been cut off must not act on an earlier one.
+const CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(3);
+/// How long the rule still applies after the member has failed. A shutdown stops picored first, and systemd gives the web
+/// server 90 s.
+const AFTER_FAILURE: Duration = Duration::from_secs(120);
+
+/// The rule, with the facts of one pass.
+pub struct Deadtime<'a> {
+    pub now: Instant,
+    pub me: &'a str,
+    pub config: &'a Config,
+    pub voters: &'a Voters,
+    pub votes: &'a Votes,
+    /// In a pair: the primary of the first site that has one, if the other server knows it too.
+    pub primary: Option<&'a str>,
+    /// In a pair: when enough witnesses had answered while the other server did not.
+    pub witnessed_at: Option<Instant>,
+}
+
+impl Deadtime<'_> {
+    /// Whether to collect evidence about the instance. `is_watched` is true if the rule applied in the last pass.
+    pub fn applies(&self, instance: &Instance, is_watched: bool) -> bool {
+        self.is_suspect(instance, is_watched)
+            && self.would_silence_matter(instance)
+            && self.config.deadtime.is_some()
+            // A server that has paused recently, and came back, gets more time.
+            && !instance.absences.may_be_pausing(self.now)
+    }
+
+    /// Whether the member and its app have not answered for `deadtime`, and others confirm that. `watch` has the results of
+    /// the pings, and `endpoint` those of the requests to the app.
+    pub fn is_silent(&self, watch: &Watch, endpoint: Endpoint) -> bool {
+        let Some(deadtime) = self.config.deadtime else { return false };
+        if watch.answered || !endpoint.has_failed {
+            return false;
+        }
+        let Some(confirmed_since) = self.confirmed_since(watch) else { return false };
+
+        // The silence begins no earlier than the app's last answer, and ends at the last unanswered ping.
+        let began =
+            endpoint.answered_at.map_or(confirmed_since, |answered_at| answered_at.max(confirmed_since));
+        let silence = watch.silent_until(self.now).since(began);
+        silence >= deadtime + self.delay_in_pair(&watch.node)
+    }
+
+    /// Whether the member is suspected, or has recently failed while it was being watched.
+    fn is_suspect(&self, instance: &Instance, is_watched: bool) -> bool {
+        match instance.member {
+            State::Suspect => true,
+            State::Dead => {
+                is_watched && self.now < instance.since + self.config.node_down_after.max(AFTER_FAILURE)
+            }
+            State::Alive | State::Left => false,
+        }
+    }
+
+    /// Whether this node would do anything if it found the instance silent.
+    fn would_silence_matter(&self, instance: &Instance) -> bool {
+        if self.is_partner(&instance.node) {
+            // In a pair, even an app that is down counts, because the quorum depends on the silence of all apps.
+            return instance.withdrawn_by.is_none();
+        }
+        instance.may_be_up() && self.votes.has_unsuspected_majority()
+    }
+
+    /// Since when it is known that the fault is not in this node's own network.
+    fn confirmed_since(&self, watch: &Watch) -> Option<Instant> {
+        if self.is_partner(&watch.node) {
+            return self.witnessed_at;
+        }
+        if self.is_confirmed(watch) { Some(watch.silent_since) } else { None }
+    }
+
+    /// Whether other voters have pinged the member, and have reported with a *nack* that they got no answer either.
+    ///
+    /// With this node they must be a majority, because the smaller side of a new partition has not suspected all of the
+    /// others yet, and still seems to have a quorum.
+    fn is_confirmed(&self, watch: &Watch) -> bool {
+        let nacks = watch
+            .nacks_since(self.now - CONFIRMATION_AGE_MAX)
+            .filter(|node| self.voters.has_vote(node))
+            .count();
+        nacks > 0 && (1 + nacks) * 2 > self.votes.voters
+    }
+}

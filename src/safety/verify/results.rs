@@ -1,0 +1,77 @@
+//! The questions that the safety rules ask about the probes' results. Nothing here changes a probe. An endpoint that is not
+//! being probed has no result.
+
+use std::rc::Rc;
+
+use super::EndpointProbes;
+use super::entry::{LastProbe, ProbeEntry};
+use super::wanted::{ProbeKey, Purpose};
+use crate::time::Instant;
+
+impl EndpointProbes {
+    /// Returns the last result. A failure is discarded if the probe could not be repeated.
+    pub fn last(&self, key: &ProbeKey) -> Option<LastProbe> {
+        self.entry(key).and_then(|entry| entry.last)
+    }
+
+    /// Whether the last probe found an open port, but got no reply to its HTTPS request.
+    pub fn was_only_open(&self, key: &ProbeKey) -> bool {
+        self.entry(key).is_some_and(|entry| entry.was_only_open)
+    }
+
+    /// Whether the last probe got the same 5xx status as a healthy server gives.
+    pub fn shared_error(&self, key: &ProbeKey) -> bool {
+        self.entry(key).is_some_and(|entry| entry.shared_error)
+    }
+
+    /// Whether the last probe got a page without the expected text.
+    pub fn lacked_text(&self, key: &ProbeKey) -> bool {
+        self.entry(key).is_some_and(|entry| entry.lacked_text)
+    }
+
+    /// When the last answered probe ended.
+    pub fn answered_at(&self, key: &ProbeKey) -> Option<Instant> {
+        self.entry(key).and_then(|entry| entry.answered_at)
+    }
+
+    /// Returns the start time of the latest probe, if none of its connections could be started.
+    pub fn unsendable_at(&self, key: &ProbeKey) -> Option<Instant> {
+        self.entry(key).and_then(|entry| entry.unsendable_at)
+    }
+
+    pub fn is_wanted(&self, key: &ProbeKey) -> bool {
+        self.entry(key).is_some()
+    }
+
+    /// Whether a failed node sends from a new address, and its app does not answer at the old one.
+    pub fn has_moved(&self, app: &str, node: &Rc<str>) -> bool {
+        self.last(&ProbeKey::node(app, node, Purpose::OldAddress)).is_some_and(|last| !last.answered)
+    }
+
+    /// How many witnesses answered since `since`.
+    pub fn witnesses_since(&self, since: Instant) -> usize {
+        self.witnesses().filter(|entry| entry.answered_at >= Some(since)).count()
+    }
+
+    /// Counts the witnesses that have no current result.
+    pub fn witnesses_untried(&self) -> usize {
+        self.witnesses().filter(|entry| entry.unsendable_at.is_some() || entry.last.is_none()).count()
+    }
+
+    /// When the probe began that brought the answering [`ProbeKey::PairWitness`] endpoints to `needed`.
+    pub fn pair_witnessed_at(&self, needed: usize) -> Option<Instant> {
+        let witnesses =
+            self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::PairWitness(_)));
+        let times = witnesses.filter_map(|entry| entry.first_answered);
+        // The earliest time by which `needed` witnesses had answered.
+        times.clone().filter(|at| times.clone().filter(|other| other <= at).count() >= needed).min()
+    }
+
+    fn witnesses(&self) -> impl Iterator<Item = &ProbeEntry> {
+        self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::Witness(_)))
+    }
+
+    fn entry(&self, key: &ProbeKey) -> Option<&ProbeEntry> {
+        self.entries.get(self.search(key).ok()?)
+    }
+}
