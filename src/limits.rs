@@ -4,6 +4,8 @@
 
 use core::time::Duration;
 
+// Members and their tags.
+
 /// Members in the table, including failed ones.
 pub const MEMBERS_MAX: usize = 1_000;
 /// Metadata of one member (memberlist's `MetaMaxSize`).
@@ -19,12 +21,17 @@ pub const LONG_TAGS_NODES_MAX: usize = 64;
 pub const INSTANCES_MAX: usize = 1_024;
 /// A node's name in bytes (Serf's limit).
 pub const NAME_MAX: usize = 128;
+/// Names of forgotten members, removed by `picored forget` or by `forget_after`. The oldest is dropped first.
+pub const TOMBSTONES_MAX: usize = 256;
 /// The highest accepted incarnation. A node near `u32::MAX` could no longer refute. At one refutation or tag change per
 /// second, reaching this limit takes 95 years.
 pub const INCARNATION_MAX: u32 = 3_000_000_000;
 /// The highest accepted Lamport time in Serf's messages. A huge value would advance every node's clock and make other
 /// messages look too old. At 1,000 messages per second, reaching this limit takes 30,000 years.
 pub const LAMPORT_MAX: u64 = 1_000_000_000_000_000;
+
+// Gossip over UDP.
+
 /// A datagram that we send (memberlist's `UDPBufferSize`; fits an Ethernet frame with room to spare).
 pub const PACKET_OUT_MAX: usize = 1_400;
 /// The size of a received datagram, also after decompression.
@@ -35,6 +42,10 @@ pub const NESTING_MAX: usize = 3;
 pub const COMPOUND_PARTS_MAX: usize = 127;
 /// Messages handled from one datagram, after unpacking all wrappers.
 pub const MESSAGES_PER_PACKET_MAX: usize = 512;
+/// Compressed parts inflated out of one datagram: real senders make one, and each costs a decoder of 60 KiB.
+pub const INFLATED_PARTS_MAX: usize = 4;
+
+// Gossip over TCP.
 
 /// TCP streams open at once, inbound and outbound.
 pub const STREAMS_MAX: usize = 32;
@@ -44,6 +55,14 @@ pub const OWN_STREAMS: usize = 8;
 pub const STREAM_MAX: usize = 1 << 20;
 /// Received bytes held by all streams together; [`STREAM_MAX`] of them are for those that we opened.
 pub const STREAMS_TOTAL_MAX: usize = 4 << 20;
+/// Members in a push/pull, and names in Serf's user state. This exceeds the table's size, so that a larger peer's list
+/// is still merged as far as it fits.
+pub const STREAM_NODES_MAX: usize = 2 * MEMBERS_MAX;
+/// Map entries and skipped values in one structure of a stream. The structure is parsed again whenever more bytes
+/// arrive.
+pub const STREAM_VALUES_MAX: usize = 256;
+
+// What the gossip protocol queues and remembers.
 
 /// Broadcasts waiting: one for each member, and Serf intents.
 pub const BROADCASTS_MAX: usize = MEMBERS_MAX + 256;
@@ -70,6 +89,8 @@ pub const JOINS_MAX: usize = STREAMS_MAX / 2;
 /// Host names of `join` being looked up at once.
 pub const RESOLVES_MAX: usize = 4;
 
+// The commands `ping` and `join`.
+
 /// Operators' pings and joins running at once. Each uses a stream. Joins leave one slot free for pings.
 pub const TRIES_MAX: usize = OWN_STREAMS / 2;
 /// Control clients whose pings or joins are running or waiting to start.
@@ -82,8 +103,25 @@ pub const PING_TIME_MAX: Duration = Duration::from_secs(3);
 pub const JOIN_TIME_MAX: Duration = Duration::from_secs(20);
 /// The timeout of a whole `ping` or `join` command. Remaining targets are skipped.
 pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
-/// Names of forgotten members, removed by `picored forget` or by `forget_after`. The oldest is dropped first.
-pub const TOMBSTONES_MAX: usize = 256;
+
+// The configuration.
+
+/// Entries of `nodes`. The file is read once for each of them.
+pub const NODES_MAX: usize = 512;
+/// Configured apps.
+pub const APPS_MAX: usize = 64;
+/// Checks of one app.
+pub const CHECKS_MAX: usize = 16;
+/// Addresses that one instance may publish. With [`MEMBERS_MAX`], this bounds a handler's input.
+pub const ADDRESSES_PER_INSTANCE_MAX: usize = 8;
+/// Configured handlers: one for each app, and some for all.
+pub const HANDLERS_MAX: usize = APPS_MAX + 16;
+/// Endpoints of `witness`.
+pub const WITNESSES_MAX: usize = 32;
+/// The text of `body_contains` or `body_equals`, in bytes.
+pub const BODY_TEXT_MAX: usize = 64 * 1024;
+
+// Checks and probes.
 
 /// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, the checks of all apps hang too.
 pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32;
@@ -94,16 +132,17 @@ pub const OBSERVED_MAX: usize = 4;
 pub const WATCHES_MAX: usize = 4;
 /// Attempts for witnesses and other nodes. This covers two nodes with the most addresses allowed.
 pub const VERIFY_TRIES_MAX: usize = 2 * ADDRESSES_PER_INSTANCE_MAX;
-/// Endpoints of `witness`.
-pub const WITNESSES_MAX: usize = 32;
+/// The head of an HTTP response, including interim responses. Browsers and proxies with large buffers accept as much.
+pub const HTTP_HEAD_MAX: usize = 64 * 1024;
+/// The bytes of an HTTP body that a check searches. The check stores none of them, and few pages have a tenth of this.
+pub const HTTP_BODY_MAX: usize = 16 << 20;
+/// A reason shown to the operator, such as a check's output or an error, in bytes.
+pub const REASON_MAX: usize = 200;
+
+// Child processes and the runs of handlers.
+
 /// Child processes at once: handlers, exec checks, look-ups.
 pub const CHILDREN_MAX: usize = APPS_MAX + 64;
-/// Configured apps.
-pub const APPS_MAX: usize = 64;
-/// Entries of `nodes`. The file is read once for each of them.
-pub const NODES_MAX: usize = 512;
-/// Configured handlers: one for each app, and some for all.
-pub const HANDLERS_MAX: usize = APPS_MAX + 16;
 /// Runs and dry runs of `sync` and `picored1` handlers at once. Alerts and `fence` handlers never wait for these runs.
 pub const RUNS_MAX: usize = 16;
 /// Runs of one handler program at once, unless `parallel` allows more. A program never counts for more than this
@@ -112,18 +151,11 @@ pub const RUNS_PER_PROGRAM_MAX: usize = 4;
 /// The highest value of a handler's `parallel`. At this value, a server is removed from 64 sites in two rounds, which
 /// is in time even with Hetzner's slowest writes.
 pub const PARALLEL_MAX: usize = 32;
-/// Checks of one app.
-pub const CHECKS_MAX: usize = 16;
-/// The head of an HTTP response, including interim responses. Browsers and proxies with large buffers accept as much.
-pub const HTTP_HEAD_MAX: usize = 64 * 1024;
-/// The bytes of an HTTP body that a check searches. The check stores none of them, and few pages have a tenth of this.
-pub const HTTP_BODY_MAX: usize = 16 << 20;
-/// The text of `body_contains` or `body_equals`, in bytes.
-pub const BODY_TEXT_MAX: usize = 64 * 1024;
-/// A reason shown to the operator, such as a check's output or an error, in bytes.
-pub const REASON_MAX: usize = 200;
 /// The bytes that are kept from the end of a handler's output.
 pub const OUTPUT_MAX: usize = 4 * 1024;
+
+// Events and alerts.
+
 /// Events queued for one `event` handler.
 pub const HANDLER_QUEUE_MAX: usize = 256;
 /// How long an event stays queued. This outlasts a pause of the handler on all nodes.
@@ -137,8 +169,11 @@ pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
 pub const OUTAGES_MAX: usize = 256;
 /// Entries in the alert log of an `event` handler. After a partition, an outage may have one from each side.
 pub const SENT_ALERTS_MAX: usize = 2 * OUTAGES_MAX;
-/// Recoveries in the alert log of an `event` handler. They keep an old copy of the record from reopening their alarms.
+/// Recoveries in the alert log of an `event` handler. They keep an outdated record from reopening their alarms.
 pub const SENT_RECOVERIES_MAX: usize = GROUP_MAX;
+
+// What the nodes know about each other's runs.
+
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.
@@ -151,10 +186,14 @@ pub const FETCH_PEERS_MAX: usize = 8;
 /// Earlier published sets that the max_remove rule remembers separately for one job.
 pub const REMOVAL_HISTORY_MAX: usize = 16;
 
+// Handlers in the style of Serf.
+
 /// Members in all queued calls of a `serf` handler. One batch about every member fits with room to spare.
 pub const SERF_LINES_MAX: usize = MEMBERS_MAX + HANDLER_QUEUE_MAX;
 /// Members that `serf` handlers may know: the current ones and those forgotten in the last batch.
 pub const SERF_KNOWN_MAX: usize = 2 * MEMBERS_MAX;
+
+// The control socket and its commands.
 
 /// Active overrides: a forced state and a maintenance for each local app, plus maintenance of other nodes.
 pub const OVERRIDES_MAX: usize = 2 * APPS_MAX + 64;
@@ -169,11 +208,16 @@ pub const REQUEST_MAX: usize = 4 * 1024;
 pub const CLIENT_BACKLOG_MAX: usize = 1 << 20;
 /// The longest reply. The driver disconnects a client whose backlog exceeds its limit.
 pub const REPLY_MAX: usize = CLIENT_BACKLOG_MAX / 2;
+
+// Files.
+
 /// The configuration file, and the key and environment files beside it.
 pub const CONFIG_FILE_MAX: usize = 1 << 20;
 
 /// The state file. A thousand members with full tags take a third of this.
 pub const STATE_FILE_MAX: usize = 4 << 20;
+
+// The history of uptime.
 
 /// Rows in the uptime history: enough for six apps on [`NODES_MAX`] servers, and for some that were removed.
 pub const HISTORY_ROWS_MAX: usize = 8 * NODES_MAX;
@@ -188,19 +232,11 @@ pub const HISTORY_ANSWER_MAX: usize = STREAM_MAX / 4;
 /// The bytes of history spans that wait to be written.
 pub const HISTORY_JOURNAL_MAX: usize = 256 * 1024;
 
-/// Datagrams read in one turn of the loop, so that a flood does not delay deadlines.
+// The event loop.
+
+/// Datagrams read in one iteration of the loop, so that a flood does not delay deadlines.
 pub const PACKETS_PER_TURN: usize = 64;
 /// The minimum time between throttled log lines of one kind.
 pub const LOG_REPEAT: Duration = Duration::from_secs(60);
 /// How late the event loop may wake up before it counts as stalled.
 pub const LATE: Duration = Duration::from_secs(2);
-/// Addresses that one instance may publish. With [`MEMBERS_MAX`], this bounds a handler's input.
-pub const ADDRESSES_PER_INSTANCE_MAX: usize = 8;
-/// Compressed parts inflated out of one datagram: real senders make one, and each costs a decoder of 60 KiB.
-pub const INFLATED_PARTS_MAX: usize = 4;
-/// Members in a push/pull, and names in Serf's user state. This exceeds the table's size, so that a larger peer's list
-/// is still merged as far as it fits.
-pub const STREAM_NODES_MAX: usize = 2 * MEMBERS_MAX;
-/// Map entries and skipped values in one structure of a stream. The structure is parsed again whenever more bytes
-/// arrive.
-pub const STREAM_VALUES_MAX: usize = 256;

@@ -1,0 +1,111 @@
+//! Reads a member's gossip tags, such as `a.web=up`. Each value is parsed by the module that gives it meaning, and
+//! `src/tags.md` describes the values.
+//!
+//! A member gossips its tags as its *metadata*, a MessagePack map of at most 512 bytes. If they do not fit, the metadata
+//! has only some of them, and announces the complete set with a hash. That set travels separately, and is called the *long
+//! tags*.
+//!
+//! `name` lists the tags, and `spelling` spells them. `meta` and `long` store the two forms, and `entries` encodes this
+//! node's own tags.
+
+mod entries;
+mod long;
+mod meta;
+mod name;
+mod spelling;
+
+use crate::wire::serf;
+pub use entries::{Entry, encode, from_text, size, size_of, to_text};
+use long::Bounds;
+pub use long::{Announcement, Packed};
+pub use meta::Meta;
+use meta::NameFilter;
+pub use name::Name;
+pub use spelling::node_in_maint;
+
+/// A member's tags: those in its metadata, or else its long tags.
+#[derive(Clone, Copy)]
+pub struct Tags<'a> {
+    meta: &'a [u8],
+    filter: NameFilter,
+    /// The names and values of the long tags, one after the other. See [`Packed`].
+    text: &'a str,
+    /// The position of each long tag in `text`, sorted by name.
+    long: &'a [Bounds],
+}
+
+impl<'a> Tags<'a> {
+    pub fn of(meta: &'a [u8]) -> Self {
+        Self { meta, filter: NameFilter::ANY, text: "", long: &[] }
+    }
+
+    /// The value of a tag. The last duplicate wins, as in Go's map.
+    pub fn get(self, name: Name<'_>) -> Option<&'a str> {
+        let (start, rest) = name.parts();
+        if !self.filter.admits(start, rest) {
+            return None;
+        }
+        // With long tags, `meta` is empty. Without them, `long` is.
+        if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
+            return if name.is(key.as_bytes()) { Some(value) } else { None };
+        }
+        serf::tag_by_parts(self.meta, start, rest)
+    }
+
+    pub fn has(self, name: Name<'_>) -> bool {
+        self.get(name).is_some()
+    }
+
+    /// The subject and the value of each tag of one kind. `each(Name::App)` yields pairs such as `("web", "up")`.
+    pub fn each(self, kind: fn(&'a str) -> Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.starting(kind(""))
+    }
+
+    /// Like [`Tags::each`], but only for the subjects that begin with the subject of `first`.
+    pub fn starting(self, first: Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let (start, rest) = first.parts();
+        let subject =
+            move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
+        let long = self.long_from(first);
+        let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
+        let meta = if self.filter.admits(start, rest) { self.meta } else { serf::NO_TAGS };
+        let tags = serf::tags_starting(meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
+        tags.filter_map(move |(name, value)| Some((subject(name)?, value)))
+    }
+
+    /// All names and values, including the operator's.
+    pub fn all(self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        serf::tags(self.meta).chain(self.long.iter().map(move |bounds| self.at(bounds)))
+    }
+
+    /// Whether the tags are from a version of picored that cannot read long tags.
+    pub fn predate_long_tags(self) -> bool {
+        self.predate(4)
+    }
+
+    /// Whether the tags are from a version of picored before 0.`minor`.
+    pub fn predate(self, minor: u32) -> bool {
+        let own = self.get(Name::Version).and_then(|version| version.strip_prefix("0.")?.split_once('.'));
+        own.is_some_and(|(own, _)| own.parse().is_ok_and(|own: u32| own < minor))
+    }
+
+    /// The long tags that do not sort before `name`.
+    fn long_from(self, name: Name<'_>) -> &'a [Bounds] {
+        if self.long.is_empty() {
+            return self.long;
+        }
+        let (start, rest) = name.parts();
+        let is_before = |key: &str| key.strip_prefix(start).map_or_else(|| key < start, |key| key < rest);
+        &self.long[self.long.partition_point(|bounds| is_before(self.at(bounds).0))..]
+    }
+
+    fn at(self, &Bounds { name_start, value_start, end }: &Bounds) -> (&'a str, &'a str) {
+        (
+            &self.text[name_start as usize..value_start as usize],
+            &self.text[value_start as usize..end as usize],
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;
