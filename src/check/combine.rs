@@ -3,7 +3,7 @@
 
 use super::attempt::Outcome;
 use super::schedule::Schedule;
-use super::score::TroubleLevel;
+use super::trouble::TroubleLevel;
 use super::{App, AppState, Findings};
 use crate::time::{Instant, earliest};
 

@@ -1,5 +1,5 @@
-//! The settings of an app and of its checks, as the `config` module has read them from the file. `man picored.json` explains
-//! them to operators.
+//! The settings of an app and of its checks, as the `config` module has read them from the file. `man picored.json`
+//! explains them to operators.
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -1,7 +1,7 @@
 //! *Grace* is the time after a start or a reload in which an app's failures do not count, because the app may still be
 //! starting. It ends early once the app is up. If only picored has restarted, the agent may end it at once.
 
-use super::score::TroubleLevel;
+use super::trouble::TroubleLevel;
 use super::{App, AppState, Strain};
 use crate::time::Instant;
 

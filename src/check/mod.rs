@@ -2,7 +2,8 @@
 //! outcomes, and derives the app's state from them. This file has that exchange.
 //!
 //! - Settings: `config` has them, and `reconfigure` applies new ones.
-//! - One check: [`schedule`] times its runs and counts its results, with the help of `score`, `latency` and `loss`.
+//! - One check: [`schedule`] times its runs and counts its results, with the help of `score`, `trouble`, `latency` and
+//!   `loss`.
 //! - One attempt: [`attempt`] has its target and outcome. [`http`], [`https`] and [`redirect`] make the requests.
 //! - The app's state: `combine` joins the checks' results into [`Findings`], and `state` derives the reported state. `hold`
 //!   delays a return to up, and `grace` excuses failures during a start.
@@ -33,6 +34,7 @@ mod score;
 mod state;
 mod steering;
 mod summary;
+mod trouble;
 pub mod version;
 
 use core::time::Duration;

@@ -123,7 +123,7 @@ impl App {
     }
 
     /// Whether the state is unknown because a check cannot be started. Other nodes then test the app
-    /// (`safety::ranking::choice`).
+    /// (`safety::ranking::server_choice`).
     pub fn is_untried(&self) -> bool {
         self.state == AppState::Unknown && self.has_untried_check()
     }

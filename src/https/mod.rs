@@ -1,4 +1,4 @@
-//! Makes one HTTPS request in a child process, because the daemon itself runs no TLS. `check/https.rs` has the input and
+//! Makes one HTTPS request in a child process, because the daemon itself runs no TLS. `check/https/` has the input and
 //! the output. A daemon of version 0.7 or older starts this by the name `picored-https`.
 //!
 //! The *request* comes on standard input, and the *reply* with the check's outcome goes to standard output. The *answer* is

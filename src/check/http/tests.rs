@@ -1,4 +1,5 @@
 use super::*;
+use crate::check::attempt::Remarks;
 use crate::limits::HTTP_BODY_MAX;
 use proptest::prelude::*;
 

@@ -12,7 +12,8 @@ use super::patience::PATIENCE_MAX;
 use crate::check::AppState;
 use crate::check::attempt::Outcome;
 use crate::check::loss::Visit;
-use crate::check::score::{FailedRun, silence_max};
+use crate::check::score::silence_max;
+use crate::check::trouble::FailedRun;
 use crate::time::{Instant, duration};
 
 /// What is known about a run that has ended, apart from its outcome.

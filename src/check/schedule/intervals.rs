@@ -10,15 +10,15 @@ use core::time::Duration;
 use super::streak::UNTRIED_MAX;
 use super::{RunPhase, Schedule};
 use crate::check::AppState;
-use crate::check::score::TroubleLevel;
+use crate::check::trouble::TroubleLevel;
 use crate::time::Instant;
 
 /// The longest interval while a check cannot be started.
 const UNTRIED_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 impl Schedule {
-    /// The time of the next run, after the result of the run that began at `started` has been counted. `is_prompt` says that
-    /// the run could be made, and ended within its `timeout`.
+    /// The time of the next run, after the result of the run that began at `started` has been counted. `is_prompt` says
+    /// that the run could be made, and ended within its `timeout`.
     pub(super) fn next_run_after_result(
         &mut self,
         started: Instant,

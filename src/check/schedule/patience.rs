@@ -1,6 +1,6 @@
-//! Decides how long a run of an HTTP check may take. Normally that is `timeout`. After a timeout, later runs may wait longer,
-//! to tell an app that is only slow from one that *hangs* and gives no answer at all. A late answer still counts as a failure,
-//! but a slow server may stay in DNS if the site needs it.
+//! Decides how long a run of an HTTP check may take. Normally that is `timeout`. After a timeout, later runs may wait
+//! longer, to tell an app that is only slow from one that *hangs* and gives no answer at all. A late answer still counts
+//! as a failure, but a slow server may stay in DNS if the site needs it.
 //!
 //! For example, with the defaults a run waits 5 s, and 10 s after a timeout. Once the check is down, it waits up to 60 s if
 //! the server is *in demand*, which means that a late answer would keep it in DNS.

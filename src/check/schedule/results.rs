@@ -7,7 +7,8 @@ use super::Schedule;
 use super::streak::Streak;
 use crate::check::AppState;
 use crate::check::attempt::Outcome;
-use crate::check::score::{Score, TroubleLevel, silence_max};
+use crate::check::score::{Score, silence_max};
+use crate::check::trouble::TroubleLevel;
 use crate::time::Instant;
 
 /// Questions.

@@ -1,5 +1,5 @@
-//! Turns a check's results into its state. `rise` passes in a row make it up, and `fall` failures in a row make it down (the
-//! names are HAProxy's). Anything less changes nothing, so one slow reply never reaches a handler.
+//! Turns a check's results into its state. `rise` passes in a row make it up, and `fall` failures in a row make it down
+//! (the names are HAProxy's). Anything less changes nothing, so one slow reply never reaches a handler.
 //!
 //! A check is *untried* while this machine lacks the resources to start it. That counts as no result, until it has lasted
 //! for ten minutes. Then the check goes down at once.

@@ -1,96 +1,9 @@
-//! Decodes and matches a response body as it streams in.
+//! Tests whether an HTTP body is as a check expects, for example whether it contains `</html>`. The body may be large and
+//! arrives in pieces, so each piece is looked at once and then dropped.
 
-use super::super::attempt::{Body, clean};
+use crate::check::attempt::{Body, clean};
 use crate::check::version::Digest;
 use crate::limits::HTTP_BODY_MAX;
-
-/// How the body is delimited (RFC 9112, section 6).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Framing {
-    UntilClose,
-    /// The number of bytes that remain.
-    Length(u64),
-    Chunked(Chunk),
-}
-
-/// Where in a chunked body we are (RFC 9112, section 7.1). LF alone ends a line, too.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Chunk {
-    /// The hexadecimal size that begins a chunk, as far as it has been read.
-    Size { value: u64, digits: u8 },
-    /// The rest of the size line, which is ignored.
-    Extension { value: u64 },
-    /// The chunk's data, of which `left` bytes are still to come.
-    Data { left: u64 },
-    /// The end of line behind the data.
-    DataEnd,
-}
-
-/// A piece of the body, with the framing removed.
-pub struct BodyPiece<'d> {
-    pub body: &'d [u8],
-    /// The input that was not consumed yet.
-    pub rest: &'d [u8],
-    /// The body is complete. Trailers are not waited for.
-    pub ended: bool,
-}
-
-/// The bytes are not a chunked body.
-#[derive(Debug)]
-pub struct BadChunk;
-
-impl Framing {
-    /// Takes the next piece of the body from `data`. It consumes at least one byte, unless `data` is empty or the body
-    /// has ended.
-    pub fn take<'d>(&mut self, data: &'d [u8]) -> Result<BodyPiece<'d>, BadChunk> {
-        match self {
-            Self::UntilClose => Ok(BodyPiece { body: data, rest: &[], ended: false }),
-            Self::Length(left) => {
-                let (body, rest) = split(data, left);
-                Ok(BodyPiece { body, rest, ended: *left == 0 })
-            }
-            Self::Chunked(Chunk::Data { left }) => {
-                let (body, rest) = split(data, left);
-                if *left == 0 {
-                    *self = Self::Chunked(Chunk::DataEnd);
-                }
-                Ok(BodyPiece { body, rest, ended: false })
-            }
-            Self::Chunked(chunk) => {
-                let Some((&byte, rest)) = data.split_first() else {
-                    return Ok(BodyPiece { body: &[], rest: &[], ended: false });
-                };
-                let next = chunk.after(byte)?;
-                *self = next.map_or(Self::Length(0), Self::Chunked);
-                Ok(BodyPiece { body: &[], rest, ended: next.is_none() })
-            }
-        }
-    }
-}
-
-impl Chunk {
-    pub const START: Self = Self::Size { value: 0, digits: 0 };
-    /// Limits a chunk to 2^60 bytes, so that sums cannot overflow.
-    const DIGITS_MAX: u8 = 15;
-
-    /// Returns the state after one more byte outside a chunk's data, or `None` after the size line of the last chunk.
-    fn after(self, byte: u8) -> Result<Option<Self>, BadChunk> {
-        let line_ended = |left| (left > 0).then_some(Self::Data { left });
-        match (self, byte) {
-            (Self::Size { value, digits }, _) if byte.is_ascii_hexdigit() && digits < Self::DIGITS_MAX => {
-                let digit = char::from(byte).to_digit(16).unwrap_or(0);
-                Ok(Some(Self::Size { value: value * 16 + u64::from(digit), digits: digits + 1 }))
-            }
-            (Self::Size { digits: 0, .. }, _) => Err(BadChunk),
-            (Self::Size { value, .. }, b'\n') => Ok(line_ended(value)),
-            (Self::Size { value, .. }, b'\r' | b';' | b' ' | b'\t') => Ok(Some(Self::Extension { value })),
-            (Self::Extension { value }, b'\n') => Ok(line_ended(value)),
-            (Self::Extension { .. }, _) | (Self::DataEnd, b'\r') => Ok(Some(self)),
-            (Self::DataEnd, b'\n') => Ok(Some(Self::START)),
-            (Self::Size { .. } | Self::DataEnd | Self::Data { .. }, _) => Err(BadChunk),
-        }
-    }
-}
 
 /// Compares a body with the expected one as it arrives, without storing it. Only the first [`HTTP_BODY_MAX`] bytes
 /// count.
@@ -127,12 +40,12 @@ impl Matcher {
         let room = HTTP_BODY_MAX.saturating_sub(self.seen);
         let data = data.get(..room).unwrap_or(data);
         self.seen += data.len();
-        let full = self.seen >= HTTP_BODY_MAX;
+        let is_at_limit = self.seen >= HTTP_BODY_MAX;
         match &mut self.wanted {
-            Expectation::End => full.then_some(Ok(())),
+            Expectation::End => is_at_limit.then_some(Ok(())),
             Expectation::Version(digest) => {
                 digest.write(data);
-                full.then_some(Ok(()))
+                is_at_limit.then_some(Ok(()))
             }
             Expectation::Equals { text, matched } => {
                 let end = matched.saturating_add(data.len());
@@ -140,11 +53,11 @@ impl Matcher {
                     return Some(Err(differs(text)));
                 }
                 *matched = end;
-                full.then(|| self.end())
+                is_at_limit.then(|| self.end())
             }
             Expectation::Contains(search) => match search.feed(data) {
                 true => Some(Ok(())),
-                false => full.then(|| self.end()),
+                false => is_at_limit.then(|| self.end()),
             },
         }
     }
@@ -231,11 +144,4 @@ impl Search {
             self.matched += 1;
         }
     }
-}
-
-/// Splits off at most `left` bytes, and subtracts their number from `left`.
-fn split<'d>(data: &'d [u8], left: &mut u64) -> (&'d [u8], &'d [u8]) {
-    let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(data.len());
-    *left -= taken as u64;
-    data.split_at(taken)
 }

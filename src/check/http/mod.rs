@@ -1,0 +1,160 @@
+//! One HTTP/1.1 request and its response, without I/O.
+//!
+//! The verdict is known after the head if the body does not matter, and otherwise at the first match or difference. The
+//! rest of the answer is still read, so that the server can finish writing it, but only for [`rest_limit`]. Bodies are
+//! not stored. Redirects are left to the caller.
+
+//! `request` writes the request. `head` and `framing` parse the response, and `verdict` judges it with the `matcher`.
+
+mod framing;
+mod head;
+mod matcher;
+mod request;
+mod verdict;
+
+use core::time::Duration;
+
+use super::attempt::{Body, HttpTarget, Outcome};
+use crate::limits::HTTP_HEAD_MAX;
+use framing::Framing;
+use head::parse_head;
+pub use head::{HEADERS_MAX, framing, is_interim, parser};
+pub use request::proxy_line;
+use request::request;
+pub use verdict::is_bad_gateway;
+use verdict::{BodyVerdict, read_body};
+
+/// One request and the reading of its response.
+pub struct Exchange {
+    request: Vec<u8>,
+    /// The status codes that pass. Empty means 200 to 299, and 429.
+    status: Vec<u16>,
+    wanted: Body,
+    location: Option<Box<str>>,
+    phase: ResponsePhase,
+}
+
+enum ResponsePhase {
+    /// The head is arriving. `interim_len` counts the bytes of the interim responses (1xx) that were dropped before it.
+    Head { buffered: Vec<u8>, interim_len: usize },
+    /// The final head had the status `code`, and the body is arriving.
+    Body { code: u16, framing: Framing, verdict: BodyVerdict },
+    /// The outcome is final, and further input changes nothing.
+    Done(Outcome),
+}
+
+impl Exchange {
+    pub fn new(target: &HttpTarget) -> Self {
+        Self {
+            request: request(target),
+            status: target.status.clone(),
+            wanted: target.body.clone(),
+            location: None,
+            phase: ResponsePhase::Head { buffered: Vec::new(), interim_len: 0 },
+        }
+    }
+
+    /// The bytes to send once connected.
+    pub fn request(&self) -> &[u8] {
+        &self.request
+    }
+
+    /// The outcome so far, while the rest of the body is still arriving. It counts if [`rest_limit`] is reached.
+    pub fn verdict(&self) -> Option<&Outcome> {
+        match &self.phase {
+            ResponsePhase::Body { verdict: BodyVerdict::Known(outcome), .. } => Some(outcome),
+            _ => None,
+        }
+    }
+
+    /// Where the answer redirects to.
+    pub fn location(&self) -> Option<&str> {
+        self.location.as_deref()
+    }
+
+    /// Consumes more of the response. Once this returns an outcome, the connection can be closed.
+    pub fn feed(&mut self, data: &[u8]) -> Option<Outcome> {
+        if let ResponsePhase::Head { .. } = self.phase {
+            return self.feed_head(data);
+        }
+        if let ResponsePhase::Body { code, framing, verdict } = &mut self.phase {
+            self.phase = ResponsePhase::Done(read_body(*code, framing, verdict, data)?);
+        }
+        match &self.phase {
+            ResponsePhase::Done(outcome) => Some(outcome.clone()),
+            _ => None,
+        }
+    }
+
+    /// Handles the close of the connection by the server, and returns the final outcome.
+    pub fn end(&mut self) -> Outcome {
+        let outcome = match &self.phase {
+            ResponsePhase::Done(outcome) => outcome.clone(),
+            ResponsePhase::Head { buffered, .. } if buffered.is_empty() => {
+                Outcome::NoStatus("closed without an answer".into())
+            }
+            ResponsePhase::Head { .. } => Outcome::NoStatus("answer ended within its head".into()),
+            ResponsePhase::Body { code, framing: Framing::UntilClose, verdict } => verdict.at_end(*code),
+            ResponsePhase::Body { code, verdict, .. } => verdict.broken(*code, ", body ended early"),
+        };
+        self.phase = ResponsePhase::Done(outcome.clone());
+        outcome
+    }
+
+    /// The server reset the connection. Before any answer and after the verdict, that counts as an ordinary close,
+    /// because only timing decides between the two. Otherwise this returns `None`, and the reset is the failure.
+    pub fn handle_reset(&mut self) -> Option<Outcome> {
+        let is_unanswered =
+            matches!(&self.phase, ResponsePhase::Head { buffered, interim_len: 0 } if buffered.is_empty());
+        if is_unanswered || self.verdict().is_some() { Some(self.end()) } else { None }
+    }
+
+    /// Consumes more of the head, and skips interim responses. Whatever follows the final head goes to the body.
+    fn feed_head(&mut self, mut data: &[u8]) -> Option<Outcome> {
+        while let ResponsePhase::Head { buffered, interim_len } = &mut self.phase {
+            let room = HTTP_HEAD_MAX.saturating_sub(*interim_len + buffered.len());
+            let (head, rest) = data.split_at(room.min(data.len()));
+            buffered.extend_from_slice(head);
+            data = rest;
+            match parse_head(buffered) {
+                Err(reason) => self.phase = fail(reason),
+                Ok(None) if *interim_len + buffered.len() >= HTTP_HEAD_MAX => {
+                    self.phase = fail("answer's head too long")
+                }
+                Ok(None) => return None,
+                Ok(Some(head)) if is_interim(head.code) => {
+                    buffered.drain(..head.len);
+                    *interim_len += head.len;
+                }
+                Ok(Some(head)) => {
+                    let body = buffered.split_off(head.len);
+                    self.location = head.location;
+                    self.phase = self.after_head(head.code, head.framing);
+                    // Try the empty body first, because it may already decide the outcome.
+                    return self.feed(&[]).or_else(|| self.feed(&body)).or_else(|| self.feed(data));
+                }
+            }
+        }
+        self.feed(data)
+    }
+
+    fn after_head(&self, code: u16, framing: Result<Framing, &'static str>) -> ResponsePhase {
+        let verdict = BodyVerdict::after_head(code, &self.status, &self.wanted, framing.err());
+        ResponsePhase::Body { code, framing: framing.unwrap_or(Framing::UntilClose), verdict }
+    }
+}
+
+/// How long to read on once the verdict is known. `left` is the time until the attempt's timeout.
+pub fn rest_limit(left: Duration) -> Duration {
+    REST_MAX.min(left / 2)
+}
+
+fn fail(reason: &str) -> ResponsePhase {
+    ResponsePhase::Done(Outcome::NoStatus(reason.into()))
+}
+
+/// The longest wait for the rest of an answer. An endless page must not hold up its check.
+const REST_MAX: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests;
