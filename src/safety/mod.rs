@@ -9,15 +9,18 @@
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
+mod config;
 pub mod copies;
 pub mod deadtime;
 pub mod fence;
 pub mod hand_over;
 pub mod max_remove;
 pub mod outside;
+mod public_endpoint;
 pub mod quorum;
 pub mod ranking;
 mod reason;
+mod reason_text;
 pub mod role;
 pub mod self_check;
 pub mod settle;
@@ -25,64 +28,18 @@ pub mod stranger;
 pub mod verify;
 pub mod voters;
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::IpAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
-use crate::encoding::names::names;
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
+pub use config::{Config, OnNoQuorum, Waiver};
+pub use public_endpoint::Verify;
 use ranking::backup::{AGE_PREFIX, Copying};
-pub use reason::{Reason, advise};
+pub use reason::Reason;
+pub use reason_text::advise;
 pub use voters::Saved;
-
-/// The `safety` part of the configuration.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Config {
-    /// True for `quorum: auto`, and false for `off`.
-    pub quorum: bool,
-    /// TCP or HTTP endpoints at literal addresses. A node probes them to learn whether it is cut off.
-    pub witness: Vec<Target>,
-    /// How many witnesses must answer.
-    pub witness_min: usize,
-    pub half_delay: Duration,
-    /// The deadtime rule also applies to a pair, and then ends `half_delay` early.
-    pub pair_deadtime: bool,
-    /// The configuration has `nodes`, so all servers are meant to have the same file.
-    pub has_nodes: bool,
-    /// How long a minority waits before it acts, or `None` if it never does.
-    pub minority_delay: Option<Duration>,
-    pub on_no_quorum: OnNoQuorum,
-    pub node_down_after: Duration,
-    /// How long a suspect must be silent to lose its addresses. `None` turns the deadtime rule off.
-    pub deadtime: Option<Duration>,
-    pub settle: Duration,
-    /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
-    pub max_remove: Option<u8>,
-    /// Servers that are kept in maintenance if they come back.
-    pub retired: Vec<Box<str>>,
-    pub without: Vec<Waiver>,
-}
-
-names! {
-    /// A protection that the operator does without. picored then does not warn about it.
-    pub enum Waiver {
-        HandOver = "hand-over",
-        Relay = "relay",
-        SameSetup = "same-setup",
-        AllRecords = "all-records",
-    }
-}
-
-names! {
-    /// What a node without quorum does.
-    pub enum OnNoQuorum {
-        Freeze = "freeze",
-        /// Removes only its own addresses.
-        WithdrawSelf = "withdraw_self",
-    }
-}
 
 /// An app's settings for the safety rules.
 #[derive(Clone, Debug, PartialEq)]
@@ -131,24 +88,6 @@ impl AppPolicy {
     }
 }
 
-/// An app's public endpoint, without the address.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Verify {
-    /// An accepted connection counts as an answer.
-    Tcp { port: u16 },
-    /// Repeats a check's request, which tells the app from an unrelated server that took over the address. `host` is
-    /// the Host header and defaults to the address.
-    Http {
-        port: u16,
-        host: Option<Box<str>>,
-        path: Box<str>,
-        status: Vec<u16>,
-        body: Body,
-        extras: Extras,
-        tls: Option<Box<Tls>>,
-    },
-}
-
 /// How many good instances there must be for a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MinUp {
@@ -166,27 +105,6 @@ pub enum AllDown {
     All,
     Empty,
     Fallback(Vec<IpAddr>),
-}
-
-impl Verify {
-    /// The endpoint's port at `addr`.
-    pub fn port_at(&self, addr: IpAddr) -> Target {
-        let (Self::Tcp { port } | Self::Http { port, .. }) = self;
-        Target::Tcp(SocketAddr::new(addr, *port))
-    }
-
-    /// The endpoint at `addr`.
-    pub fn target(&self, addr: IpAddr) -> Target {
-        match self {
-            Self::Tcp { port } => Target::Tcp(SocketAddr::new(addr, *port)),
-            Self::Http { port, host, path, status, body, extras, tls } => {
-                let addr = SocketAddr::new(addr, *port);
-                let plain = HttpTarget::new(addr, &host.clone().unwrap_or_else(|| host_of(addr)), path);
-                let (status, body, tls) = (status.clone(), body.clone(), tls.clone());
-                Target::Http(HttpTarget { status, body, extras: extras.clone(), tls, ..plain }.into())
-            }
-        }
-    }
 }
 
 /// What the safety rules decide for one job.

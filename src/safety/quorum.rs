@@ -1,8 +1,8 @@
 //! The witness and quorum rules: they decide whether this node's side of the cluster may act.
 //!
-//! A majority of the voters (`voters.rs`) may act at once. A half must wait for `half_delay`, and a minority for
-//! `minority_delay`, if that is set. Then enough *witnesses* must answer: endpoints that show that this node is not cut off.
-//! A half also needs the missing nodes to have stopped serving.
+//! A majority of the voters (`voters/`) may act at once. A half must wait for `half_delay`, and a minority for
+//! `minority_delay`, if that is set. Then enough *witnesses* must answer: endpoints that show that this node is not cut
+//! off. A half also needs the missing nodes to have stopped serving.
 //!
 //! A pair has a shortcut. If the deadtime rule has found the other server, the *partner*, silent, this node acts without
 //! waiting for `half_delay`. If that rule's probes show that the partner still serves, this node does not act.

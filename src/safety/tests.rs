@@ -15,6 +15,7 @@ use super::ranking::choice::{self, Chooser};
 use super::ranking::{Instance, Probe};
 use super::*;
 use crate::check::AppState;
+use crate::check::attempt::{Body, Target};
 use crate::membership::{Member, State};
 
 impl Default for Config {

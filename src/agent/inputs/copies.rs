@@ -1,4 +1,4 @@
-//! Applies the copy rule (`safety/copies.rs`) to this server's apps, and reports what it finds.
+//! Applies the copy rule (`safety/copies/`) to this server's apps, and reports what it finds.
 //!
 //! A *copy* here is the version of a site that a server serves, not a standby's data. A server has an old copy if the site
 //! changed while it was *away*: off, suspended or cut off. Each server judges only itself, by comparing two things with the

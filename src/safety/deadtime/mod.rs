@@ -5,7 +5,8 @@
 //! After 8 s without any answer, fra1 removes par1 from DNS. Had ams1 not confirmed the silence, fra1 would have waited,
 //! because its own network might be the cause.
 //!
-//! `agent/inputs/evidence.rs` calls the rule. `pair` adapts it to two servers, and `endpoint` judges the requests to the app.
+//! `agent/inputs/evidence.rs` calls the rule. `pair` adapts it to two servers, and `endpoint` judges the requests to the
+//! app.
 
 mod endpoint;
 mod pair;

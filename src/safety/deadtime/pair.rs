@@ -1,5 +1,5 @@
-//! The deadtime rule in a cluster of two servers. No third node can confirm that the other server, the *partner*, is silent.
-//! So the witnesses do: if they answer, this node's own network works.
+//! The deadtime rule in a cluster of two servers. No third node can confirm that the other server, the *partner*, is
+//! silent. So the witnesses do: if they answer, this node's own network works.
 //!
 //! If only the link between the two is cut, both reach their witnesses, and both act. One of them therefore waits longer.
 //! Otherwise each could delete the other's DNS record in the same second.

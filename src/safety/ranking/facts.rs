@@ -1,25 +1,17 @@
 //! Step 1 of the ranking: builds each server from its tags and from this node's *evidence*, which is what pings, probes and
 //! observers have found. Nothing changes a server afterwards.
-//!
-//! Two kinds of published servers announce no state for the app, and must not leave DNS just for that. One has *dropped*
-//! the app: its configuration file no longer has it, perhaps only because a new file is being rolled out. The other has
-//! *long tags*, which are too long for gossip and are fetched separately, and these have not arrived yet.
 
 use core::net::IpAddr;
-use core::time::Duration;
 
 use super::instance::{Fault, Instance, Probe, Untried};
 use super::position::Stage;
 use super::tags::SelfReport;
 use super::{Memory, Ranking};
 use crate::check::AppState;
-use crate::membership::{Absences, Knowledge, Member, State};
+use crate::membership::{Absences, State};
 use crate::safety::addresses::{Address, contains};
 use crate::safety::copies::Version;
 use crate::view;
-
-/// How long a new configuration file may take to reach all servers.
-pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What this node's pings and probes have found about one server.
 #[derive(Clone, Copy)]
@@ -43,16 +35,10 @@ pub struct Probed {
 impl Ranking<'_> {
     /// The app's servers, sorted by name.
     pub(super) fn servers(&self, memory: &mut Memory) -> Vec<Instance> {
-        let mut announced =
-            Instance::all_with(self.name, self.membership.members(), &|member| self.dropped(member));
-        self.time_drop(&announced, memory);
-        if self.is_forced || memory.drop_is_intended_at.is_some_and(|at| at <= self.now) {
-            announced.retain(|server| !server.has_dropped());
-        }
-
-        let writer = self.only_writer();
+        let mut announced = self.announced_servers(memory);
+        let primary = self.only_writer();
         for server in &mut announced {
-            server.is_only_writer = writer == Some(&*server.node);
+            server.is_only_writer = primary == Some(&*server.node);
             // A new primary that has met no other server publishes itself. Only the other nodes wait, by the next case.
             if server.stage == Stage::New && *server.node == *self.me {
                 server.stage = Stage::Ready;
@@ -108,24 +94,6 @@ impl Ranking<'_> {
         addrs
     }
 
-    /// Whether `server` is published, but its long tags do not arrive. It is then probed like a server that cannot start
-    /// its checks.
-    fn needs_probe_for_tags(&self, server: &Instance) -> bool {
-        self.policy.verify.is_some()
-            && self.membership.member(&server.node).is_some_and(Member::has_overdue_tags)
-            && self.assumed_addresses(server).is_some()
-    }
-
-    /// Case `missing-tags`: until a member's long tags have arrived, its published addresses stay its own.
-    fn assumed_addresses(&self, server: &Instance) -> Option<Vec<IpAddr>> {
-        if server.app != AppState::Unknown
-            || self.membership.member(&server.node)?.knowledge() != Knowledge::Partial
-        {
-            return None;
-        }
-        published_for(&server.node, self.published.as_deref()?)
-    }
-
     /// Case `backup-own-hold`: a node does not see its own absences. With `publish_max`, its start counts as its return. So
     /// a primary that is the runner after its own reboot waits for `hold_up` like any other.
     fn absences_of(&self, server: &Instance) -> Absences {
@@ -162,32 +130,6 @@ impl Ranking<'_> {
         self.membership.member(&server.node).map(|member| Version::of(member, self.name)).unwrap_or_default()
     }
 
-    /// Case `rollout`: a published server whose file lacks the app stays while it answers.
-    ///
-    /// A new file reaches the servers one at a time. Otherwise a site that leaves the file would shrink to the last server
-    /// that has it, and a renamed one to the first.
-    fn dropped(&self, member: &Member) -> Option<Instance> {
-        if member.state == State::Left || !(self.lacks_app)(member, self.name) {
-            return None;
-        }
-        Some(Instance::dropped_by(member, published_for(&member.name, self.shared_set?)?))
-    }
-
-    /// Case `rollout-ends`: starts or stops the timer after which the servers that have dropped the app leave DNS. It runs
-    /// if the servers have separate files (no `nodes`), and more than twice as many still serve the app. The drop is then
-    /// taken as intended once [`ROLLOUT_TIME`] has passed.
-    fn time_drop(&self, servers: &[Instance], memory: &mut Memory) {
-        let dropped = servers.iter().filter(|server| server.has_dropped()).count();
-        let serving =
-            servers.iter().filter(|server| server.may_be_up() && server.member.is_running()).count();
-
-        if !self.config.has_nodes && dropped > 0 && 2 * dropped < serving {
-            memory.drop_is_intended_at.get_or_insert(self.now + ROLLOUT_TIME);
-        } else {
-            memory.drop_is_intended_at = None;
-        }
-    }
-
     /// Case `private`: a private address is not published beside public ones, unless `publish` names it.
     pub(super) fn private_servers<'s>(
         &self,
@@ -206,11 +148,4 @@ impl Ranking<'_> {
         };
         present.filter(|server| !view::has_public(&server.addrs) && is_unintended(server)).collect()
     }
-}
-
-/// The addresses that `set` has for `node`, or `None` if there are none.
-fn published_for(node: &str, set: &[Address]) -> Option<Vec<IpAddr>> {
-    let addrs =
-        Vec::from_iter(set.iter().filter(|address| *address.node == *node).map(|address| address.addr));
-    if addrs.is_empty() { None } else { Some(addrs) }
 }

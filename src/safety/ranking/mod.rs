@@ -1,33 +1,52 @@
 //! Decides who is in DNS. For each app, every pass makes these steps:
 //!
-//! 1. `facts` builds the list of servers from their tags and this node's probes.
+//! 1. `facts` builds the list of servers from their tags and this node's probes. `announced` reads each `instance`, and
+//!    `judgement` gives it a verdict. `untagged` keeps servers that announce no state.
 //! 2. `standing` decides whether this server announces `up`. The agent calls it separately, with the result of step 3.
-//! 3. `site` judges how the whole site is, and how much it needs this server.
-//! 4. `choice` chooses the addresses, and `publish` repeats that for each job.
+//!    Its parts are `demand`, `damping` and `own_report`.
+//! 3. `site` judges how the whole site is, and `own_need` how much it needs this server. `missing_text` and `recall` are
+//!    special cases.
+//! 4. `choice` chooses the addresses with `server_choice` and `min_up`, and `publish` and `job_choice` repeat that for each
+//!    job.
 //!
 //! Each special case is marked with the word "Case" and its name. `scripts/dev/mutants` has a mutation of that name.
 
+mod announced;
 pub mod backup;
+mod best_rank;
 pub(super) mod choice;
+mod damping;
+mod demand;
 mod facts;
 mod instance;
+mod job_choice;
+mod judgement;
+mod min_up;
+mod missing_text;
+mod need;
 mod outage;
+mod own_need;
+mod own_report;
 pub mod position;
 mod primary;
 mod publish;
+mod recall;
+mod server_choice;
 pub mod site;
 pub mod standing;
 pub mod steadiness;
 pub mod tags;
+mod untagged;
 mod verdict;
 
 use std::rc::Rc;
 
-pub use facts::{Probed, ROLLOUT_TIME};
+pub use facts::Probed;
 pub use instance::{Fault, Instance, Probe, Untried};
 pub use outage::OutageSigns;
 pub use publish::{Job, Scope};
 use site::{Need, SiteState};
+pub use untagged::ROLLOUT_TIME;
 pub use verdict::{Rank, Verdict};
 
 use super::max_remove::RemovalHistory;

@@ -1,25 +1,17 @@
 //! An outage that the servers share, such as that of their database. They notice its beginning and its end seconds apart,
 //! and DNS must not shrink to the one that is last to fail or first to pass: that one could not carry all visitors.
 //!
-//! So each server tells the result of its last check, and three things follow from these tags. The others check at once
-//! ([`OutageSigns`]), a published server is not removed too early ([`Chooser::stays_in_outage`]), and while none is up, all
-//! of the best verdict are published ([`Chooser::best_rank`]).
-//!
-//! The servers that fail are ranked by how they fail, best first: `Mismatch` (a page without the check's text), `Failing`
-//! (errors), and `Down` (no reply). A server *hangs* if it is `Down` although its port is open. One that is up is *sound*
-//! if it is well, and its last check has neither failed nor been slow. `all_down` is the setting for what is published
-//! while too few servers are up; the last two of the three things apply only with its default, `Best`.
+//! So each server announces the result of its last check. The others then check at once ([`OutageSigns`]), and a published
+//! server is not removed too early ([`Chooser::stays_in_outage`]). `best_rank.rs` takes over once no server is up.
 
 use core::time::Duration;
 
 use super::choice::Chooser;
 use super::instance::Instance;
-use super::site::{SiteState, can_do_without};
+use super::site::SiteState;
 use super::tags::Latest;
-use super::verdict::{Rank, Verdict};
 use crate::check::AppState;
 use crate::safety::AllDown;
-use crate::safety::addresses::{self, Address, sorted, union};
 use crate::time::Instant;
 
 /// How long the servers get after an outage of the site to work off the requests that have waited. If it were longer, a
@@ -91,7 +83,8 @@ fn is_just_down(server: &Instance) -> bool {
 }
 
 impl Chooser<'_> {
-    /// Whether a published server stays although it counts as down, while others are up.
+    /// Whether a published server stays although it counts as down, while others are up. That applies only with the
+    /// default of the setting `all_down`.
     pub(super) fn stays_in_outage(&self, server: &Instance) -> bool {
         if self.policy.all_down != AllDown::Best {
             return false;
@@ -104,76 +97,17 @@ impl Chooser<'_> {
         // Case `no-sound-server`: a server that fails at an open port stays while no server that is up is sound. That lasts
         // for 60 s after its last success, or for 15 s after an outage of the site.
         let may_share_fault = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
-        let mut good = self.instances.iter().filter(|other| self.counts_as_up(other));
-        let is_better = |other: &Instance| other.is_sound() && other.reported_verdict() < server.verdict();
-        // Some server is up, but none is both sound and better than this one.
-        may_share_fault && good.clone().next().is_some() && !good.any(is_better)
+        may_share_fault && self.is_any_up() && !self.has_better_server_than(server)
     }
 
-    /// The set to publish while no server is up, which has all servers of the best rank. Returns `None` if that changes
-    /// nothing.
-    pub(super) fn best_rank(&self) -> Option<Vec<Address>> {
-        let published = self.published?;
-        let verdict = self.best_verdict(published)?;
-
-        let is_best = |server: &&Instance| server.verdict() == verdict && server.app == AppState::Down;
-        let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
-        let candidates = best.len();
-        // Case `outage-old-copy`: an old copy is not added beside a current one.
-        if best.iter().any(|server| !server.is_behind) {
-            best.retain(|server| !server.is_behind || server.is_in(published));
-        }
-        // Case `hang-yields`: a server that hangs may stay only if all of the best rank get published. That is not certain
-        // if an old copy was just left out, or if `publish_max` limits the set.
-        let has_all_best = best.len() == candidates && self.policy.backup.is_none();
-
-        // A worse server is removed if it has no reason to stay, and the best ones are enough without it.
-        let mut gone = Vec::new();
-        for worse in self.instances.iter().filter(|server| server.verdict().rank() > verdict.rank()) {
-            if !self.stays_beside_best(worse, has_all_best)
-                && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
-            {
-                gone.extend(worse.addresses());
-            }
-        }
-
-        let added = sorted(best.iter().copied().flat_map(Instance::addresses).collect());
-        let set = union(&added, &addresses::difference(published, &sorted(gone)));
-        if set == published { None } else { Some(set) }
+    fn is_any_up(&self) -> bool {
+        self.instances.iter().any(|server| self.counts_as_up(server))
     }
 
-    /// The verdict whose servers are added. There is none while a server may still serve, or is about to.
-    fn best_verdict(&self, published: &[Address]) -> Option<Verdict> {
-        let inside = Vec::from_iter(self.instances.iter().filter(|server| server.is_in(published)));
-        // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
-        if inside.iter().any(|server| server.may_serve_though_excluded()) {
-            return None;
-        }
-
-        let are_all_down =
-            !inside.is_empty() && inside.iter().all(|server| server.verdict() == Verdict::Down);
-        match self.instances.iter().map(|server| server.verdict().rank()).min()? {
-            Rank::Mismatch => Some(Verdict::Mismatch),
-            // Case `rank-failing`: servers that give errors replace those that do not answer.
-            Rank::Failing => Some(Verdict::Failing),
-            // Case `all-silent`: servers that do not answer are added only if every published one is known to be down.
-            Rank::Dead if are_all_down => Some(Verdict::Down),
-            _ => None,
-        }
-    }
-
-    /// Whether a server of a worse rank stays published beside those of the best rank. `has_all_best` is true if none of
-    /// the best is left out.
-    fn stays_beside_best(&self, worse: &Instance, has_all_best: bool) -> bool {
-        // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
-        if worse.verdict().rank() == Rank::Excluded {
-            return true;
-        }
-        // Case `outage-split`: without a majority, a dead server stays. It may only be on the other side of a split.
-        if !self.has_majority && !worse.member.is_running() {
-            return true;
-        }
-        // Case `hang-stays`: a server that hangs stays, because it may wait for the same database.
-        worse.is_kept_by_probe() || (worse.may_only_hang() && has_all_best)
+    /// Whether a server is up and *sound*, with a better verdict than `server`. A sound server is well, and its last
+    /// check has neither failed nor been slow.
+    fn has_better_server_than(&self, server: &Instance) -> bool {
+        let mut up = self.instances.iter().filter(|other| self.counts_as_up(other));
+        up.any(|other| other.is_sound() && other.reported_verdict() < server.verdict())
     }
 }

@@ -3,7 +3,8 @@
 //! The app's own server may forbid `/health` to remote clients, or only redirect. But the answer may also come from an
 //! unrelated server that took over the address, which would then stay in DNS forever. So the probe asks healthy servers one
 //! by one, and the node counts as serving if one of them answers the same way, for example also with 403. For a 5xx status,
-//! none may answer otherwise: a server that counts as healthy can be broken too, and visitors would go on getting the error.
+//! none may answer otherwise: a server that counts as healthy can be broken too, and visitors would go on getting the
+//! error.
 
 use crate::check::attempt::Outcome;
 

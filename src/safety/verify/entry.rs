@@ -1,6 +1,6 @@
 //! One endpoint that is probed again and again. Its entry alternates between waiting and a running probe, and keeps the
-//! results. The next probe is normally due one interval after the last one began. It comes sooner if a handler's run needs a
-//! fresh result, or if no connection could be started.
+//! results. The next probe is normally due one interval after the last one began. It comes sooner if a handler's run
+//! needs a fresh result, or if no connection could be started.
 
 use core::time::Duration;
 

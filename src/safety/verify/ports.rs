@@ -1,6 +1,6 @@
-//! Groups the sites on one port of a server, so that a dead server with many sites does not take long to probe. The sites of
-//! a group are probed a few at a time. If all of those time out, the others share that result. For example, 40 sites on
-//! a dead server's port 443 all fail after one timeout of 5 s, and not after ten.
+//! Groups the sites on one port of a server, so that a dead server with many sites does not take long to probe. The sites
+//! of a group are probed a few at a time. If all of those time out, the others share that result. For example, 40 sites
+//! on a dead server's port 443 all fail after one timeout of 5 s, and not after ten.
 
 use super::EndpointProbes;
 use super::entry::{LastProbe, ProbeEntry};

@@ -1,6 +1,6 @@
-//! Describes an endpoint that the agent wants probed: a witness, or an app on another node. Its *targets* are its addresses,
-//! such as one for IPv4 and one for IPv6. The key includes the purpose, so two rules that probe the same app each get their
-//! own result.
+//! Describes an endpoint that the agent wants probed: a witness, or an app on another node. Its *targets* are its
+//! addresses, such as one for IPv4 and one for IPv6. The key includes the purpose, so two rules that probe the same app
+//! each get their own result.
 
 use core::time::Duration;
 use std::rc::Rc;

@@ -1,0 +1,108 @@
+//! The hand-over rule: whether this server's web server passes its visitors on to another server. For example, par1 fails
+//! one check while fra1 is healthy. par1 gets the [`Mark::Doubt`], and proxies its visitors to fra1 until a check passes.
+//!
+//! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then serves
+//! the visitor itself.
+//!
+//! `fitness` says which servers can take visitors or writes, and `takers` puts them in order.
+
+mod fitness;
+mod takers;
+
+use core::time::Duration;
+
+use super::{AppPolicy, Decision};
+use crate::check::Findings;
+use crate::encoding::names::names;
+use crate::safety::ranking::{Instance, Verdict};
+pub use fitness::{is_out, is_primary, refuses_writes, takes_over, takes_writes};
+use takers::main_server;
+pub use takers::takers;
+
+names! {
+    /// Whether the hand-over works for a site on this server, according to the last test.
+    #[derive(Default)]
+    pub enum Protection {
+        /// The web server's configuration does not include picored's file.
+        #[default]
+        Off = "off",
+        /// The web server includes picored's file, but cannot hand over to any server.
+        Broken = "broken",
+        /// The hand-over works only to some servers, or only for some requests.
+        Partly = "partly",
+        On = "on",
+    }
+}
+
+impl Protection {
+    pub fn works(self) -> bool {
+        matches!(self, Self::Partly | Self::On)
+    }
+}
+
+names! {
+    /// What this server's web server does with the visitors of a site.
+    pub enum Mark {
+        /// The server serves its visitors itself.
+        In = "in",
+        /// The server is not the site's main one. It answers reads, and passes writes on.
+        Standby = "standby",
+        /// The server passes its own visitors on, but still accepts those of other servers, which may have no better
+        /// choice.
+        Doubt = "doubt",
+        /// The server passes its own visitors on, and refuses those of other servers.
+        Out = "out",
+    }
+}
+
+/// What a server knows only about itself.
+#[derive(Clone, Copy)]
+pub struct Local {
+    pub checks: Findings,
+    /// The server has been in DNS within [`LAST_VISITORS`].
+    pub has_visitors: bool,
+}
+
+/// How long a standby passes reads on as well, after it has left DNS. Afterwards it answers them from its own copy.
+pub const LAST_VISITORS: Duration = Duration::from_secs(24 * 3_600);
+
+/// Decides what the web server of `server` does with its visitors.
+///
+/// Unlike a DNS record, a mark can be undone at once. So one sudden failure is enough to pass visitors on while another
+/// server is healthy. A busy server, whose last passed check took much longer than usual, waits until it counts as down,
+/// because its visitors would overload the next one.
+pub fn mark(
+    server: &Instance,
+    Local { checks, has_visitors }: Local,
+    all: &[Instance],
+    policy: &AppPolicy,
+    decision: &Decision,
+) -> Mark {
+    if is_out(server) {
+        return if takes_writes(server) { Mark::Doubt } else { Mark::Out };
+    }
+    // Another server should get all visitors.
+    if main_server(all, policy, decision).is_some_and(|main| takes_over(main, server)) {
+        return if has_visitors || checks.has_just_failed { Mark::Doubt } else { Mark::Standby };
+    }
+
+    let has_failed_suddenly = checks.has_just_failed && !checks.is_busy;
+    if has_failed_suddenly && has_healthy_peer(server, all) && !must_keep_visitors(server, policy) {
+        Mark::Doubt
+    } else {
+        Mark::In
+    }
+}
+
+/// Whether another server is well and free of strain, and its last check has neither failed nor been slow.
+fn has_healthy_peer(server: &Instance, all: &[Instance]) -> bool {
+    let mut others = all.iter().filter(|other| other.node != server.node);
+    others.any(|other| other.verdict() == Verdict::Well && other.is_sound() && other.strain().is_none())
+}
+
+/// Whether one failed check is too little for `server` to pass its visitors on.
+fn must_keep_visitors(server: &Instance, policy: &AppPolicy) -> bool {
+    // The visitors must not alternate between a primary and a standby that takes writes too.
+    let has_writable_standby = policy.has_primary() && !policy.has_read_only_standby();
+    has_writable_standby || server.forced || server.is_overloaded()
+}

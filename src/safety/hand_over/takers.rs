@@ -1,0 +1,59 @@
+//! Lists the servers to which a web server may pass its visitors, its *takers*, in the order in which it tries them. On a
+//! site that publishes one server at a time, that *main* server comes first.
+
+use super::fitness::{is_out, takes_over, takes_writes};
+use crate::safety::ranking::position::Stage;
+use crate::safety::ranking::{Instance, Rank};
+use crate::safety::{AppPolicy, Decision};
+
+/// The servers that may get the visitors of `server`: the primary, and the others in the order in which DNS would get them.
+pub fn takers<'a>(
+    server: &Instance,
+    all: &'a [Instance],
+    policy: &AppPolicy,
+    decision: &Decision,
+) -> Vec<&'a str> {
+    let first = all.iter().find(|other| takes_writes(other)).or_else(|| main_server(all, policy, decision));
+    let desired = decision.desired.iter().flat_map(|set| set.iter());
+    let ranked =
+        desired.chain(decision.backups.iter().map(|(address, _)| address)).map(|address| &address.node);
+
+    let is_taker =
+        |other: &&Instance| takes_over(other, server) || (takes_writes(other) && other.node != server.node);
+    let mut rest = Vec::from_iter(all.iter().filter(is_taker).map(|other| &*other.node));
+
+    let mut takers = Vec::new();
+    for next in first.map(|first| &first.node).into_iter().chain(ranked) {
+        if let Some(position) = rest.iter().position(|node| **node == **next) {
+            takers.push(rest.remove(position));
+        }
+    }
+    takers.append(&mut rest);
+    takers
+}
+
+/// With `publish_max` 1, the server that should get the visitors of all addresses. DNS may lag behind it.
+pub(super) fn main_server<'a>(
+    all: &'a [Instance],
+    policy: &AppPolicy,
+    decision: &Decision,
+) -> Option<&'a Instance> {
+    if !policy.has_primary() {
+        return None;
+    }
+
+    let mut serving = all.iter().filter(|server| !is_out(server));
+    if policy.has_read_only_standby() {
+        return serving.find(|server| server.is_only_writer && is_trusted_with_reads(server, decision));
+    }
+    let in_turn = serving.clone().find(|server| server.place.is_some());
+    in_turn.or_else(|| serving.find(|server| decision.desires(&server.node)))
+}
+
+/// Whether the standbys should pass reads on to this primary. They can safely answer reads themselves, so they do that at
+/// the first sign of trouble.
+fn is_trusted_with_reads(primary: &Instance, decision: &Decision) -> bool {
+    let is_impaired = primary.strain().is_some() || primary.verdict().rank() == Rank::Impaired;
+    let has_newest_data = matches!(primary.stage, Stage::Ready | Stage::Frozen);
+    has_newest_data && !primary.may_have_failed() && (!is_impaired || decision.desires(&primary.node))
+}

@@ -1,0 +1,64 @@
+//! How an observer's opinion of a server is written in the tag `o.APP`: the hash of the server's name, and one character.
+//! For example, `1a2b3c4d+` says that the server answers.
+//!
+//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the name
+//! [`subject`]. That only leads to a warning.
+
+use core::net::IpAddr;
+use std::rc::Rc;
+
+use crate::encoding::hash::Fnv;
+use crate::encoding::names::names;
+
+names! {
+    /// An observer's opinion of one server. In the tag it follows the hash of the server's name.
+    pub(super) enum Opinion {
+        Answers = "+",
+        /// The server has not answered yet, but fewer than three probes were made.
+        FirstFailed = "?",
+        /// Three probes in a row failed.
+        Fails = "-",
+        /// Three probes in a row failed, while another server answers. That rules out a filter at the observer, and
+        /// a wrong `verify`.
+        FailsWhileOthersAnswer = "!",
+        /// The rule has removed the server, and no observer has got an answer since.
+        Removed = "x",
+    }
+}
+
+impl Opinion {
+    pub(super) fn is_failure(self) -> bool {
+        matches!(self, Self::Fails | Self::FailsWhileOthersAnswer)
+    }
+}
+
+/// One entry of an observer's tag.
+pub(super) struct ObserverReport<'a> {
+    pub(super) id: u32,
+    pub(super) opinion: Opinion,
+    pub(super) observer: &'a str,
+}
+
+impl<'a> ObserverReport<'a> {
+    /// Returns `None` for an entry that this version does not know.
+    pub(super) fn parse(observer: &'a str, entry: &str) -> Option<Self> {
+        let (id, opinion) = entry.split_at_checked(8)?;
+        Some(Self { id: u32::from_str_radix(id, 16).ok()?, opinion: Opinion::parse(opinion)?, observer })
+    }
+}
+
+/// Whether an observer's `tag` says that `node` answers.
+pub fn has_answered(tag: &str, node: &str) -> bool {
+    let mut reports = tag.split(',').filter_map(|entry| ObserverReport::parse("", entry));
+    reports.any(|report| report.id == id(node) && report.opinion == Opinion::Answers)
+}
+
+/// The name under which a single address is observed. Older versions take it for a server that they do not know.
+pub fn subject(addr: IpAddr) -> Rc<str> {
+    format!("@{addr}").into()
+}
+
+/// The hash that stands for a server's name in the tag. It gives the tag a known size.
+pub(super) fn id(node: &str) -> u32 {
+    Fnv::start().write(node.as_bytes()).hash()
+}

@@ -1,0 +1,126 @@
+//! Adds up the observers' opinions of one app's servers. A server is removed if both its observers fail to reach it, and
+//! one of them reaches another server. One answer outweighs any number of failures.
+//!
+//! With `"auto"`, a port that is closed on most servers counts as closed on purpose, for example by a firewall that admits
+//! only a CDN.
+
+use core::net::IpAddr;
+
+use super::opinion::{ObserverReport, Opinion, id, subject};
+use super::{OBSERVERS, Outside};
+use crate::limits::OBSERVED_MAX;
+use crate::membership::Member;
+use crate::safety::ranking::Instance;
+use crate::tags::Name;
+
+/// The opinions of all running observers of one app, sorted by server.
+pub struct Reports<'a> {
+    all: Vec<ObserverReport<'a>>,
+    /// The opinions were dropped, because the port is closed on most servers.
+    is_closed_by_choice: bool,
+}
+
+/// What the reports about one server add up to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Reachable,
+    Undecided,
+    /// The server's observers cannot reach it, but they reach no other server either.
+    Warn,
+    /// The server's observers cannot reach it, while at least one of them has reached another server.
+    Remove,
+}
+
+impl<'a> Reports<'a> {
+    pub fn read(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
+        let mut reports = Vec::new();
+        let mut servers = Vec::new();
+        for member in members.filter(|member| member.state.is_running() && member.heard) {
+            let entries =
+                member.tags().get(Name::Observer(app)).unwrap_or_default().split(',').take(OBSERVED_MAX);
+            reports.extend(entries.filter_map(|entry| ObserverReport::parse(&member.name, entry)));
+            servers.push(&*member.name);
+        }
+        reports.sort_by_key(|report| report.id);
+        reports.dedup_by_key(|report| (report.id, report.observer));
+
+        let reports = Self { all: reports, is_closed_by_choice: false };
+        if outside.is_some_and(|outside| outside.is_auto) && reports.are_most_closed(&servers) {
+            return Self { all: Vec::new(), is_closed_by_choice: true };
+        }
+        reports
+    }
+
+    /// Whether more servers are closed than reached. At least one of the closed servers must not be removed yet. Otherwise
+    /// earlier removals could decide this alone, while the other servers are down for a while.
+    fn are_most_closed(&self, servers: &[&str]) -> bool {
+        let mut reached = 0;
+        let mut closed = 0;
+        let mut has_newly_closed = false;
+
+        for server in servers {
+            if self.has(server, Opinion::Answers) {
+                reached += 1;
+            } else if self.about(server).next().is_some() {
+                closed += 1;
+                has_newly_closed |= !self.has(server, Opinion::Removed);
+            }
+        }
+        closed > reached && has_newly_closed
+    }
+
+    pub fn is_closed_by_choice(&self) -> bool {
+        self.is_closed_by_choice
+    }
+
+    /// The verdict on `node`. One answer outweighs any number of failures.
+    pub fn verdict(&self, node: &str) -> Verdict {
+        let has = |opinion| self.has(node, opinion);
+        let failures = self.about(node).filter(|report| report.opinion.is_failure()).count();
+        if has(Opinion::Answers) || self.is_closed_by_choice {
+            Verdict::Reachable
+        } else if has(Opinion::Removed) || (failures >= OBSERVERS && has(Opinion::FailsWhileOthersAnswer)) {
+            Verdict::Remove
+        } else if failures >= OBSERVERS {
+            Verdict::Warn
+        } else {
+            Verdict::Undecided
+        }
+    }
+
+    /// Like [`Reports::verdict`], but one observer's failure is enough for a warning. This is for a pair, which has no
+    /// second observer, and for the only published server, without which the whole site is unreachable.
+    pub fn verdict_of_one_observer(&self, node: &str) -> Verdict {
+        let mut reports = self.about(node).peekable();
+        let all_fail = reports.peek().is_some() && reports.all(|report| report.opinion.is_failure());
+        match self.verdict(node) {
+            Verdict::Undecided if all_fail => Verdict::Warn,
+            verdict => verdict,
+        }
+    }
+
+    /// The first observer that does not reach the server.
+    pub fn complaint(&self, node: &str) -> Option<&'a str> {
+        self.about(node).find(|report| report.opinion != Opinion::Answers).map(|report| report.observer)
+    }
+
+    /// An address of the instance that one of its observers fails to reach, and none reaches.
+    pub fn unreached_address(&self, instance: &Instance) -> Option<IpAddr> {
+        instance.addrs.iter().copied().find(|addr| {
+            let subject = subject(*addr);
+            // An address that answers gets no opinion. So none reaches it if it has as many opinions as the server has.
+            self.about(&subject).any(|report| report.opinion.is_failure())
+                && self.about(&subject).count() >= self.about(&instance.node).count()
+        })
+    }
+
+    fn has(&self, node: &str, opinion: Opinion) -> bool {
+        self.about(node).any(|report| report.opinion == opinion)
+    }
+
+    fn about(&self, node: &str) -> impl Iterator<Item = &ObserverReport<'a>> {
+        let id = id(node);
+        let first = self.all.partition_point(|report| report.id < id);
+        self.all.iter().skip(first).take_while(move |report| report.id == id)
+    }
+}

@@ -1,0 +1,83 @@
+//! Chooses what to publish while no server is up and `all_down` has its default: all servers that fail in the least bad
+//! way. For example, two servers give errors because their database is down, and a third is dead. The two are published,
+//! and the third is removed.
+//!
+//! The ways to fail are, best first: `Mismatch` (a page without the check's text), `Failing` (errors), and `Down` (no
+//! reply). A server *hangs* if it is `Down` although its port is open. Ranks compare from best to worst, so `>` means
+//! worse.
+
+use super::choice::Chooser;
+use super::instance::Instance;
+use super::need::can_do_without;
+use super::verdict::{Rank, Verdict};
+use crate::check::AppState;
+use crate::safety::addresses::{self, Address, sorted, union};
+
+impl Chooser<'_> {
+    /// The set to publish while no server is up, which has all servers of the best rank. Returns `None` if that changes
+    /// nothing.
+    pub(super) fn best_rank(&self) -> Option<Vec<Address>> {
+        let published = self.published?;
+        let verdict = self.best_verdict(published)?;
+
+        let is_best = |server: &&Instance| server.verdict() == verdict && server.app == AppState::Down;
+        let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
+        let candidates = best.len();
+        // Case `outage-old-copy`: an old copy is not added beside a current one.
+        if best.iter().any(|server| !server.is_behind) {
+            best.retain(|server| !server.is_behind || server.is_in(published));
+        }
+        // Case `hang-yields`: a server that hangs may stay only if all of the best rank get published. That is not certain
+        // if an old copy was just left out, or if `publish_max` limits the set.
+        let has_all_best = best.len() == candidates && self.policy.backup.is_none();
+
+        // A worse server is removed if it has no reason to stay, and the best ones are enough without it.
+        let mut gone = Vec::new();
+        for worse in self.instances.iter().filter(|server| server.verdict().rank() > verdict.rank()) {
+            if !self.stays_beside_best(worse, has_all_best)
+                && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
+            {
+                gone.extend(worse.addresses());
+            }
+        }
+
+        let added = sorted(best.iter().copied().flat_map(Instance::addresses).collect());
+        let set = union(&added, &addresses::difference(published, &sorted(gone)));
+        if set == published { None } else { Some(set) }
+    }
+
+    /// The verdict whose servers are added. There is none while a server may still serve, or is about to.
+    fn best_verdict(&self, published: &[Address]) -> Option<Verdict> {
+        let in_dns = Vec::from_iter(self.instances.iter().filter(|server| server.is_in(published)));
+        // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
+        if in_dns.iter().any(|server| server.may_serve_though_excluded()) {
+            return None;
+        }
+
+        let are_all_down =
+            !in_dns.is_empty() && in_dns.iter().all(|server| server.verdict() == Verdict::Down);
+        match self.instances.iter().map(|server| server.verdict().rank()).min()? {
+            Rank::Mismatch => Some(Verdict::Mismatch),
+            // Case `rank-failing`: servers that give errors replace those that do not answer.
+            Rank::Failing => Some(Verdict::Failing),
+            // Case `all-silent`: servers that do not answer are added only if every published one is known to be down.
+            Rank::Dead if are_all_down => Some(Verdict::Down),
+            _ => None,
+        }
+    }
+
+    /// Whether a server of a worse rank stays published beside those of the best rank. `has_all_best` is true if none of
+    /// the best is left out.
+    fn stays_beside_best(&self, worse: &Instance, has_all_best: bool) -> bool {
+        // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
+        if worse.verdict().rank() == Rank::Excluded {
+            return true;
+        }
+        // Case `outage-split`: without a majority, a dead server stays. It may only be on the other side of a split.
+        if !self.has_majority && !worse.member.is_running() {
+            return true;
+        }
+        // Case `hang-stays`: a server that hangs stays, because it may wait for the same database.
+        worse.is_kept_by_probe() || (worse.may_only_hang() && has_all_best)
+    }
+}

@@ -1,0 +1,135 @@
+//! Prepares the choice of addresses for one job, and calls it (`choice.rs`). It finds the set that counts as published,
+//! leaves out the servers that must never be published, and makes no choice at all while this node knows too little.
+
+use super::choice::{Chooser, decide, withdrawal};
+use super::instance::Instance;
+use super::outage::LastOutage;
+use super::position::Stage;
+use super::publish::{Job, Scope};
+use super::{Memory, Ranking};
+use crate::safety::addresses::{self, Address, Addresses, union};
+use crate::safety::{Decision, Reason};
+
+impl Ranking<'_> {
+    /// The decision for `job`, before the rules stranger and max_remove. Without a job, it is only for reports.
+    pub(super) fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
+        let published = self.without_forgotten(servers, self.assumed_published(servers, job));
+        let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
+        // Case `barred`: no rule publishes a server with old data, or a standby that may accept writes.
+        let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
+        let eligible: Vec<Instance>;
+        let instances = if servers.iter().all(|server| is_eligible(&server)) {
+            servers
+        } else {
+            eligible = servers.iter().filter(is_eligible).cloned().collect();
+            &eligible
+        };
+
+        if let Some(reason) = self.reason_to_wait(servers, instances, published.is_some(), job) {
+            return Decision { guard: Some(reason), ..Decision::default() };
+        }
+
+        let chooser = Chooser {
+            now: self.now,
+            instances,
+            published: published.as_deref(),
+            incumbents: self.incumbents.as_deref().unwrap_or_default(),
+            policy: self.policy,
+            node_down_after: self.config.node_down_after,
+            has_majority: self.has_majority,
+            recalled: &memory.recalled,
+            follows_outage: memory.outage != LastOutage::LongAgo,
+        };
+        let mut decision = decide(&chooser);
+        if decision.desired == published {
+            decision.desired.clone_from(&published); // shares the allocation
+        }
+        if self.may_withdraw
+            && let Some(job) = job
+        {
+            // `withdraw_self` lets a node without quorum remove its own addresses. It starts from the addresses that are
+            // certainly published. With those that only may be, two nodes that withdraw at once would keep adding each
+            // other again.
+            decision.withdrawal =
+                withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
+        }
+        hold_private(&mut decision, &private);
+        decision
+    }
+
+    /// Why no set can be chosen yet. `eligible` are those of the `servers` that may be published.
+    fn reason_to_wait(
+        &self,
+        servers: &[Instance],
+        eligible: &[Instance],
+        is_published_known: bool,
+        job: Option<&Job<'_>>,
+    ) -> Option<Reason> {
+        // This server is a primary that has booted, and has not heard its standbys since. One of them may have been
+        // promoted. This server knows only what was published before its boot, and would just publish itself again.
+        if servers.iter().any(|server| *server.node == *self.me && server.stage == Stage::Unheard) {
+            return Some(Reason::UnheardStandby);
+        }
+
+        // Case `first-results`: nothing is published for the first time until every running server has a result.
+        let awaits_checks = !is_published_known && !job.is_some_and(|job| job.is_manual);
+        if !awaits_checks {
+            return None;
+        }
+        let starting = eligible.iter().find(|server| server.awaits_check())?;
+        Some(Reason::NoFirstResult { node: starting.node.clone() })
+    }
+
+    /// The set that a decision takes for published: what the job may have published, or without a job the last decision.
+    ///
+    /// Case `backup-agreement`: with `publish_max`, nodes that each publish only themselves must agree on who is chosen. So
+    /// they count every good server as published, which skips `hold_up`. Otherwise the others would make a returned server
+    /// wait, while that server, which does not know that it was away, would not.
+    fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
+        match job {
+            None if self.policy.backup.is_some() => Some(good_addresses(servers).into()),
+            None => self.last.clone(),
+            // The record shows only this server. The last decision tells which other one keeps its place while it
+            // restarts.
+            Some(job) if job.scope == Scope::OwnAddresses && self.policy.backup.is_some() => {
+                let before =
+                    self.last.clone().or(job.possibly_published.clone().filter(|set| !set.is_empty()))?;
+                Some(union(&good_addresses(servers), &before).into())
+            }
+            Some(job) => job.possibly_published.clone(),
+        }
+    }
+
+    /// Case `min-up-forgotten`: no rule keeps the address of a node that was taken off the member list, as by
+    /// `picored forget`, unless another member has that address now.
+    pub(super) fn without_forgotten(
+        &self,
+        servers: &[Instance],
+        set: Option<Addresses>,
+    ) -> Option<Addresses> {
+        let stays = |address: &Address| {
+            !self.membership.is_forgotten(self.now, &address.node)
+                || servers.iter().any(|other| other.addrs.contains(&address.addr))
+        };
+        let set = set?;
+        Some(if set.iter().all(stays) {
+            set
+        } else {
+            set.iter().filter(|address| stays(address)).cloned().collect()
+        })
+    }
+}
+
+fn good_addresses(servers: &[Instance]) -> Vec<Address> {
+    let good = servers.iter().filter(|server| server.is_good());
+    addresses::sorted(good.flat_map(Instance::addresses).collect())
+}
+
+/// Explains why healthy instances with a private address are left out.
+fn hold_private(decision: &mut Decision, private: &[&Instance]) {
+    for instance in private.iter().filter(|instance| instance.is_good()) {
+        let reason = Reason::PrivateAddress { node: instance.node.clone() };
+        decision.held.extend(instance.addresses().map(|address| (address, reason.clone())));
+        decision.guard.get_or_insert(reason);
+    }
+}

@@ -1,0 +1,39 @@
+//! Handles a site on which no server's page has *the text* that the checks look for. That is more likely a changed page
+//! than a broken site. So the checks then go by the HTTP status alone, and failover keeps working among the servers.
+//!
+//! Ranks compare from best to worst, so `<` means better.
+
+use super::Ranking;
+use super::instance::Instance;
+use super::site::Site;
+use super::verdict::Rank;
+
+impl Ranking<'_> {
+    /// Whether the checks should go by the status alone, because no usable server's page has the text.
+    ///
+    /// The servers without the text then count as up, and all other rules rank them as usual. Only a server with the text
+    /// ends this. It begins only if this node may act, and no server may be about to pass its checks.
+    pub(super) fn ignores_text(&self, site: &Site<'_>) -> bool {
+        let lacking = || site.servers.iter().filter(|server| server.report.lacks_text);
+        if !lacking().any(|server| server.member.is_running() || server.serves_unchecked()) {
+            return false;
+        }
+        // An older runner would report that the site has recovered.
+        if self.membership.members().any(|member| member.state.is_running() && member.tags().predate(9)) {
+            return false;
+        }
+
+        // A server without the text ranks above `Mismatch` only if the checks already go by the status.
+        let has_begun = lacking().any(|server| server.verdict().rank() < Rank::Mismatch);
+        // Servers that only may serve (no result yet, or in maintenance and published) prevent the beginning, but end
+        // nothing.
+        let is_better = |server: &Instance| match server.verdict().rank() {
+            Rank::Well | Rank::Impaired => site.has(server) && !self.is_out_on_suspicion(site, server),
+            Rank::Unknown => !has_begun,
+            Rank::Excluded => !has_begun && self.has_in_dns(server) && server.may_serve_though_excluded(),
+            Rank::Mismatch | Rank::Failing | Rank::Dead => false,
+        };
+        let has_better = site.instances.iter().any(|server| !server.report.lacks_text && is_better(server));
+        !has_better && (has_begun || self.may_act.is_ok())
+    }
+}

@@ -1,0 +1,120 @@
+//! Works out what this server tells the others about an app beyond `up` or `down`. The report has three parts:
+//!
+//! - the *finding*, which is the server's verdict on itself and changes slowly;
+//! - the *strain*, which says that it fails repeatedly or answers late, but still gives right answers;
+//! - the *latest* results, where the finding hides them.
+//!
+//! For example, a slow server that the site needs announces `up`, the finding `slow` and the strain `kept`. Once its checks
+//! pass again, it adds `well` as the latest result. `tags.rs` turns the report into tags.
+
+use super::standing::{OwnFacts, Standing};
+use super::tags::{Latest, SelfReport};
+use super::verdict::Verdict;
+use crate::check::{AppState, Held, Strain, Trend};
+
+impl Standing {
+    /// The tags in which this server says more about the app than `a.APP` does.
+    pub fn report(&self, facts: OwnFacts<'_>) -> SelfReport {
+        if !facts.follows_checks {
+            return SelfReport { latest: self.latest(facts, None), ..SelfReport::default() };
+        }
+
+        let finding = self.finding(facts);
+        SelfReport {
+            finding,
+            strain: self.strain(facts, finding),
+            latest: self.latest(facts, finding),
+            lacks_text: facts.checks.lacks_text,
+        }
+    }
+
+    /// The strain that the state file keeps for the next process. There is none for a server that has recovered and stays
+    /// in DNS, because the next process would report an overload.
+    pub fn strain_to_save(&self, facts: OwnFacts<'_>) -> Option<Strain> {
+        let report = self.report(facts);
+        let has_recovered = report.latest == Some(Latest::Well) && self.situation.is_desired;
+        if has_recovered { None } else { report.strain }
+    }
+
+    /// The value of `w.q.APP`: this server's verdict on itself, or `None` if `a.APP` says it all.
+    fn finding(&self, facts: OwnFacts<'_>) -> Option<Verdict> {
+        let OwnFacts { config, checks, has_old_copy, .. } = facts;
+        let is_kept_in = self.despite_failures.is_in();
+        let has_failed = checks.state == AppState::Down || is_kept_in;
+
+        if has_failed && checks.is_flaky && config.removes_flaky {
+            return Some(Verdict::Flaky);
+        }
+        if has_failed && checks.is_slow && config.keeps_overloaded {
+            return Some(Verdict::Slow);
+        }
+        if is_kept_in {
+            return Some(Verdict::Strained);
+        }
+
+        // `held` is set while the checks pass again, but the app still counts as down.
+        match checks.held {
+            None if checks.is_mismatch => Some(Verdict::Mismatch),
+            None if has_failed => finding_of_failed_app(facts),
+            _ if has_old_copy => Some(Verdict::OldCopy),
+            Some(Held::ForHoldUp) => Some(Verdict::Recovered),
+            Some(Held::ForFlaps) => Some(Verdict::Flapping),
+            None => None,
+        }
+    }
+
+    /// The value of `w.s.APP`. See [`SelfReport::strain`].
+    fn strain(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Strain> {
+        match finding {
+            _ if self.is_out_for_copy(facts) => None,
+            _ if self.despite_failures.is_in() => Some(Strain::Kept),
+            Some(Verdict::Flaky) => Some(Strain::Flaky),
+            _ if facts.checks.is_strained => Some(Strain::Suspected),
+            _ => None,
+        }
+    }
+
+    /// The value of `w.l.APP`: what the latest checks say, where the verdict hides that.
+    fn latest(&self, facts: OwnFacts<'_>, finding: Option<Verdict>) -> Option<Latest> {
+        let checks = facts.checks;
+        let is_down = checks.state == AppState::Down;
+
+        match self.state(facts) {
+            AppState::Maint if is_down && checks.has_just_failed => Some(Latest::Failing),
+            AppState::Maint => None,
+            _ if !facts.follows_checks => None,
+            state if finding.is_some_and(Verdict::fails_some_requests) => trend_of(facts, state),
+            AppState::Up | AppState::Unknown if checks.has_just_failed => Some(Latest::JustFailed),
+            AppState::Up if checks.is_busy => Some(Latest::Busy),
+            AppState::Up | AppState::Unknown => None,
+            // It is an old copy, or waits for `hold_up`.
+            AppState::Down if !is_down || checks.held.is_some() => None,
+            AppState::Down if checks.is_closed => Some(Latest::Closed),
+            AppState::Down if !checks.still_answers => None,
+            AppState::Down if checks.has_just_failed => Some(Latest::JustDown),
+            AppState::Down => Some(Latest::Passing),
+        }
+    }
+}
+
+/// The finding for an app that is down, and neither slow nor flaky.
+fn finding_of_failed_app(OwnFacts { checks, has_old_copy, .. }: OwnFacts<'_>) -> Option<Verdict> {
+    let fails_some_checks = checks.still_answers && checks.has_trouble;
+    if checks.gives_errors || fails_some_checks {
+        return Some(Verdict::Failing);
+    }
+    // Without this finding, the peers would take the old copy for the reason why the app is down.
+    if has_old_copy { Some(Verdict::Down) } else { None }
+}
+
+/// The value of `w.l.APP` for a server under strain. It follows the trend of the checks, because single results say nothing
+/// and would keep changing the tags.
+fn trend_of(facts: OwnFacts<'_>, state: AppState) -> Option<Latest> {
+    match facts.checks.trend {
+        Trend::Mixed => None,
+        Trend::Passes if facts.has_old_copy => Some(Latest::OldCopy),
+        Trend::Passes if state == AppState::Up => Some(Latest::Well),
+        Trend::Passes => Some(Latest::Recovered),
+        Trend::Fails => Some(Latest::Failing),
+    }
+}

@@ -1,0 +1,57 @@
+//! Numbers the copies that a primary gives to its standbys, so that it notices when it has gone back in time. A primary is
+//! *behind* if a standby announces a serial that the primary does not remember. For example, it gives out serial 40, and is
+//! then restored from a snapshot that knows only 30.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::{DataCheck, FIRST_TERM, Role, RoleFacts};
+use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::position::{Position, Stage};
+
+/// How often a primary increments its serial, if picored does not make the copies.
+const TICK: Duration = Duration::from_secs(300);
+
+impl Role {
+    /// Numbers a copy for a standby. Returns `None` unless this server is the primary, and has all of that standby's data.
+    pub fn export(&mut self, standby: &Rc<str>, position: Position<'_>, unix_secs: u64) -> Option<u64> {
+        let is_primary =
+            matches!(self.stage, Stage::Ready | Stage::Frozen) && self.term >= Some(position.term);
+        if !is_primary || self.is_behind(standby, position) {
+            return None;
+        }
+
+        // `is_behind` lets a standby be ahead by one, so only a step of two shows a copy that the primary has forgotten.
+        let serial = self.last_serial() + 2;
+        self.saved.served.retain(|(node, _)| node != standby);
+        self.saved.served.push((standby.clone(), serial));
+        self.saved.copied_at = unix_secs;
+        Some(serial)
+    }
+
+    /// If the operator copies the data, no copy raises the serial. The primary then counts it up by time, and the standbys
+    /// repeat it, so that a restored primary is still found to be behind.
+    pub(super) fn raise_serial_by_time(&mut self, facts: &RoleFacts<'_>) {
+        if facts.copying != Copying::Made && facts.can_save && self.next_tick <= facts.now {
+            self.saved.serial = self.last_serial() + 1;
+            self.next_tick = facts.now + TICK;
+        }
+    }
+
+    /// Whether the standby has data that this primary has lost, or has never given it.
+    pub(super) fn is_behind(&self, standby: &str, position: Position<'_>) -> bool {
+        let standby_has_data = position.term >= FIRST_TERM && !position.stage.lacks_data();
+        if self.saved.data_check == DataCheck::Emptied && standby_has_data {
+            return true;
+        }
+
+        let served = self.saved.served.iter().find(|(node, _)| **node == *standby);
+        // A power cut may lose the last increment of the serial, so the standby may be ahead by one.
+        let known = served.map_or(0, |(_, serial)| *serial).max(self.saved.serial + 1);
+        self.term == Some(position.term) && position.serial > known
+    }
+
+    fn last_serial(&self) -> u64 {
+        self.saved.served.iter().map(|(_, serial)| *serial).fold(self.saved.serial, u64::max)
+    }
+}

@@ -1,0 +1,217 @@
+//! Tracks the voters of the quorum rule. Each node keeps its own list.
+//!
+//! At first, every node that is in the configuration or the member list votes. Once the same majority has been alive for
+//! [`STABLE`], its members become the voters. Quorum therefore survives servers that fail one by one, but not many that
+//! vanish at once. If two of five fail, the other three are the only voters a minute later, and can lose one more. If three
+//! of five fail together, the other two have no majority, and all five keep their votes.
+//!
+//! This file keeps the list. `count` counts the [`Votes`], `view` is the input, and `name_list` has the sorted lists.
+
+mod count;
+mod name_list;
+mod view;
+mod votes;
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use crate::collections::sorted_set;
+use crate::encoding::json::objects;
+use crate::encoding::packed::packed;
+use crate::limits::TOMBSTONES_MAX;
+use crate::time::{Instant, earliest};
+use name_list::{Names, has, insert, remove, without};
+pub use view::{View, Voter};
+pub use votes::Votes;
+
+/// How long the same majority must be alive before it replaces the voters.
+pub const STABLE: Duration = Duration::from_secs(60);
+/// The shorter wait when voters are only added. Without it, a rolling reboot makes the nodes' lists diverge until two
+/// healthy nodes each see only half of their voters.
+pub const STABLE_GROWING: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub struct Voters {
+    /// The nodes that have a vote. It is `None` until the first stable majority, and all expected or known nodes vote until
+    /// then.
+    voters: Option<Names>,
+    /// The nodes that were ever seen alive.
+    seen: Names,
+    /// The nodes that left or were forgotten while `voters` was `None`.
+    dropped: Names,
+    /// The live nodes.
+    alive: Names,
+    /// When `alive` last changed, or its unsuspected nodes became a majority. It is `None` without such a majority.
+    stable_since: Option<Instant>,
+    /// When the voters change next, if nothing else happens.
+    next_change_at: Option<Instant>,
+}
+
+objects! {
+    /// The voters in the state file.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        pub voters: Option<Names>,
+        pub seen: Names,
+    }
+}
+
+packed! {
+    struct Saved { voters, seen }
+}
+
+impl Voters {
+    /// Updates the voters and counts the votes.
+    pub fn update(&mut self, now: Instant, view: &View<'_>) -> Votes {
+        // This node keeps its vote when it leaves, because the next process restores this list.
+        for left in view.members.iter().filter(|member| member.left && **member.name != *view.me) {
+            self.drop(left.name);
+        }
+        let next_transfer = self.transfer_votes(now, view);
+        if let Some(voters) = &mut self.voters {
+            insert(voters, view.me, None);
+        }
+        self.update_alive(view);
+
+        let mut votes = self.count(view);
+        // The wait for a stable majority runs only while the majority holds without the suspects. A suspect may be on the
+        // other side of a partition, and a suspicion can last longer than `STABLE`.
+        self.stable_since = self.stable_since.or(Some(now)).filter(|_| votes.has_unsuspected_majority());
+        let wait = self.wait_before_change();
+        if self.is_change_due(now, wait, view) {
+            self.voters = Some(self.alive.clone());
+            self.dropped = Names::default();
+            votes = self.count(view);
+        }
+
+        self.forget_unknown(view);
+        self.share_equal_lists();
+
+        let is_change_pending = self.voters.as_ref() != Some(&self.alive);
+        let change_at =
+            self.stable_since.map(|since| since + wait).filter(|&at| is_change_pending && at > now);
+        self.next_change_at = earliest([change_at, next_transfer]);
+        votes
+    }
+
+    /// How long the same majority must be alive before it becomes the voters.
+    fn wait_before_change(&self) -> Duration {
+        let are_all_voters_alive =
+            self.voters.as_ref().is_some_and(|voters| without(voters, &**self.alive).next().is_none());
+        if are_all_voters_alive { STABLE_GROWING } else { STABLE }
+    }
+
+    /// Whether the live nodes replace the voters now.
+    fn is_change_due(&self, now: Instant, wait: Duration, view: &View<'_>) -> bool {
+        let is_stable = self.stable_since.is_some_and(|since| now.since(since) >= wait);
+        let may_change = self.voters.is_some() || view.first_run_done;
+        is_stable && may_change && self.voters.as_ref() != Some(&self.alive)
+    }
+
+    /// Updates the list of live nodes. They all count as seen, and none as dropped.
+    fn update_alive(&mut self, view: &View<'_>) {
+        debug_assert!(view.members.is_sorted_by_key(|member| member.name));
+        let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
+        if !alive.clone().eq(self.alive.iter()) {
+            self.alive = Rc::new(alive.cloned().collect());
+            self.stable_since = None;
+        }
+
+        if !self.dropped.is_empty() {
+            for name in self.alive.iter() {
+                remove(&mut self.dropped, name);
+            }
+        }
+
+        let new: Vec<Rc<str>> = without(&self.alive, &**self.seen).cloned().collect();
+        for name in &new {
+            insert(&mut self.seen, name, Some(name));
+        }
+    }
+
+    /// Passes a failed member's vote to its successor at the same address. Returns when the next transfer is due.
+    ///
+    /// Without this, renaming both servers of a pair would lose the majority forever. An existing voter inherits
+    /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
+    fn transfer_votes(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
+        let mut next_transfer = None;
+        for &Voter { name: old, replaced_by, .. } in view.members {
+            let Some((new, since)) = replaced_by else { continue };
+            let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
+            // Nothing passes to this node or to a voter, or from a member that has no vote.
+            if **new == *view.me || votes(new) == Some(true) || votes(old) == Some(false) {
+                continue;
+            }
+            let at = since + STABLE;
+            if at > now {
+                next_transfer = earliest([next_transfer, Some(at)]);
+                continue;
+            }
+            self.drop(old);
+            if let Some(voters) = &mut self.voters {
+                insert(voters, new, Some(new));
+            }
+        }
+        next_transfer
+    }
+
+    /// Keeps only possible voters and published nodes in `seen`, so that short-lived names do not accumulate.
+    fn forget_unknown(&mut self, view: &View<'_>) {
+        let votes = |name: &str| self.voters.as_ref().is_some_and(|voters| has(voters, name));
+        let is_expected = |name: &str| view.expected.iter().any(|expected| **expected == *name);
+        let unknown = without(&self.seen, view.members.iter().map(|member| member.name));
+        let unknown = unknown.filter(|name| !votes(name) && !is_expected(name));
+        let unknown: Vec<Rc<str>> = unknown.filter(|name| !(view.is_published)(name)).cloned().collect();
+        for name in &unknown {
+            remove(&mut self.seen, name);
+        }
+    }
+
+    /// Lets `voters` and `seen` use the allocation of `alive` if they have the same names.
+    fn share_equal_lists(&mut self) {
+        for names in self.voters.iter_mut().chain([&mut self.seen]) {
+            if *names == self.alive {
+                *names = self.alive.clone();
+            }
+        }
+    }
+
+    /// Removes the vote of a node that left or was forgotten.
+    pub fn drop(&mut self, name: &str) {
+        match &mut self.voters {
+            Some(voters) => remove(voters, name),
+            None if self.dropped.len() < TOMBSTONES_MAX => insert(&mut self.dropped, name, None),
+            None => {}
+        }
+    }
+
+    /// Restarts the wait for a stable majority. What a node saw during a stall or a failed self-check is unreliable.
+    pub fn reset_stability(&mut self, now: Instant) {
+        self.stable_since = self.stable_since.map(|_| now);
+    }
+
+    pub fn has_vote(&self, name: &str) -> bool {
+        self.voters.as_ref().is_none_or(|voters| has(voters, name))
+    }
+
+    pub fn was_seen_alive(&self, name: &str) -> bool {
+        has(&self.seen, name)
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.next_change_at
+    }
+
+    /// Restores the voters from the state file. An empty list is ignored, because it could never have a majority.
+    pub fn restore(saved: Saved) -> Self {
+        let shared = |names: Names| Rc::new(sorted_set(names.to_vec()));
+        let voters = saved.voters.filter(|names| !names.is_empty()).map(shared);
+        Self { voters, seen: shared(saved.seen), ..Self::default() }
+    }
+
+    pub fn saved(&self) -> Saved {
+        Saved { voters: self.voters.clone(), seen: self.seen.clone() }
+    }
+}

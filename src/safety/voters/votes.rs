@@ -1,0 +1,70 @@
+//! The result of counting the voters, and what the quorum rule and the reports ask about it. For example, two live voters
+//! of four are a half, and no majority.
+
+use std::rc::Rc;
+
+use super::name_list::has;
+
+/// The result of a count of the voters.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Votes {
+    pub alive: usize,
+    /// How many of the live voters are suspected.
+    pub suspects: usize,
+    pub voters: usize,
+    /// The voters that are not alive, including `join` entries that were never reached. Sorted.
+    pub missing: Vec<Rc<str>>,
+    /// The addresses in `missing` whose servers are also listed there by name. Such a server has two votes until it
+    /// answers, which errs on the safe side. Reports count it once.
+    pub doubles: Vec<Rc<str>>,
+    /// A voter that was never seen alive.
+    pub never_seen: Option<Rc<str>>,
+    /// The voter with the lowest name was once seen alive and is now missing.
+    pub lowest_name_missing: bool,
+}
+
+impl Votes {
+    /// Whether this node may take its own addresses out of DNS (`withdraw_self`) after it has lost the quorum. A minority
+    /// may, because the rest may have a majority. Of two halves only the one without the lowest name may, or together they
+    /// would empty the records.
+    pub fn may_withdraw(&self) -> bool {
+        !self.is_half() || self.lowest_name_missing
+    }
+
+    pub fn has_majority(&self) -> bool {
+        self.alive * 2 > self.voters
+    }
+
+    /// Whether the live voters are a majority even without the suspects. A node that is cut off sees its peers fail one by
+    /// one. The last ones, still only suspected, must not give it a majority to remove the first.
+    pub fn has_unsuspected_majority(&self) -> bool {
+        (self.alive - self.suspects.min(self.alive)) * 2 > self.voters
+    }
+
+    pub fn is_half(&self) -> bool {
+        self.alive * 2 == self.voters
+    }
+
+    /// The number of voters for a report.
+    pub fn servers(&self) -> usize {
+        self.voters - self.doubles.len()
+    }
+
+    /// Whether servers are missing, and none of them has ever joined.
+    pub fn awaits_new_servers(&self) -> bool {
+        !self.doubles.is_empty()
+    }
+
+    /// Lists the first few missing voters for a message.
+    pub fn missing_text(&self) -> Box<str> {
+        let named = self.missing.iter().filter(|name| !has(&self.doubles, name));
+        let some: Vec<&str> = named.take(NAMED_MAX).map(|name| &**name).collect();
+        match self.missing.len() - self.doubles.len() - some.len() {
+            0 => some.join(", ").into(),
+            more => format!("{} and {more} more", some.join(", ")).into(),
+        }
+    }
+}
+
+/// The most names in one message.
+const NAMED_MAX: usize = 5;
