@@ -1,5 +1,5 @@
 //! Finds out whether this server is an *old copy* of a site, because the site changed while the server was away. Such a
-//! server is kept out of DNS. The rule is in `safety/copies.rs`, and this file collects its input in each pass.
+//! server is kept out of DNS. The rule is in `safety/copies/`, and this file collects its input in each pass.
 //!
 //! Each server judges only itself, by comparing two things with the others' tags. The *release* is the number of the last
 //! deployment that it got. The *content* is a hash of what the app's `version` setting reads, with a number that rises with
