@@ -1,6 +1,6 @@
 //! mio's tokens, and the table that maps them to connections and children.
 //!
-//! An entry of the table is a *slot*. A *turn* is one round of the event loop here. It handles a batch of events that the
+//! An entry of the table is a *slot*. Each round of the event loop handles a batch of events that the
 //! kernel has returned together, so an event may refer to a slot that an earlier one has closed.
 
 use mio::{Interest, Token};
@@ -27,7 +27,7 @@ pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN
 /// event for the old entry cannot reach a new one.
 pub struct Slots<T> {
     slots: Vec<Option<T>>,
-    /// The indexes that were closed in this turn.
+    /// The indexes that were closed in this round.
     closed: Vec<usize>,
 }
 
@@ -69,7 +69,7 @@ impl<T> Slots<T> {
         Some(slot)
     }
 
-    /// Frees the indexes of closed entries. Call this at the end of a turn.
+    /// Frees the indexes of closed entries. Call this at the end of a round.
     pub fn release_closed(&mut self) {
         self.closed.clear();
         self.slots.truncate(self.slots.iter().rposition(Option::is_some).map_or(0, |last| last + 1));

@@ -104,7 +104,7 @@ impl Driver {
         if !was_late && let Purpose::Disk(kind) = &child.purpose {
             let kind = kind.clone();
             self.disk_job_ended(now, &kind, Err(kind.late_text()));
-            self.drain(now);
+            self.perform_actions(now);
         }
     }
 

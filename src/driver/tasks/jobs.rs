@@ -2,7 +2,7 @@
 //!
 //! A *slot* is an entry in the driver's table of connections and children, and `index` is its position. A child's `Purpose`
 //! says who gets its result. A child that works on a disk is *late* once it has missed its deadline; its failure was
-//! reported then, so its exit is ignored. `drain` performs the actions with which the agent has responded to an input.
+//! reported then, so its exit is ignored.
 
 use core::time::Duration;
 use std::io;
@@ -85,7 +85,7 @@ impl Driver {
         for index in 0..self.slots.end() {
             if let Some((child, exit)) = self.take_exited(index) {
                 self.child_ended(now, child, exit);
-                self.drain(now);
+                self.perform_actions(now);
             }
         }
     }
@@ -139,7 +139,7 @@ impl Driver {
     }
 
     pub fn signal_run(&mut self, now: Instant, id: RunId, signal: Signal) {
-        if self.drop_held_run(now, id) {
+        if self.cancel_waiting_run(now, id) {
             return;
         }
         self.signal_child(signal, |purpose| matches!(purpose, Purpose::Run { id: its, .. } if *its == id));

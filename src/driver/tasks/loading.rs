@@ -66,7 +66,7 @@ impl Driver {
         for request in core::mem::take(&mut self.loading.asked) {
             self.answer_read(now, request, output.clone());
         }
-        self.drain(now);
+        self.perform_actions(now);
         self.start_reader(now);
     }
 

@@ -118,7 +118,7 @@ impl Driver {
 
     /// Cancels a run that still waits for its secrets or for the state, and reports it as not started. Returns whether
     /// there was one.
-    pub fn drop_held_run(&mut self, now: Instant, id: RunId) -> bool {
+    pub fn cancel_waiting_run(&mut self, now: Instant, id: RunId) -> bool {
         if let Some(place) = self.preparing.runs.iter().position(|(its, _)| *its == id) {
             self.preparing.runs.remove(place);
         } else if let Some(place) = self.storing.runs.iter().position(|waiting| waiting.id == id) {

@@ -1,4 +1,4 @@
-//! The daemon's child processes, which do what could block its loop. `driver/children.rs` starts them.
+//! The daemon's child processes, which do what could block its loop. `driver/children/` starts them.
 
 pub mod audit;
 pub mod exec;

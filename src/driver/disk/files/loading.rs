@@ -1,0 +1,175 @@
+//! Loads the configuration: reads the file and its secrets, parses it, and checks the programs that it names.
+//!
+//! A program is *unsafe* if picored runs as root and another user could change it. It is *unusable* if it cannot be run,
+//! for example because it is missing.
+//!
+//! Every read goes through [`Disk::ask`]. A child process can so record the results, and the daemon can replay them
+//! without touching the disk. They are replayed by position, so the calls of `ask` must keep their order.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::load_error::{LoadError, LoadErrorKind};
+use super::programs::{ProgramFlaw, inspect_configured};
+use super::reading::{host_name, read_bounded, read_config, read_secret};
+use crate::agent::state::Saved;
+use crate::config::{Config, Problem, Server, fold};
+use crate::driver::disk::Disk;
+use crate::driver::net::advertise;
+use crate::limits::STATE_FILE_MAX;
+use crate::membership::Target;
+
+/// Reads and checks the configuration, its secrets and the programs that it names.
+///
+/// A program that is unsafe for root is an error. A missing program is only a note, because it may be
+/// installed later. `check-config` is stricter.
+pub fn load(path: &Path) -> Result<Config, LoadError> {
+    load_from(path, &mut Disk::Direct)
+}
+
+/// Like [`load`], but reads through `disk`.
+pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
+    let (mut config, [unsafe_programs, unusable_programs]) = load_parts_from(path, disk, &read_secret)?;
+    let problems = match config.unlisted.take() {
+        Some(problem) => vec![problem],
+        None => unsafe_programs,
+    };
+    if !problems.is_empty() {
+        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) });
+    }
+    config.notes.extend(unusable_programs);
+    config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
+    // The daemon has no use for these two.
+    config.programs = Vec::new();
+    config.servers = Vec::new();
+    Ok(config)
+}
+
+/// The configuration and the problems with its programs: the unsafe ones, and the unusable ones.
+type Parts = (Config, [Vec<Problem>; 2]);
+
+/// Loads the configuration. Unlike [`load`], it leaves the problems with the programs to the caller.
+pub(crate) fn load_parts(path: &Path) -> Result<Parts, LoadError> {
+    load_parts_from(path, &mut Disk::Direct, &read_secret)
+}
+
+/// Like [`load_parts`], but `FILE.new` stands in for a file of secrets where it exists.
+pub(crate) fn load_staged(path: &Path) -> Result<Parts, LoadError> {
+    load_parts_from(path, &mut Disk::Direct, &|path| {
+        let staged = format!("{path}.new");
+        read_secret(if Path::new(&staged).exists() { &staged } else { path })
+    })
+}
+
+/// Like [`load_parts`], but reads through `disk`, and reads files of secrets with `read_secret`.
+pub(crate) fn load_parts_from(
+    path: &Path,
+    disk: &mut Disk,
+    read_secret: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<Parts, LoadError> {
+    let mut config =
+        read_and_parse(path, disk, read_secret).map_err(|kind| LoadError { path: path.into(), kind })?;
+
+    let is_root = rustix::process::geteuid().is_root();
+    let warning = ask_optional(disk, || writable_by_others(path));
+    if is_root && let Some(text) = warning {
+        config.notes.push(Problem::unplaced("", text));
+    }
+
+    let programs = problems_with_programs(&config, disk, is_root);
+    Ok((config, programs))
+}
+
+fn read_and_parse(
+    path: &Path,
+    disk: &mut Disk,
+    read_secret: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<Config, LoadErrorKind> {
+    // One read gives both the text and whether the file is private enough for secrets. They are recorded as two answers.
+    let mut secrets_allowed = Ok(());
+    let text = disk.ask(|| {
+        let (text, is_private) = read_config(path)?;
+        secrets_allowed = is_private;
+        Ok(text)
+    });
+    let text = text.map_err(LoadErrorKind::Unreadable)?;
+    let secrets_allowed = disk.ask(|| secrets_allowed.map(|()| String::new())).map(drop);
+    let host = disk.ask(|| Ok(host_name().unwrap_or_default())).unwrap_or_default();
+
+    let parse_as = |node: &str, disk: &mut Disk| {
+        Config::parse(&text, node, secrets_allowed.clone(), &mut |path| disk.ask(|| read_secret(path)))
+            .map_err(LoadErrorKind::Problems)
+    };
+    let mut config = parse_as(&host, disk)?;
+    // If the host name is not in `nodes` but stands for one of its entries, parse the file again as that entry.
+    if config.unlisted.is_some()
+        && let Some(entry) = ask_optional(disk, || confirmed_entry(&config, &host))
+    {
+        config = parse_as(&entry, disk)?;
+    }
+    Ok(config)
+}
+
+/// Like [`Disk::ask`], for a read that may find nothing.
+fn ask_optional(disk: &mut Disk, question: impl FnOnce() -> Option<String>) -> Option<String> {
+    disk.ask(|| question().ok_or_else(String::new)).ok()
+}
+
+/// The entry of `nodes` that a host called `PAR1` or `par1.example.com` stands for. The name alone could be another
+/// machine's, so the state file or one of this machine's addresses must confirm it.
+fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
+    let state = read_bounded(Path::new(&*config.state), STATE_FILE_MAX).ok();
+    let saved = state.and_then(|(text, _)| Saved::parse(&text).ok());
+    let is_confirmed = |server: &&Server| {
+        saved.as_ref().is_some_and(|saved| saved.node == server.name)
+            || server.addrs.iter().any(|&addr| advertise::is_own(addr))
+    };
+    let alike = config.servers.iter().filter(|server| Target::are_alike(&server.name, host_name));
+    let [only] = alike.filter(is_confirmed).collect::<Vec<_>>()[..] else { return None };
+    Some(only.name.to_string())
+}
+
+/// Returns the problems with the programs that the configuration names: the unsafe ones, and the unusable ones.
+fn problems_with_programs(config: &Config, disk: &mut Disk, is_root: bool) -> [Vec<Problem>; 2] {
+    let mut unsafe_programs = Vec::new();
+    let mut unusable_programs = Vec::new();
+    // An entry of `programs` has a program's path as its text, and the place in the file at which to report a flaw.
+    for program in &config.programs {
+        // `ask` can only return `Ok` or `Err` with a text, so the three outcomes are put into that form.
+        let found = disk.ask(|| match inspect_configured(Path::new(&program.text), is_root) {
+            Ok(()) => Ok(String::new()),
+            Err(ProgramFlaw::Unusable(why)) => Ok(why),
+            Err(ProgramFlaw::Unsafe(why)) => Err(why),
+        });
+        match found {
+            Ok(text) if text.is_empty() => {}
+            Ok(text) => unusable_programs.push(Problem { text, ..program.clone() }),
+            Err(text) => unsafe_programs.push(Problem { text, ..program.clone() }),
+        }
+    }
+    let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
+    unusable_programs.extend(unknown_users(config, &passwd));
+
+    fold(&mut unsafe_programs);
+    fold(&mut unusable_programs);
+    [unsafe_programs, unusable_programs]
+}
+
+/// Finds handlers whose user does not exist. Their runs would fail without a retry.
+fn unknown_users(config: &Config, passwd: &str) -> impl Iterator<Item = Problem> {
+    let is_known = |user: &str| passwd.lines().any(|line| line.split(':').next() == Some(user));
+    config.agent.handlers.iter().filter_map(move |handler| {
+        let user = handler.user.as_deref().filter(|user| !is_known(user))?;
+        let text = format!("there is no user {user} in /etc/passwd");
+        Some(Problem::unplaced(&format!("handlers.{}.user", handler.name), text))
+    })
+}
+
+/// Warns about a world-writable configuration, which lets any user choose what root runs.
+pub(super) fn writable_by_others(path: &Path) -> Option<String> {
+    let mode = fs::metadata(path).ok()?.mode() & 0o7777;
+    (mode & 0o002 != 0).then(|| {
+        format!("this file can be written by others (mode {mode:04o}), and the programs in it run as root")
+    })
+}

@@ -1,0 +1,27 @@
+//! Loads the configuration and its secrets, and checks their permissions and those of the programs that it names.
+//!
+//! | File | Job |
+//! | --- | --- |
+//! | `loading`, `load_error` | Loads the configuration. [`load`] is the main function. |
+//! | `reading` | Reads one file, with a limit on its size. |
+//! | `programs` | Whether a handler or check can be run, and whether root may run it. |
+//! | `scripts` | Which other files a shell script uses. |
+//! | `companions` | Finds `picored-https` and `picored-dns`. |
+
+mod companions;
+mod load_error;
+mod loading;
+mod programs;
+mod reading;
+mod scripts;
+
+pub use companions::{DNS_PROGRAM, PATH, companion, needs_companion, starts_dns_program};
+pub use load_error::{LoadError, LoadErrorKind};
+pub use loading::{load, load_from};
+pub(crate) use loading::{load_parts, load_parts_from, load_staged};
+pub use programs::{INSTALL_HANDLERS, check_program, check_program_folder};
+pub use reading::{head_of, host_name, read_bounded, read_config, read_secret, reason};
+pub use scripts::words_of;
+
+#[cfg(test)]
+mod tests;

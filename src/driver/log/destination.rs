@@ -1,0 +1,65 @@
+//! The three places to which a log line can go: stderr, a file, or the queue to the child that writes the file.
+//!
+//! A write to stderr fails if it would block, so that a stopped terminal or a full pipe cannot stop the daemon.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::logfile::{LogFile, nonblocking_options, write_all_or_fail};
+use super::logqueue::LogQueue;
+use super::{Level, format, line_text};
+use crate::agent::LogEvent;
+use crate::driver::os::clock;
+
+/// Where lines go.
+pub(super) enum Destination {
+    /// Standard error. If that is a terminal, this has a second handle to it, so that non-blocking mode does not
+    /// affect other programs.
+    Stderr(Option<File>),
+    File(LogFile),
+    /// A file that the log writer writes.
+    Queue(LogQueue),
+}
+
+impl Destination {
+    pub fn stderr() -> Self {
+        let reopen = || nonblocking_options().write(true).open("/proc/self/fd/2").ok();
+        Self::Stderr(if io::stderr().is_terminal() { reopen() } else { None })
+    }
+
+    /// Writes `line`, after a notice if lines were lost before it.
+    pub fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
+        let mut text = Vec::new();
+        if lost > 0 {
+            let notice =
+                line_text(LogEvent::LogLost, &[("lines", &lost.to_string())], &"lines could not be written");
+            format(&mut text, clock::unix_now(), Level::Warn, &notice)?;
+        }
+        text.extend_from_slice(line);
+        match self {
+            Self::File(file) => file.write(&text),
+            Self::Stderr(Some(terminal)) => write_all_or_fail(terminal, &text).0,
+            Self::Stderr(None) => write_stderr(&text),
+            // The log writer adds the notice itself.
+            Self::Queue(queue) => queue.write(lost, line),
+        }
+    }
+}
+
+/// Writes only if that will not block. A writable pipe accepts at least 4 KiB, so longer lines are cut to that size.
+pub(super) fn write_stderr(line: &[u8]) -> io::Result<()> {
+    const ATOMIC_MAX: usize = 4096; // PIPE_BUF
+    let stderr = io::stderr();
+    let mut fds = [PollFd::new(&stderr, PollFlags::OUT)];
+    let ready = poll(&mut fds, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))?;
+    if ready == 0 {
+        return Err(io::ErrorKind::WouldBlock.into());
+    }
+    let mut stderr = stderr.lock();
+    match line.get(..ATOMIC_MAX) {
+        None => stderr.write_all(line),
+        Some(start) => stderr.write_all(&start[..ATOMIC_MAX - 1]).and_then(|()| stderr.write_all(b"\n")),
+    }
+}
