@@ -9,14 +9,14 @@
 
 use core::net::{IpAddr, SocketAddr};
 
-use super::cluster::GossipAddresses;
 use super::field::{AnyField, Field};
+use super::gossip_address::{self, GossipAddresses};
 use super::report::{Report, quoted};
 use super::schema::node::{self, NodeEntry};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::List;
-use super::{address, apps, cluster};
+use super::{address, publish};
 use crate::membership::Target;
 
 /// The entries of `nodes`. There are none if the file lacks that key.
@@ -40,12 +40,10 @@ impl<'v> Nodes<'v> {
                 continue;
             }
             let node = ListedNode::new(name, Section::open(report, &spot), root);
-            // Only scripts/deploy uses it.
+            // `ssh` is only checked here. scripts/deploy uses it.
             node.section.get(&node::SSH, report);
             report.hide(&node::SSH);
-            let shares =
-                |other: &&ListedNode<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
-            if let Some(other) = nodes.iter().find(shares) {
+            if let Some(other) = nodes.iter().find(|other| other.shares_address_with(&node)) {
                 let text = format!("shares an address with {}; list only each server's own", other.name);
                 report.note(at, &node.section.field(&node::PUBLISH).path(), text);
             }
@@ -56,16 +54,22 @@ impl<'v> Nodes<'v> {
             nodes.push(node);
         }
         let nodes = Self(nodes);
-        // A file with `node` is one server's own copy.
+        // A file with `node` is for that one server only.
         if !root.is_set(&top::NODE) {
-            let has_address = cluster::addresses(&mut Report::default(), root).advertise.is_some();
-            // A common gossip address comes from `advertise`, or else from a specific `bind`. Warn at the key that supplies
-            // it. The warning does nothing for a key that is not set, so a wildcard `bind` gets none.
-            let key = if root.is_set(&top::ADVERTISE) || !has_address { &top::ADVERTISE } else { &top::BIND };
-            nodes.note_common(report, &root.field(key));
-            nodes.note_common(report, &root.field(&top::PUBLISH));
+            nodes.warn_of_top_level_addresses(report, root);
         }
         nodes
+    }
+
+    /// Warns at each top-level key that gives all servers the same address.
+    fn warn_of_top_level_addresses(&self, report: &mut Report, root: &Section<'v, Top>) {
+        if root.is_set(&top::ADVERTISE) {
+            self.note_common(report, &root.field(&top::ADVERTISE));
+        } else if gossip_address::read_written(&mut Report::default(), root).advertise.is_some() {
+            // `bind` is a specific address, and not a wildcard.
+            self.note_common(report, &root.field(&top::BIND));
+        }
+        self.note_common(report, &root.field(&top::PUBLISH));
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &ListedNode<'v>> {
@@ -131,19 +135,29 @@ impl<'v> Nodes<'v> {
     }
 }
 
+/// The first published address of a family on which the node listens, with the port of `bind`.
+fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
+    let listens_on_ipv6 = bind.iter().any(SocketAddr::is_ipv6);
+    let ip = publish.iter().find(|ip| ip.is_ipv4() || listens_on_ipv6)?;
+    Some(SocketAddr::new(*ip, bind.first()?.port()))
+}
+
 impl<'v> ListedNode<'v> {
     /// Reads an entry's addresses. Errors in them are reported later, when the file is read for this node.
     fn new(name: &'v str, section: Section<'v, NodeEntry>, root: &Section<'v, Top>) -> Self {
         let quiet = &mut Report::default();
-        let publish = apps::addresses(quiet, section.field(&node::PUBLISH));
-        let GossipAddresses { bind, advertise } = cluster::addresses(quiet, &root.overlaid(&section));
+        let publish = publish::addresses(quiet, section.field(&node::PUBLISH));
+        let GossipAddresses { bind, advertise } =
+            gossip_address::read_written(quiet, &root.overlaid(&section));
         // An address from the top level is the same for all entries, so it does not locate this node.
         let has_own_address = section.is_set(&node::ADVERTISE) || section.is_set(&node::BIND);
         let advertise = if has_own_address { advertise } else { None };
-        let is_bound_family = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
-        let published =
-            || Some(SocketAddr::new(*publish.iter().find(is_bound_family)?, bind.first()?.port()));
-        Self { name, gossip: advertise.or_else(published), publish, section }
+        let gossip = advertise.or_else(|| first_reachable(&publish, &bind));
+        Self { name, gossip, publish, section }
+    }
+
+    fn shares_address_with(&self, other: &Self) -> bool {
+        self.publish.iter().any(|addr| other.publish.contains(addr))
     }
 
     /// The default of `advertise`: a published address at which the others look for this node. Behind NAT, the node

@@ -26,9 +26,10 @@ pub fn expand(report: &mut Report, file: &mut Value<'_>) {
     let Kind::Object(parts) = &mut file.kind else { return };
     let mut has_template = false;
     let mut room = crate::limits::CONFIG_FILE_MAX;
-    for part in
-        parts.iter_mut().filter(|part| part.key == top::APPS.name() || part.key == top::HANDLERS.name())
-    {
+    for part in parts {
+        if part.key != top::APPS.name() && part.key != top::HANDLERS.name() {
+            continue;
+        }
         let Kind::Object(entries) = &mut part.value.kind else { continue };
         for entry in core::mem::take(entries) {
             if !entry.key.contains("{site}") {

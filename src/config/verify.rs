@@ -25,7 +25,7 @@ pub fn read(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConf
     match section.get(&app::VERIFY, report) {
         Some(text) if word_position(&["off"], text).is_some() => None,
         Some(text) => {
-            let verify = url::verify(text).and_then(|verify| match as_checked(verify, checks) {
+            let verify = url::verify(text).and_then(|verify| match tighten(verify, checks) {
                 Verify::Http { host: None, tls: Some(_), .. } => Err(NO_SITE.into()),
                 verify => Ok(verify),
             });
@@ -43,8 +43,12 @@ fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[Che
         report.note(section.at, &section.field(&app::VERIFY).path(), text);
     }
     // Behind a proxy, the app's own port is not reachable from other servers.
-    let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
-    if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_loopback)) {
+    let checks_loopback =
+        checks.iter().filter_map(|check| check.target.addr()).any(|addr| addr.ip().is_loopback());
+    if let Some(port) = port
+        && checks_loopback
+        && ![80, 443].contains(&port)
+    {
         let text = format!(
             "is not set: while picored is down here, this server stays published only if port {port} of \
              its public address answers; if visitors use another port, set it, for example \
@@ -52,7 +56,7 @@ fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[Che
         );
         report.note(section.at, &section.field(&app::VERIFY).path(), text);
     }
-    port.map(|port| as_checked(Verify::Tcp { port }, checks))
+    port.map(|port| tighten(Verify::Tcp { port }, checks))
 }
 
 /// The port at which other servers would reach what the check tests. `None` for a program or a Unix socket.
@@ -68,47 +72,58 @@ fn public_port(target: &Target) -> Option<u16> {
 ///
 /// A check with the same port or path supplies the request and the expected response. For any other path only
 /// the headers are copied, which strict servers require. See also `safety::verify`.
-fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
-    let mut requests = checks.iter().filter_map(|check| match &check.target {
-        Target::Http(http) => Some((public_port(&check.target)?, &**http)),
-        _ => None,
-    });
+fn tighten(verify: Verify, checks: &[CheckConfig]) -> Verify {
+    let mut web_checks = checks.iter().filter_map(WebCheck::of);
     match verify {
-        Verify::Tcp { port } => requests
-            .find(|(check_port, _)| *check_port == port)
-            .map_or(verify, |(_, http)| of_check(port, http)),
+        Verify::Tcp { port } => match web_checks.find(|check| check.public_port == port) {
+            Some(check) => repeat_check(port, check.http),
+            None => verify,
+        },
         Verify::Http { port, path, status, body, tls, .. } => {
-            let same_scheme = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
-            let same_path = same_scheme.clone().filter(|(_, http)| http.path == path);
+            let same_scheme = web_checks.clone().filter(|check| check.http.tls.is_some() == tls.is_some());
+            let same_path = same_scheme.clone().filter(|check| check.http.path == path);
             // Among the checks of this path, one with the same port is preferred.
-            if let Some((_, http)) = same_path.min_by_key(|(check_port, _)| *check_port != port) {
-                return of_check(port, http);
+            if let Some(check) = same_path.min_by_key(|check| check.public_port != port) {
+                return repeat_check(port, check.http);
             }
-            // The headers of an https check are never sent in the clear.
-            let extras = same_scheme
-                .clone()
-                .find(|(check_port, _)| *check_port == port)
-                .map(|(_, http)| extras_at(port, http));
-            // The site's name comes from the first check that has one, preferably of the same scheme.
+
+            // The scheme must match, so that the headers of an https check are never sent in the clear.
+            let same_port = same_scheme.clone().find(|check| check.public_port == port);
+            let extras = same_port.map(|check| extras_at(port, check.http)).unwrap_or_default();
+
+            // The site's name and its TLS settings come from the first check with a name, preferably of the same scheme.
             let named =
-                same_scheme.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
-            let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
-            let host = named.and_then(site);
-            Verify::Http { port, host, path, status, body, extras: extras.unwrap_or_default(), tls }
+                same_scheme.chain(web_checks).map(|check| check.http).find(|http| site_name(http).is_some());
+            let named_tls = named.and_then(|http| http.tls.as_deref());
+            let tls = tls.map(|own| tls_for_other_server(named_tls.unwrap_or(&own)));
+            Verify::Http { port, host: named.and_then(site_name), path, status, body, extras, tls }
         }
     }
 }
 
+/// An HTTP or HTTPS check of the app.
+struct WebCheck<'a> {
+    http: &'a HttpTarget,
+    public_port: u16,
+}
+
+impl<'a> WebCheck<'a> {
+    fn of(check: &'a CheckConfig) -> Option<Self> {
+        let Target::Http(http) = &check.target else { return None };
+        Some(Self { http, public_port: public_port(&check.target)? })
+    }
+}
+
 /// Returns a `verify` that makes the check's request at `port`, and expects the same response.
-fn of_check(port: u16, http: &HttpTarget) -> Verify {
+fn repeat_check(port: u16, http: &HttpTarget) -> Verify {
     Verify::Http {
         port,
-        host: site(http),
+        host: site_name(http),
         path: http.path.clone(),
         status: http.status.clone(),
         body: http.body.clone(),
         extras: extras_at(port, http),
-        tls: http.tls.as_deref().map(of_probe),
+        tls: http.tls.as_deref().map(tls_for_other_server),
     }
 }
 
@@ -122,13 +137,13 @@ fn extras_at(port: u16, http: &HttpTarget) -> Extras {
 ///
 /// The password is dropped if the check accepts any certificate, because it could go to a stranger. Otherwise it is kept,
 /// because even a healthy server would answer 401 without it.
-fn of_probe(tls: &Tls) -> Box<Tls> {
+fn tls_for_other_server(tls: &Tls) -> Box<Tls> {
     let credentials = tls.credentials.clone().filter(|_| !tls.any_certificate);
     Box::new(Tls { credentials, is_probe: true, ..tls.clone() })
 }
 
 /// Returns the check's Host header, unless it is an IP address or `localhost`.
-fn site(http: &HttpTarget) -> Option<Box<str>> {
+fn site_name(http: &HttpTarget) -> Option<Box<str>> {
     address::literal(&http.host, Some(http.addr.port())).is_err().then(|| http.host.clone())
 }
 

@@ -1,0 +1,71 @@
+//! Reads the settings of an app that is published on only some of its servers.
+//!
+//! `publish_max` limits how many servers are in DNS at once. The others are *backups*, and `prefer` gives the order of
+//! choice. With `"standby": "read-only"`, the first preferred server is the primary and the others refuse writes. `copy`
+//! lists the data that they fetch from the primary.
+
+use core::time::Duration;
+
+use crate::config::data::{self, Data};
+use crate::config::lists;
+use crate::config::report::Report;
+use crate::config::schema::app::{self, App};
+use crate::config::section::Section;
+use crate::safety::ranking::backup::{Backup, Standby};
+
+/// Returns `None` if the app has no `publish_max`, so that all its healthy servers are published.
+pub fn read(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
+    let standby = app.get(&app::STANDBY, report);
+    let is_retention_used = app.is_set(&app::COPY) || app.is_set(&app::COPY_RETENTION);
+    let copy_retention =
+        if is_retention_used { app.get(&app::COPY_RETENTION, report) } else { Duration::ZERO };
+
+    let backup = if app.is_set(&app::PUBLISH_MAX) {
+        let publish_max = app.field(&app::PUBLISH_MAX).get_or(report, 0);
+        Some(Backup {
+            publish_max: usize::try_from(publish_max).unwrap_or(usize::MAX),
+            prefer: lists::node_names(report, app.field(&app::PREFER)),
+            standby,
+            copy: copy_entries(report, app),
+            copy_retention,
+        })
+    } else {
+        let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
+        app.field(&app::PREFER).reject(report, text);
+        None
+    };
+    check_standby(report, app, standby, backup.as_ref());
+    backup
+}
+
+/// Reports a read-only standby without a primary, and a `copy` to servers that take writes.
+fn check_standby(report: &mut Report, app: &Section<'_, App>, standby: Standby, backup: Option<&Backup>) {
+    if standby == Standby::ReadOnly && backup.and_then(Backup::named_primary).is_none() {
+        let text = "needs a primary; set \"publish_max\": 1, and name that server first in \"prefer\"";
+        app.field(&app::STANDBY).reject(report, text);
+    }
+    if standby != Standby::ReadOnly && !app.field(&app::COPY).is_empty_list() {
+        let text = "would overwrite a standby's writes; set \"standby\": \"read-only\"";
+        app.field(&app::COPY).reject(report, text);
+    }
+}
+
+/// Reads the entries of `copy`.
+fn copy_entries(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
+    let entries = app.field(&app::COPY).texts(report, "entries");
+    let mut valid: Vec<Box<str>> = Vec::new();
+    for (text, spot) in &entries {
+        match Data::parse(text) {
+            None => report.at(spot, data::FORMS),
+            Some(Data::Age(_)) if entries.len() > 1 => report.at(spot, "must be the only entry"),
+            Some(_) if valid.contains(&(*text).into()) => {
+                report.at(spot, "is the same entry again; remove it")
+            }
+            Some(_) => valid.push((*text).into()),
+        }
+    }
+    if !valid.is_empty() {
+        report.show_list(&app::COPY, &valid);
+    }
+    valid
+}

@@ -1,0 +1,215 @@
+//! Goes through the whole file, and assembles the [`Config`] from its parts.
+//!
+//! The file is read once for this machine. The parts that can differ between servers are then read again for each entry
+//! of `nodes`, so that a mistake which affects only another server is found here too.
+
+use super::file::{self, Spot};
+use super::gossip_address::{self, GossipAddresses};
+use super::metadata::{self, TagsBlame, TagsProblem};
+use super::nodes::{ListedNode, Nodes};
+use super::report::Report;
+use super::schema::log::Level;
+use super::schema::status_page::{self, Shown};
+use super::schema::top::{self, Top};
+use super::section::Section;
+use super::{
+    Config, Log, NodeContext, Problem, ReadSecret, Server, apps, cluster, handlers, publish, safety, schema,
+    setup, tags,
+};
+use crate::agent;
+use crate::history::Page;
+use crate::safety::Waiver;
+
+/// Reads the file for this machine, and checks it for every entry of `nodes`.
+pub fn read(
+    report: &mut Report,
+    file: &file::Value<'_>,
+    host_name: &str,
+    secrets_allowed: &Result<(), String>,
+    read_secret: ReadSecret<'_>,
+) -> Config {
+    let mut root = Section::<Top>::open(report, &Spot { path: String::new(), value: file });
+    root.use_defaults_of(root.get(&top::PROFILE, report));
+    let nodes = Nodes::read(report, &root);
+    let name = cluster::node_name(report, &root, host_name);
+
+    // A machine that is not listed shows the first entry's settings.
+    let entry = nodes.find(name).or(nodes.iter().next());
+    let mut secrets = SecretsCache::default();
+    let mut context = NodeContext {
+        name: entry.map_or(name, |entry| entry.name),
+        entry,
+        nodes: &nodes,
+        secrets_allowed,
+        read_secret: &mut |path| secrets.read(path, read_secret),
+        is_first_reading: true,
+    };
+    let mut config = read_node(report, &root, &mut context);
+    config.servers = read_servers(report, &root, context, config.agent.clone());
+
+    if !config.agent.safety.without.contains(&Waiver::SameSetup) {
+        config.agent.setup = setup::read(file);
+    }
+    config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced(top::NODES.name(), text));
+    config
+}
+
+/// Reads all settings for one node. The values in its entry of `nodes` replace the `common` ones.
+fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeContext<'_>) -> Config {
+    let overlaid = context.entry.map(|entry| common.overlaid(&entry.section));
+    let root = overlaid.as_ref().unwrap_or(common);
+    let mut membership = cluster::read(report, root, context);
+    let GossipAddresses { bind, advertise } =
+        gossip_address::read_for_node(report, root, context, &mut membership);
+    let gossip = advertise.map(|addr| addr.ip());
+    let mut apps = report.nested(top::APPS.name(), |report| apps::read(report, root, context, gossip));
+    let handlers = report
+        .nested(top::HANDLERS.name(), |report| handlers::read(report, root, &apps, context.read_secret));
+    apps::add_names(&mut apps, &handlers);
+    let safety = report.nested(top::SAFETY.name(), |report| safety::read(report, root));
+    let keys_file = root.get(&top::KEYS_FILE, &mut Report::default()).map(Into::into); // any error is already reported
+    let status_page = report.nested(top::STATUS_PAGE.name(), |report| read_status_page(report, root));
+
+    let mut agent = agent::Config {
+        membership,
+        apps,
+        handlers,
+        safety,
+        // `read_tags` fills in these two.
+        publish: Vec::new(),
+        tags: Vec::new(),
+        keys_file,
+        status_page,
+        setup: None,
+    };
+    let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
+    safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
+    read_tags(report, root, context.entry, &mut agent);
+
+    root.get(&top::SCHEMA, report); // only editors use it
+    report.hide(&top::SCHEMA);
+    Config {
+        bind,
+        advertise,
+        control: root.get(&top::CONTROL, report),
+        state: root.get(&top::STATE, report),
+        log: report.nested(top::LOG.name(), |report| read_log(report, root)),
+        profile: root.profile(),
+        agent,
+        notes: Vec::new(),
+        programs: Vec::new(),
+        unlisted: None,
+        servers: Vec::new(),
+    }
+}
+
+/// Reads again, for each entry of `nodes`, the settings that an entry can change. `agent` supplies the other settings.
+fn read_servers(
+    report: &mut Report,
+    common: &Section<'_, Top>,
+    mut context: NodeContext<'_>,
+    mut agent: agent::Config,
+) -> Vec<Server> {
+    let mut servers = Vec::new();
+    for entry in context.nodes.iter() {
+        if report.is_full() {
+            break;
+        }
+        let mut entry_report = Report::default();
+        let root = &common.overlaid(&entry.section);
+        context = NodeContext { name: entry.name, entry: Some(entry), is_first_reading: false, ..context };
+
+        let gossip = gossip_address::read_for_node(&mut entry_report, root, &context, &mut agent.membership);
+        agent.apps = apps::read(&mut entry_report, root, &context, gossip.advertise.map(|addr| addr.ip()));
+        read_tags(&mut entry_report, root, context.entry, &mut agent);
+        servers.push(Server::new(entry, &agent));
+        report.merge(entry_report);
+    }
+    servers
+}
+
+/// Reads `publish` and `tags`, and checks that all of the node's tags fit.
+fn read_tags(
+    report: &mut Report,
+    root: &Section<'_, Top>,
+    entry: Option<&ListedNode<'_>>,
+    agent: &mut agent::Config,
+) {
+    agent.publish = publish::addresses(report, root.field(&top::PUBLISH));
+    publish::warn_of_other_servers(report, root, &agent.publish);
+    agent.tags = report.nested(top::TAGS.name(), |report| tags::read(report, root, entry, &agent.apps));
+    if let Some(text) = publish::private_default(agent, agent.membership.advertise.ip()) {
+        report.note(root.at, top::PUBLISH.name(), text);
+    }
+    if let Some(problem) = metadata::problem(agent) {
+        report_large_tags(report, root, entry, problem);
+    }
+}
+
+/// Reports that the node's tags are too large, at the first key that is set among those which could be the cause.
+fn report_large_tags(
+    report: &mut Report,
+    root: &Section<'_, Top>,
+    entry: Option<&ListedNode<'_>>,
+    TagsProblem { text, blame }: TagsProblem,
+) {
+    let blamed = match blame {
+        TagsBlame::OwnTags => root.spot(&top::TAGS).or(root.spot(&top::PUBLISH)).or(root.spot(&top::CLUSTER)),
+        TagsBlame::AppsAndHandlers => {
+            root.spot(&top::SITES).or(root.spot(&top::APPS)).or(root.spot(&top::HANDLERS))
+        }
+    };
+    match (entry, blamed) {
+        (_, Some(spot)) if blame == TagsBlame::AppsAndHandlers => {
+            report.refuse(spot.value.at, &spot.path, text)
+        }
+        (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
+        (None, Some(spot)) => report.at(spot, text),
+        (None, None) => report.problem(root.at, "", text),
+    }
+}
+
+fn read_status_page(report: &mut Report, root: &Section<'_, Top>) -> Option<Page> {
+    let section = root.child(&top::STATUS_PAGE, report);
+    let shown = section.get(&status_page::SHOW, report);
+    let folder = section.get(&status_page::FOLDER, report)?.into();
+    Some(Page {
+        folder,
+        names_apps: shown.contains(&Shown::Apps),
+        names_servers: shown.contains(&Shown::Servers),
+    })
+}
+
+fn read_log(report: &mut Report, root: &Section<'_, Top>) -> Log {
+    let section = root.child(&top::LOG, report);
+    let level = match section.get(&schema::log::LEVEL, report) {
+        Level::Off => log::LevelFilter::Off,
+        Level::Error => log::LevelFilter::Error,
+        Level::Warn => log::LevelFilter::Warn,
+        Level::Info => log::LevelFilter::Info,
+        Level::Debug => log::LevelFilter::Debug,
+        Level::Trace => log::LevelFilter::Trace,
+    };
+    Log {
+        level,
+        file: section.get(&schema::log::FILE, report).map(Into::into),
+        max_size: section.get(&schema::log::MAX_SIZE, report),
+    }
+}
+
+/// Remembers each file of secrets, so that it is read only once even if several handlers name it.
+#[derive(Default)]
+struct SecretsCache {
+    texts_by_path: Vec<(String, Result<String, String>)>,
+}
+
+impl SecretsCache {
+    fn read(&mut self, path: &str, read_secret: ReadSecret<'_>) -> Result<String, String> {
+        if let Some((_, text)) = self.texts_by_path.iter().find(|(known, _)| known == path) {
+            return text.clone();
+        }
+        let text = read_secret(path);
+        self.texts_by_path.push((path.into(), text.clone()));
+        text
+    }
+}
