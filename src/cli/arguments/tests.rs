@@ -1,6 +1,8 @@
 //! Tests how the arguments are parsed.
 
 use super::*;
+use crate::control::{ForceTo, Switch};
+use crate::tools::setup::InitOptions;
 
 fn parsed(line: &str) -> Result<Invocation, String> {
     parse(lexopt::Parser::from_args(line.split_whitespace()))
