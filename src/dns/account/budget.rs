@@ -5,34 +5,21 @@
 //! is larger for a more important run, so that *routine* work (the periodic comparisons and dry runs) cannot use up what a
 //! failover needs. The parts of the whole cluster add up to the figures at [`Priority`].
 //!
-//! A *task* is one handler's routine work, and its *turn* here is a run in which it uses the API. While requests are
-//! scarce, the tasks take turns. A run that has begun holds a *reservation* for the requests that it expects to make, so
-//! that runs which start together do not all count on the same room.
+//! A *task* is one handler's routine work. While requests are scarce, each task uses the API only once in a *round*.
+//! `usage.rs` has what this server has spent so far.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
+use super::usage::{AccountUsage, ENTRY_LENGTH};
 use crate::tools::lookup::limits::{Cost, Limit};
-use serde::{Deserialize, Serialize};
 
 /// The fraction of each limit that the resyncs and dry runs of all servers may use together.
 const ROUTINE_PART: f64 = 0.2;
-/// A round is the time in which each routine task has one turn. It is made this much longer than the limit requires.
+/// A round is the time in which each routine task uses the API once. It is made this much longer than the limit requires.
 /// Without that slack, the part would always be nearly used up, and only the cheapest tasks would ever fit into the rest.
 const ROUND_SLACK: f64 = 1.3;
-/// The longest pause after a refusal. If `Retry-After` is longer, one request is tried after this time, because the
-/// limit may have been raised or the clock changed.
-const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// A routine task that has not had a turn for this long is forgotten.
-const TURN_LIFETIME: Duration = Duration::from_secs(4 * 86_400);
-/// Requests within this time share an entry of the log.
-const ENTRY_LENGTH: Duration = Duration::from_millis(250);
-/// How long a run's reservation counts. By then, the run has made most of its requests or was killed.
-const RESERVATION_LIFETIME: Duration = Duration::from_secs(3);
 /// How long a run waits if only the reservations of other runs are in its way.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// The longest log. No provider's limit is above 5,000 requests.
-const ENTRIES_MAX: usize = 5_000;
 
 /// How important a run is, which decides how much of each limit it may use.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -61,23 +48,6 @@ pub struct Budget {
     pub share: Share,
 }
 
-/// What this server has done with the account. Times are since 1970.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct AccountUsage {
-    /// When requests were made and what they cost, the oldest first.
-    log: Vec<(Duration, Cost)>,
-    /// When each run that is under way began, and what it expected to spend.
-    pub reserved: BTreeMap<String, (Duration, Cost)>,
-    /// The provider has asked for no requests until then.
-    paused_until: Duration,
-    /// When each handler's resync or retest last used the API, and what it spent.
-    pub turns: BTreeMap<String, (Duration, Cost)>,
-    /// A run without requests to spare asks the zone's name servers. If they show wrong records and the API then shows the
-    /// right ones, that was a false alarm. This has the hash of each handler's last such answer, so that it costs no more
-    /// requests.
-    pub false_alarms: BTreeMap<String, u64>,
-}
-
 /// Why a run cannot begin yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
@@ -85,41 +55,8 @@ pub struct Wait {
     pub limit: &'static Limit,
 }
 
-impl AccountUsage {
-    /// Drops what no longer counts, and what lies in the future because the clock was set back.
-    pub fn forget_old(&mut self, now: Duration, limits: &[Limit]) {
-        let longest = limits.iter().map(Limit::window).max().unwrap_or_default();
-
-        self.log.retain(|&(at, _)| is_within(now, at, longest));
-        self.log.drain(..self.log.len().saturating_sub(ENTRIES_MAX));
-        self.reserved.retain(|_, (at, _)| is_within(now, *at, RESERVATION_LIFETIME));
-        self.turns.retain(|_, (at, _)| is_within(now, *at, TURN_LIFETIME));
-        self.paused_until = self.paused_until.min(now + PAUSE_MAX);
-    }
-
-    pub fn spend(&mut self, now: Duration, cost: Cost) {
-        match self.log.last_mut() {
-            Some((at, sum)) if now < *at + ENTRY_LENGTH => *sum += cost,
-            _ => self.log.push((now, cost)),
-        }
-    }
-
-    pub fn pause(&mut self, now: Duration, wait: Duration) {
-        self.paused_until = self.paused_until.max(now + wait.min(PAUSE_MAX));
-    }
-
-    fn spent(&self, now: Duration, limit: &Limit) -> u32 {
-        let recent = self.log.iter().filter(|(at, _)| now < *at + limit.window());
-        recent.map(|(_, cost)| limit.counted(*cost)).sum()
-    }
-
-    pub fn pause_left(&self, now: Duration) -> Duration {
-        self.paused_until.saturating_sub(now)
-    }
-}
-
 impl Budget {
-    /// The longest wait that a limit imposes on a run. `task` names it among [`AccountUsage::turns`].
+    /// The longest wait that a limit imposes on a run. `task` names it among [`AccountUsage::routine_runs`].
     pub fn wait(
         &self,
         usage: &AccountUsage,
@@ -132,7 +69,7 @@ impl Budget {
             let part = self.part(limit, priority)?;
             let mut time = wait_for_room(usage, now, limit, part, cost);
             if priority == Priority::Routine && self.is_tight_at(usage, now, limit) {
-                time = time.max(wait_for_turn(usage, now, limit, part, task));
+                time = time.max(wait_for_next_round(usage, now, limit, part, task));
             }
             Some(Wait { time, limit })
         });
@@ -169,11 +106,6 @@ impl Budget {
     }
 }
 
-/// Whether `at` is less than `age` before `now`, and not in the future.
-fn is_within(now: Duration, at: Duration, age: Duration) -> bool {
-    now.checked_sub(at).is_some_and(|elapsed| elapsed < age)
-}
-
 /// How long until `cost` fits into this server's `part` of the limit. A run that needs more than the whole `part` waits
 /// until none of it is in use.
 fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
@@ -196,12 +128,18 @@ fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, 
     if reserved > 0 && f64::from(reserved) > room { LOOK_AGAIN } else { Duration::ZERO }
 }
 
-/// How long until it is the task's turn again. The pause after a turn is long enough for every task to have one, so that
+/// How long until the task may use the API again. The pause is long enough for every other task to use it once, so that
 /// the same tasks do not always come first. If all of them together cost twice the `part`, that is two windows, times
 /// [`ROUND_SLACK`].
-fn wait_for_turn(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
-    let Some((last, _)) = usage.turns.get(task) else { return Duration::ZERO };
-    let all: u32 = usage.turns.values().map(|(_, cost)| limit.counted(*cost)).sum();
+fn wait_for_next_round(
+    usage: &AccountUsage,
+    now: Duration,
+    limit: &Limit,
+    part: f64,
+    task: &str,
+) -> Duration {
+    let Some((last, _)) = usage.routine_runs.get(task) else { return Duration::ZERO };
+    let all: u32 = usage.routine_runs.values().map(|(_, cost)| limit.counted(*cost)).sum();
     (*last + limit.window().mul_f64(ROUND_SLACK * f64::from(all) / part)).saturating_sub(now)
 }
 
@@ -210,6 +148,7 @@ mod tests {
     use crate::tools::lookup::limits::of_provider;
 
     use super::*;
+    use crate::dns::account::usage::{PAUSE_MAX, RESERVATION_LIFETIME};
 
     const READ: Cost = Cost { reads: 1, writes: 0 };
     /// Both look up the zone too.
@@ -261,7 +200,7 @@ mod tests {
                 due[task] += if is_resync { every } else { wait.time.as_secs() + 1 };
                 continue;
             }
-            usage.turns.insert(task.to_string(), (secs(second), cost));
+            usage.routine_runs.insert(task.to_string(), (secs(second), cost));
             usage.spend(secs(second), cost);
             spent.push((second, cost));
             due[task] += every;
@@ -287,7 +226,7 @@ mod tests {
                 let servers = if limit.is_per_server { 1 } else { 3 };
                 assert!(4 * servers * peak(&spent, limit) <= limit.requests, "{provider}: {limit:?}");
             }
-            let recent = usage.turns.values().filter(|(at, _)| *at > secs(3 * DAY));
+            let recent = usage.routine_runs.values().filter(|(at, _)| *at > secs(3 * DAY));
             assert_eq!(recent.count(), 21 + 64, "{provider}");
         }
     }

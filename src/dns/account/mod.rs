@@ -5,11 +5,12 @@
 //! it expects to make. It is admitted if this server's part of the provider's rate limits has room for a run of its
 //! priority. It then reports each request, and releases the reservation at its end.
 //!
-//! *Routine* runs only compare or test. While requests are scarce, the handlers take *turns* at them.
+//! *Routine* runs only compare or test. While requests are scarce, each handler makes only one in a while.
 
 mod budget;
 mod occasion;
 mod store;
+mod usage;
 
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
@@ -27,9 +28,10 @@ use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
 pub use budget::Priority;
-use budget::{AccountUsage, Budget, Wait};
+use budget::{Budget, Wait};
 pub use occasion::Occasion;
 pub use store::SharedFile;
+use usage::AccountUsage;
 
 /// A run sleeps through a wait up to this long, and ends if it is longer.
 const SLEEP_MAX: Duration = Duration::from_secs(2);
@@ -164,9 +166,9 @@ impl Account {
         }
     }
 
-    /// Notes that a routine run has had its turn, whether or not it succeeded.
-    pub fn handle_turn(&self) {
-        self.with_usage(|usage, now| usage.turns.insert(self.task.clone(), (now, *lock(&self.spent))));
+    /// Notes that a routine run has used the API, whether or not it succeeded.
+    pub fn handle_routine_run(&self) {
+        self.with_usage(|usage, now| usage.routine_runs.insert(self.task.clone(), (now, *lock(&self.spent))));
     }
 
     fn with_usage<R>(&self, change: impl FnOnce(&mut AccountUsage, Duration) -> R) -> R {

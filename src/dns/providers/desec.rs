@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::pages::{Page, all_pages};
 use crate::dns::api::Api;
 use crate::dns::environment::Environment;
-use crate::dns::error::Result;
+use crate::dns::error::{Error, Result};
 use crate::dns::http::Method;
 use crate::dns::plan::WritePlan;
 use crate::dns::profile::{ExistingTtl, Lookup, Profile};
@@ -110,6 +110,11 @@ fn is_checked_first(reason: &str) -> bool {
     CHECKED_FIRST.iter().any(|field| reason.starts_with(field))
 }
 
+/// Whether a refusal is HTTP 400 about a record's value, which shows that deSEC has accepted the permission.
+fn is_about_value(error: &Error) -> bool {
+    error.status == Some(400) && error.reasons.first().is_some_and(|first| !is_checked_first(first))
+}
+
 impl Provider for Desec<'_> {
     fn list_zones(&self) -> Result<Vec<Zone>> {
         let domains = self.list::<Domain>("/domains/", "zones: set DNS_ZONE")?;
@@ -161,15 +166,8 @@ impl Provider for Desec<'_> {
             }
         }
 
-        // The test has passed if the answer is HTTP 400 about the value, because deSEC has then checked the permission. A
-        // complaint about a field that is checked before the permission is a real error.
         match self.0.send(Method::Patch, &sets_path(update.zone), &sets) {
-            Err(error)
-                if error.status != Some(400)
-                    || error.reasons.first().is_none_or(|first| is_checked_first(first)) =>
-            {
-                Err(error)
-            }
+            Err(error) if !is_about_value(&error) => Err(error),
             _ => {
                 Ok("DESEC_API_TOKEN may write: the deSEC API refused only the invalid address of a test"
                     .into())

@@ -144,7 +144,7 @@ impl Gandi<'_> {
 
 /// The label of a set. A write must spell it as Gandi has stored it (dnscontrol, providers/gandiv5/gandiv5Provider.go).
 fn label<'a>(update: &'a Update<'_>, set: &'a Set) -> &'a str {
-    let of_name = update.first.iter().filter(|record| record.name == set.name);
+    let of_name = update.original.iter().filter(|record| record.name == set.name);
     // A record of this very set is preferred to another of the same name. Its `id` is the label as Gandi spells it.
     let stored = of_name.max_by_key(|record| record.is_in(set));
     stored.map_or(update.zone.relative(&set.name), |record| &record.id)

@@ -1,28 +1,29 @@
-//! Sends a provider's requests within the run's time, and turns its answers into values or errors.
+//! Sends a provider's requests within the run's time, and parses the answers.
+//!
+//! The adapters in `dns/providers/` send everything through one [`Api`]. It adds the token, and counts each request towards
+//! the account's rate limits. `errors.rs` words the failures.
+
+mod errors;
 
 use core::time::Duration;
 use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use crate::text::shortened;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::dns::account::Account;
 use crate::dns::environment::Environment;
 use crate::dns::error::{Error, ErrorClass, Result};
-use crate::dns::http::{HttpClient, HttpFault, HttpReply, HttpRequest, Method, REPLY_MAX};
+use crate::dns::http::{HttpClient, HttpFault, HttpReply, HttpRequest, Method};
 use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
+use crate::text::shortened;
 
-/// How long to wait at a rate limit if the provider does not say.
-const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(3);
 /// The longest message from the provider that is shown in full.
 const REASON_MAX: usize = 200;
-/// How many of the provider's messages are shown.
-const REASONS_MAX: usize = 8;
 
 pub struct Api<'a> {
     pub profile: &'static Profile,
@@ -137,87 +138,6 @@ impl<'a> Api<'a> {
         }
         Ok(answer)
     }
-
-    /// Turns an answer that refuses the request into an error.
-    pub fn refusal(&self, answer: &ApiAnswer) -> Error {
-        let ApiAnswer { reply, request, title } = answer;
-        let reasons = self.reasons(reply);
-        // `Retry-After` is believed only with the statuses that providers use for a rate limit. A gateway also puts it on
-        // its own errors, although the next request would work.
-        let told_wait = if matches!(reply.status, 400 | 403 | 429) { reply.retry_after() } else { None };
-        let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
-        let retry_after = match told_wait {
-            None if kind == ErrorClass::OutOfTime => Some(RETRY_AFTER_DEFAULT),
-            told_wait => told_wait,
-        };
-
-        let source = format!("HTTP {} from {title} for {request}", reply.status);
-        let cause = if !reasons.is_empty() {
-            format!("{} ({source})", reasons.join(", "))
-        } else if reply.status == 401 {
-            format!("{} is refused ({source})", self.profile.token_setting)
-        } else {
-            source
-        };
-        let meaning = match told_wait {
-            Some(wait) => format!(
-                "; {} is reached, and it says to try again after {} s",
-                self.account.limit_text(),
-                wait.as_secs()
-            ),
-            None if kind == ErrorClass::OutOfTime => format!("; {} is reached", self.account.limit_text()),
-            None if (300..400).contains(&reply.status) => {
-                format!(", a redirect, which is not followed; is {} the API's address?", self.settings.url)
-            }
-            None => String::new(),
-        };
-
-        let error =
-            Error { status: Some(reply.status), reasons, retry_after, ..Error::new(kind, cause + &meaning) };
-        if kind == ErrorClass::Unauthorized { error.with_advice(self.profile.token_advice) } else { error }
-    }
-
-    fn reasons(&self, reply: &HttpReply) -> Vec<String> {
-        let mut reasons = Vec::new();
-        for reason in (self.profile.reasons)(&reply.body).unwrap_or_default() {
-            let reason = if reason.contains(&self.settings.token) {
-                "(hidden because it contains the key)".into()
-            } else {
-                shortened(reason.trim_end_matches('.'), REASON_MAX).into_owned()
-            };
-            if !reason.is_empty() && !reasons.contains(&reason) && reasons.len() < REASONS_MAX {
-                reasons.push(reason);
-            }
-        }
-        reasons
-    }
-
-    fn explain(&self, fault: HttpFault, request: &str) -> Error {
-        let (title, secs) = (self.profile.title, self.settings.timeout.as_secs());
-        match fault {
-            HttpFault::TimedOut => Error::new(
-                ErrorClass::OutOfTime,
-                format!("out of time: DNS_TIMEOUT ({secs} s) expired before {title} answered {request}"),
-            ),
-            HttpFault::Closed => Error::new(
-                ErrorClass::Unavailable,
-                format!(
-                    "{title} closed the connection without an answer to {request}; does it allow this server's address?"
-                ),
-            ),
-            HttpFault::TooLarge => Error::new(
-                ErrorClass::TooLarge,
-                format!("the answer to {request} is larger than {} MiB", REPLY_MAX >> 20),
-            ),
-            HttpFault::Untrusted(why) => Error::refused(format!(
-                "the certificate of {title} is not trusted ({why}): are ca-certificates installed and is the clock right?"
-            )),
-            HttpFault::Setting(why) => Error::setting(why),
-            HttpFault::Unreachable(why) => {
-                Error::new(ErrorClass::Unavailable, format!("cannot reach {title}: {why} ({request})"))
-            }
-        }
-    }
 }
 
 impl ApiAnswer {
@@ -235,26 +155,5 @@ impl ApiAnswer {
                 format!("{title} answers with HTTP {}, {flaw} ({request})", reply.status),
             )
         })
-    }
-}
-
-/// Classifies a refusal. The status alone is not enough: a rate limit or a bad token may come as 400, and a full zone
-/// as 403.
-fn kind_of(status: u16, reasons: &str, has_retry_after: bool) -> ErrorClass {
-    let reasons = reasons.to_ascii_lowercase();
-    let mentions = |words: &[&str]| words.iter().any(|word| reasons.contains(word));
-
-    match status {
-        _ if has_retry_after || mentions(&["throttl", "rate limit", "rate_limit", "rate-limit"]) => {
-            ErrorClass::OutOfTime
-        }
-        429 => ErrorClass::OutOfTime,
-        409 | 423 | 500 => ErrorClass::Busy,
-        408 | 425 | 501.. => ErrorClass::Unavailable,
-        300..=399 => ErrorClass::Refused,
-        _ if mentions(&["quota", "limit_exceeded"]) => ErrorClass::Refused,
-        401 | 403 => ErrorClass::Unauthorized,
-        _ if mentions(&["authoriz", "authentic", "token"]) => ErrorClass::Unauthorized,
-        _ => ErrorClass::Refused,
     }
 }

@@ -1,6 +1,9 @@
 //! What the handler prints, and its exit code. After a failure, the last line has the causes, then the names that they
 //! affect, the advice and the changes. An alert may show only its beginning.
 
+mod changes;
+mod failures;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,10 +13,11 @@ use crate::delivery::RETRY_AFTER;
 use crate::text::cut;
 
 use crate::dns::environment::Environment;
-use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::error::{Error, Result};
 use crate::dns::parallel::lock;
 use crate::dns::profile::Profile;
 use crate::dns::records::{Record, normal, words};
+pub use failures::joined;
 
 /// The longest line that lists the changes name by name. Beyond that, names with the same change are grouped.
 const CHANGES_MAX: usize = 1_000;
@@ -73,7 +77,7 @@ impl RunReport {
 
     /// Notes how the records of `name` have changed since they were first read.
     pub fn handle_records(&self, name: &str, before: &[Record], after: &[Record]) {
-        let text = difference(name, before, after, self.is_dry_run);
+        let text = changes::difference(name, before, after, self.is_dry_run);
         lock(&self.changes).insert(name.into(), text);
     }
 
@@ -121,7 +125,6 @@ impl RunReport {
         let changes = lock(&self.changes);
         let mut changes: Vec<(&String, &String)> =
             changes.iter().filter(|(_, text)| !text.is_empty()).collect();
-        // A bare domain may have changed in place of its www.
         let position = |name: &str| self.names.iter().position(|known| known == name);
         // Keep the order of `DNS_NAME`. With `DNS_FOLLOW_WWW`, `example.com` may have changed in place of
         // `www.example.com`, and then takes its position.
@@ -149,36 +152,6 @@ impl RunReport {
     }
 }
 
-/// Joins the failures of several zones or names. The result is temporary if one of them is.
-pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
-    let errors = || failures.iter().map(|(_, error)| error);
-    let first = errors().next()?;
-
-    // Exit code 75 marks a temporary failure. Mixed failures are `Refused` if none has it, and otherwise `Unavailable`.
-    let kind = if errors().any(|error| error.kind == ErrorClass::OutOfTime) {
-        ErrorClass::OutOfTime
-    } else if errors().all(|error| error.exit_code() == first.exit_code()) {
-        first.kind
-    } else if errors().all(|error| error.exit_code() != 75) {
-        ErrorClass::Refused
-    } else {
-        ErrorClass::Unavailable
-    };
-    // The run is postponed only if every failure asks for a wait, and then for the longest.
-    let waits: Option<Vec<_>> = errors().map(|error| error.retry_after).collect();
-    let retry_after = waits.and_then(|waits| waits.into_iter().max());
-
-    // A refused token comes first, because it may explain the other failures.
-    let mut failures = Vec::from_iter(failures);
-    failures.sort_by_key(|(_, error)| error.kind != ErrorClass::Unauthorized);
-    let texts = Vec::from_iter(failures.iter().map(|(name, error)| (name, &error.message)));
-    let causes = Vec::from_iter(grouped(&texts).map(|(names, text)| format!("{text} (affects {names})")));
-
-    let joined = Error { retry_after, ..Error::new(kind, causes.join("; ")) };
-    let advice = failures.iter().flat_map(|(_, error)| error.advice.iter().copied());
-    Some(advice.fold(joined, Error::with_advice))
-}
-
 fn add_sentence(text: &mut String, sentence: &str) {
     *text += if text.ends_with(['.', '?']) { " " } else { ". " };
     *text += sentence;
@@ -194,38 +167,4 @@ fn grouped<'a>(texts: &[(&'a String, &'a String)]) -> impl Iterator<Item = (Stri
         }
     }
     groups.into_iter().map(|(names, text)| (words(names), text))
-}
-
-/// Describes the changes of one name, such as `added A 192.0.2.1, removed AAAA 2001:db8::1, TTL 300 -> 60`
-fn difference(name: &str, before: &[Record], after: &[Record], is_dry_run: bool) -> String {
-    let [added, removed, changed] = if is_dry_run {
-        ["would add ", "would remove ", "would change "]
-    } else {
-        ["added ", "removed ", ""]
-    };
-    let (before, after) = (ttls_by_address(name, before), ttls_by_address(name, after));
-    let mut parts = Vec::new();
-
-    parts.extend(after.keys().filter(|key| !before.contains_key(*key)).map(|key| format!("{added}{key}")));
-    parts.extend(before.keys().filter(|key| !after.contains_key(*key)).map(|key| format!("{removed}{key}")));
-    for (key, old) in &before {
-        let Some(&Some(new)) = after.get(key).filter(|&new| new != old) else { continue };
-        let part = format!("{changed}TTL {} -> {new}", old.map_or("default".into(), |ttl| ttl.to_string()));
-        if !parts.contains(&part) {
-            parts.push(part);
-        }
-    }
-    parts.join(", ")
-}
-
-/// The TTL of each address of `name`, with keys such as `A 192.0.2.1`.
-fn ttls_by_address(name: &str, records: &[Record]) -> BTreeMap<String, Option<u32>> {
-    let mut ttls = BTreeMap::new();
-    for record in records.iter().filter(|record| record.name == name) {
-        if let Some(family) = record.family() {
-            let address = record.address().map_or("?".into(), |address| address.to_string());
-            ttls.insert(format!("{family} {address}"), record.ttl);
-        }
-    }
-    ttls
 }

@@ -1,0 +1,162 @@
+//! The adapter for the Cloudflare API v4 (developers.cloudflare.com/api/resources/dns).
+//!
+//! It writes one record at a time (`writes.rs`). The batch call is not atomic on the name servers either, and one refused
+//! record would stop the removal of a failed server's address. `zones.rs` finds the zones, and `proxy.rs` keeps a name
+//! behind Cloudflare's proxy while its records change.
+
+mod json;
+mod proxy;
+mod writes;
+mod zones;
+
+use serde::de::DeserializeOwned;
+
+use super::pages::{Page, read_names};
+use crate::dns::api::{Api, ApiAnswer};
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Result};
+use crate::dns::http::Method;
+use crate::dns::plan::{RecordStep, WritePlan};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::records::{Record, Zone};
+use crate::dns::settings::{Settings, consists_of, quoted};
+use crate::dns::update::{Provider, Update};
+use json::{ApiRecord, List, SuccessFlag, reasons};
+
+pub const PROFILE: Profile = Profile {
+    name: "cloudflare",
+    title: "the Cloudflare API",
+    reasons,
+    url_setting: "CLOUDFLARE_URL",
+    default_url: "https://api.cloudflare.com/client/v4",
+    needs_https: true,
+    token_setting: "CLOUDFLARE_API_TOKEN",
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that CLOUDFLARE_API_TOKEN is valid, has DNS / Edit for this zone, and may be used from this address.",
+    zone_advice: "Give the token Zone / Zone / Read and Zone / DNS / Edit for the zone, or set DNS_ZONE and CLOUDFLARE_ZONE_ID.",
+    default_ttl: 60,
+    ttl_range: 30..=86_400,
+    existing_ttl: ExistingTtl::Kept,
+    timeout_secs: 20,
+    lookup: Lookup::Both,
+    zones_at_once: 8,
+    limits_writes_by_zone: false,
+    has_proxy: true,
+};
+
+struct Cloudflare<'a> {
+    api: &'a Api<'a>,
+    /// The setting `CLOUDFLARE_ZONE_ID`.
+    zone_id: Option<String>,
+}
+
+pub fn connect<'a>(
+    api: &'a Api<'a>,
+    settings: &Settings,
+    environment: &Environment,
+) -> Result<Box<dyn Provider + 'a>> {
+    let zone_id = environment.get("CLOUDFLARE_ZONE_ID");
+
+    match zone_id {
+        Some(id) if !is_id(id) => Err(Error::setting(format!(
+            "CLOUDFLARE_ZONE_ID must be the 32 letters and digits from the zone's overview page, not {}",
+            quoted(id)
+        ))),
+        Some(_) if settings.zone.is_none() => Err(Error::setting(
+            "CLOUDFLARE_ZONE_ID is for one zone and needs DNS_ZONE. Leave out both, and each name finds its own zone",
+        )),
+        _ => Ok(Box::new(Cloudflare { api, zone_id: zone_id.map(Into::into) })),
+    }
+}
+
+impl Provider for Cloudflare<'_> {
+    fn zone_without_lookup(&self, name: &str) -> Option<Zone> {
+        Some(Zone { id: self.zone_id.clone()?, ..Zone::named(name) })
+    }
+
+    fn list_zones(&self) -> Result<Vec<Zone>> {
+        self.all_zones()
+    }
+
+    fn find_zone(&self, name: &str) -> Result<Option<Zone>> {
+        self.zone_named(name)
+    }
+
+    fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
+        read_names(names, |name, number| {
+            let filter = name.map(|name| format!("name.exact={name}&")).unwrap_or_default();
+            let path = format!("{}?{filter}per_page=100&page={number}", records_path(zone));
+            let list = self.list::<ApiRecord>(&path).map_err(|error| self.explain_404(zone, error))?;
+
+            if !list.result.iter().all(|record| is_id(&record.id)) {
+                return Err(Error::refused("the Cloudflare API returned a record with an invalid id"));
+            }
+            Ok(Page {
+                has_more: number < list.pages(),
+                items: list.result.into_iter().filter_map(ApiRecord::into_record).collect(),
+            })
+        })
+    }
+
+    /// Tries each removal twice: before the additions, and after them. `send_each` skips a removal that would leave the
+    /// name without a wanted address, or that is done already. The early removals make room in a full zone.
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
+        let steps = plan.record_steps(&update.task.wanted.ttl);
+        let removals: Vec<_> =
+            steps.iter().filter(|step| matches!(step, RecordStep::Remove(_))).cloned().collect();
+
+        update.send_each(&[removals, steps].concat(), |update, step| match step {
+            RecordStep::Add { name, address, ttl } => self.add(update, name, *address, *ttl),
+            RecordStep::Remove(record) => self.remove(update, record),
+            RecordStep::SetTtl(record, ttl) => self.set_ttl(update, record, *ttl),
+        })
+    }
+
+    fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        self.api.test_by_deleting(&format!("{}/{:032}", records_path(update.zone), 0))
+    }
+}
+
+impl Cloudflare<'_> {
+    fn list<T: DeserializeOwned>(&self, path: &str) -> Result<List<T>> {
+        self.accepted(self.api.ask(Method::Get, path)?)?.parse()
+    }
+
+    /// Turns an answer with `success: false` into an error, because a refusal may come with HTTP 200.
+    fn accepted(&self, answer: ApiAnswer) -> Result<ApiAnswer> {
+        match answer.parse() {
+            Ok(SuccessFlag { success: Some(false) }) => Err(self.api.refusal(&answer)),
+            _ => Ok(answer),
+        }
+    }
+
+    fn explain_404(&self, zone: &Zone, error: Error) -> Error {
+        if !error.is_not_found() {
+            return error;
+        }
+        let advice = if self.zone_id.is_some() { "; is CLOUDFLARE_ZONE_ID right?" } else { "" };
+        Error::refused(format!(
+            "the Cloudflare API knows no zone with the id {}{}{advice}",
+            zone.id,
+            error.reasons_text()
+        ))
+    }
+}
+
+/// The A and AAAA records of one name.
+fn addresses_of<'r>(name: &'r str, records: &'r [Record]) -> impl Iterator<Item = &'r Record> {
+    records.iter().filter(move |record| record.name == name && record.family().is_some())
+}
+
+fn records_path(zone: &Zone) -> String {
+    format!("/zones/{}/dns_records", zone.id)
+}
+
+fn record_path(zone: &Zone, record: &Record) -> String {
+    format!("{}/{}", records_path(zone), record.id)
+}
+
+/// Whether `text` is a valid identifier, and so is safe to put into a URL.
+fn is_id(text: &str) -> bool {
+    (1..100).contains(&text.len()) && consists_of(text, "")
+}

@@ -1,0 +1,108 @@
+//! The adapter for the zones of the Hetzner Cloud API (docs.hetzner.cloud/reference/cloud).
+//!
+//! The API works on *sets*, each of which is all records of one name and type. `write.rs` turns a plan into requests.
+//! Hetzner carries those out in the background, and `actions.rs` waits for that.
+
+mod actions;
+mod json;
+mod write;
+
+use super::pages::{Page, all_zones, read_names};
+use crate::dns::api::Api;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Result};
+use crate::dns::plan::{WantedRecords, WritePlan};
+use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::records::{Family, Record, Zone};
+use crate::dns::settings::Settings;
+use crate::dns::update::{Provider, Update};
+use json::{RecordSets, Zones, has_next, reasons};
+
+pub const PROFILE: Profile = Profile {
+    name: "hetzner",
+    title: "the Hetzner API",
+    reasons,
+    url_setting: "HETZNER_URL",
+    default_url: "https://api.hetzner.cloud/v1",
+    needs_https: true,
+    token_setting: "HETZNER_API_TOKEN",
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that HETZNER_API_TOKEN is a read and write token from the Hetzner Console, not the old DNS Console.",
+    zone_advice: "Is the zone in the project of HETZNER_API_TOKEN?",
+    default_ttl: 60,
+    ttl_range: 60..=TTL_MAX,
+    existing_ttl: ExistingTtl::Replaced,
+    // Room for the slowest actions, within the default "timeout" of 30 s.
+    timeout_secs: 27,
+    lookup: Lookup::ByList,
+    // A zone mostly waits for its actions.
+    zones_at_once: 32,
+    limits_writes_by_zone: false,
+    has_proxy: false,
+};
+
+/// The most records in one set: `maxItems` of `set_records` in the API's schema.
+const RECORDS_MAX: usize = 50;
+
+struct Hetzner<'a>(&'a Api<'a>);
+
+pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+    Ok(Box::new(Hetzner(api)))
+}
+
+impl Provider for Hetzner<'_> {
+    fn list_zones(&self) -> Result<Vec<Zone>> {
+        all_zones(|number| {
+            let page: Zones = self.0.get(&format!("/zones?per_page=50&page={number}"))?;
+            Ok(Page {
+                items: page.zones.iter().map(|zone| Zone::named(&zone.name)).collect(),
+                has_more: has_next(page.meta),
+            })
+        })
+    }
+
+    fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
+        read_names(names, |name, number| {
+            let filter = name.map(|name| format!("name={}&", zone.relative(name))).unwrap_or_default();
+            let path = format!(
+                "{}?{filter}type=A&type=AAAA&type=CNAME&type=NS&per_page=50&page={number}",
+                sets_path(zone)
+            );
+            let page: RecordSets = self.0.get(&path).map_err(|error| PROFILE.explain_404(zone, error))?;
+            Ok(Page {
+                items: page.rrsets.iter().flat_map(|set| set.to_records(zone)).collect(),
+                has_more: has_next(page.meta),
+            })
+        })
+    }
+
+    fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
+        let writes = write::writes(plan, update.task.wanted);
+        actions::carry_out(self.0, update, writes)
+    }
+
+    fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", sets_path(update.zone)))
+    }
+
+    /// Keeps at most [`RECORDS_MAX`] addresses of each type. The API would refuse a larger set, and dead addresses
+    /// would stay.
+    fn cut_to_fit(&self, wanted: &mut WantedRecords) -> Option<Error> {
+        let [ipv4, ipv6] = Family::ALL.map(|family| wanted.of_family(family));
+        let count = ipv4.len().max(ipv6.len());
+        wanted.addresses =
+            [ipv4, ipv6].into_iter().flat_map(|all| all.into_iter().take(RECORDS_MAX)).collect();
+
+        if count <= RECORDS_MAX {
+            return None;
+        }
+        Some(Error::refused(format!(
+            "{count} records are too many: Hetzner allows {RECORDS_MAX} of a type for a name, so the rest is left \
+             out. Set the app's \"publish_max\" to {RECORDS_MAX}"
+        )))
+    }
+}
+
+fn sets_path(zone: &Zone) -> String {
+    format!("/zones/{}/rrsets", zone.id)
+}

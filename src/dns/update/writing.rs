@@ -1,0 +1,127 @@
+//! Carries out the plan for one zone, and confirms the result.
+//!
+//! The provider's adapter sends the writes, and reports each one with the `handle_*` methods. A refusal that affects only one
+//! write does not stop the others. Afterwards the plan is made again, and the update has succeeded if no change is left.
+
+use super::{Update, read};
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::plan::{WritePlan, WriteStep};
+use crate::dns::records::words;
+
+impl Update<'_> {
+    /// Carries out the plan. It fails if the records still differ afterwards.
+    pub(super) fn write(&mut self, plan: &WritePlan) -> Result<()> {
+        let mut rest = self.write_once(plan)?;
+        // In a network split, both sides can write at once, and each deletes the records that the other kept. The name is
+        // then left without an address. Resolvers would cache that empty answer, so it is repaired now and not in the
+        // daemon's next attempt.
+        if self.has_empty_name(&rest) {
+            rest = self.write_once(&rest)?;
+        }
+
+        if rest.changes.is_empty() { Ok(()) } else { Err(self.failure(&rest)) }
+    }
+
+    /// Carries out the plan once. Returns what is left to do.
+    fn write_once(&mut self, plan: &WritePlan) -> Result<WritePlan> {
+        let provider = self.task.provider;
+        provider.write(self, plan)?;
+
+        let confirms = self.task.reads_again && !provider.is_atomic();
+        let is_unsure = self.is_disturbed || !self.refused_writes.is_empty();
+        if confirms || is_unsure {
+            self.records = read(provider, self.zone, &self.names)?;
+            self.report_changes();
+        }
+        self.plan()
+    }
+
+    /// Whether one of the names that still differ has no address at all.
+    fn has_empty_name(&self, rest: &WritePlan) -> bool {
+        let has_address =
+            |name: &str| self.records.iter().any(|record| record.name == name && record.family().is_some());
+        rest.changes.iter().any(|change| !has_address(&change.set.name))
+    }
+
+    /// The error for the changes that are left after writing.
+    fn failure(&self, rest: &WritePlan) -> Error {
+        if !self.refused_writes.is_empty() {
+            let is_temporary = self.refused_writes.iter().any(|refusal| refusal.kind == ErrorClass::Busy);
+            let texts: Vec<&str> =
+                self.refused_writes.iter().map(|refusal| refusal.message.as_str()).collect();
+            return Error::new(
+                if is_temporary { ErrorClass::Busy } else { ErrorClass::Refused },
+                texts.join("; "),
+            );
+        }
+
+        let mut text = "the API accepted the changes, but these records still differ".to_owned();
+        for change in &rest.changes {
+            let current =
+                if change.current.is_empty() { "none".into() } else { words(change.current_addresses()) };
+            text += &format!(", {}: {current}", change.set);
+        }
+        Error::new(ErrorClass::Unavailable, text)
+    }
+
+    /// For a dry run: applies the plan to `records` only, so that the report says what would change.
+    pub(super) fn pretend(&mut self, plan: &WritePlan) {
+        for step in plan.set_steps(&self.task.wanted.ttl) {
+            self.handle_done(&step);
+        }
+    }
+
+    fn report_changes(&self) {
+        for name in &self.names {
+            self.task.report.handle_records(name, &self.original, &self.records);
+        }
+    }
+}
+
+/// The methods for the adapters.
+impl Update<'_> {
+    /// Sends the steps that are allowed, one after the other.
+    pub fn send_each<S: WriteStep>(
+        &mut self,
+        steps: &[S],
+        send: impl Fn(&mut Self, &S) -> Result<()>,
+    ) -> Result<()> {
+        for step in steps {
+            if self.allows(step) {
+                match send(self, step) {
+                    Ok(()) => self.handle_done(step),
+                    Err(error) => self.handle_failure(error)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the step is safe now. A removal is not, until the name has a wanted address.
+    pub fn allows(&self, step: &impl WriteStep) -> bool {
+        step.is_allowed(&self.records, self.task.wanted)
+    }
+
+    pub fn handle_done(&mut self, step: &impl WriteStep) {
+        step.apply(&mut self.records);
+        self.report_changes();
+    }
+
+    /// Keeps an error that affects only one write, so that the run goes on. Any other error is returned.
+    pub fn handle_failure(&mut self, error: Error) -> Result<()> {
+        if !error.affects_one_write() {
+            return Err(error);
+        }
+        self.refused_writes.push(error);
+        Ok(())
+    }
+
+    /// Takes the result of a DELETE. It is no error if someone else has already deleted the record.
+    pub fn handle_deletion(&mut self, result: Result<()>) -> Result<()> {
+        if result.as_ref().is_err_and(Error::is_not_found) {
+            self.is_disturbed = true;
+            return Ok(());
+        }
+        result
+    }
+}
