@@ -155,7 +155,7 @@ fn without<'a>(addresses: &'a [String], others: &[String]) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::lookup::NameServer;
+    use crate::tools::lookup::answer::NameServer;
 
     /// Each name server gives the addresses with these last bytes, of which 1 and 2 are published.
     fn wrong_hosts(given: [&[u8]; 2]) -> String {

@@ -4,7 +4,8 @@ use core::fmt;
 use core::ops::AddAssign;
 use core::time::Duration;
 
-use super::{providers, shared_handlers, variable};
+use super::managed::{shared_handlers, variable};
+use super::providers;
 use crate::config::Config;
 use crate::delivery;
 use crate::text::duration;

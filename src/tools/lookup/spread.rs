@@ -1,13 +1,13 @@
 //! Judges from the name servers' answers whether the removal of an address has reached them all. It does no I/O.
 //!
 //! A name server has *confirmed* once enough answers in a row lack the address. One that still has the address is waited
-//! for. A silent one is given up after a while, but only if another has confirmed. A *drain* is this whole wait, before a
+//! for. An unresponsive one is given up after a while, but only if another has confirmed. A *drain* is this whole wait, before a
 //! server's maintenance. A *host* is a name server's name, and each of its addresses is followed separately.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use super::zones::NameServer;
+use super::answer::NameServer;
 
 /// How many answers in a row must lack the removed address. One is not enough, because several machines may answer at a name
 /// server's address, and not all of them may have the change yet.
@@ -28,7 +28,7 @@ pub struct Spread {
 pub enum RemovalAnswer {
     Has(IpAddr),
     Removed,
-    /// Silence, an error, or an answer without authority.
+    /// No reply, an error, or an answer without authority.
     NoAnswer,
 }
 
@@ -43,7 +43,7 @@ struct ServerProgress {
 enum RemovalState {
     Has(IpAddr),
     Removed { times: u32 },
-    Silent { since: Duration, latest: Duration },
+    Unresponsive { since: Duration, latest: Duration },
 }
 
 impl Spread {
@@ -69,10 +69,10 @@ impl Spread {
                 RemovalState::Removed { times: times + 1 }
             }
             (RemovalAnswer::Removed, _) => RemovalState::Removed { times: 1 },
-            (RemovalAnswer::NoAnswer, RemovalState::Silent { since, .. }) => {
-                RemovalState::Silent { since, latest: now }
+            (RemovalAnswer::NoAnswer, RemovalState::Unresponsive { since, .. }) => {
+                RemovalState::Unresponsive { since, latest: now }
             }
-            (RemovalAnswer::NoAnswer, _) => RemovalState::Silent { since: now, latest: now },
+            (RemovalAnswer::NoAnswer, _) => RemovalState::Unresponsive { since: now, latest: now },
         };
     }
 
@@ -91,7 +91,7 @@ impl Spread {
         let awaited = self.servers.iter().find(|it| !it.has_confirmed() && !self.is_given_up(it))?;
         let host = &awaited.server.host;
         Some(match awaited.state {
-            RemovalState::Silent { .. } => format!("the name server {host} does not answer for {name}"),
+            RemovalState::Unresponsive { .. } => format!("the name server {host} does not answer for {name}"),
             _ => format!("the name server {host} has yet to confirm the change"),
         })
     }
@@ -101,9 +101,9 @@ impl Spread {
         self.servers.iter().map(|it| it.server.host.as_str()).filter(|host| !self.has_host_confirmed(host))
     }
 
-    /// Whether the wait for a silent name server is over. It never is before another server has confirmed the removal.
+    /// Whether the wait for an unresponsive name server is over. It never is before another server has confirmed the removal.
     fn is_given_up(&self, progress: &ServerProgress) -> bool {
-        let RemovalState::Silent { since, latest } = progress.state else { return false };
+        let RemovalState::Unresponsive { since, latest } = progress.state else { return false };
         if !self.servers.iter().any(ServerProgress::has_confirmed) {
             return false;
         }

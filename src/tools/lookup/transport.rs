@@ -17,7 +17,7 @@ const DATAGRAM_MAX: usize = 512;
 /// for only once.
 #[derive(Default)]
 pub struct Transport {
-    silent: Vec<SocketAddr>,
+    unresponsive: Vec<SocketAddr>,
     tcp_only: Vec<SocketAddr>,
 }
 
@@ -38,17 +38,18 @@ impl Transport {
             return Vec::new();
         }
         let question = message::question(id, name, kind);
-        let servers = without(servers, &self.silent);
+        let servers = without(servers, &self.unresponsive);
 
         let mut received = by_udp(&without(&servers, &self.tcp_only), &question, timeout);
         let no_datagram = without(&servers, &senders(&received));
         received.retain(|(_, reply)| !message::is_truncated(reply));
         received.extend(by_tcp(&without(&servers, &senders(&received)), &question, timeout));
 
-        // A server that sent no datagram is remembered as `tcp_only` if it has answered over TCP, and otherwise as `silent`.
-        self.silent.extend(without(&no_datagram, &senders(&received)));
+        // A server that sent no datagram is remembered as `tcp_only` if it has answered over TCP, and otherwise as
+        // `unresponsive`.
+        self.unresponsive.extend(without(&no_datagram, &senders(&received)));
         self.tcp_only.extend(without(&no_datagram, &self.tcp_only));
-        self.tcp_only = without(&self.tcp_only, &self.silent);
+        self.tcp_only = without(&self.tcp_only, &self.unresponsive);
 
         received
             .iter()
@@ -56,13 +57,13 @@ impl Transport {
             .collect()
     }
 
-    pub fn is_silent(&self, server: SocketAddr) -> bool {
-        self.silent.contains(&server)
+    pub fn is_unresponsive(&self, server: SocketAddr) -> bool {
+        self.unresponsive.contains(&server)
     }
 
     /// Gives the servers that did not answer another chance.
-    pub fn forget_silence(&mut self) {
-        self.silent.clear();
+    pub fn forget_unresponsive(&mut self) {
+        self.unresponsive.clear();
     }
 }
 

@@ -2,31 +2,15 @@
 //!
 //! There are three sources: this machine's resolvers, the *delegation* (the NS records that the parent zone has for the
 //! zone), and the zone's own servers. The *public* servers are those that the first two name, and that visitors' resolvers
-//! ask. The *primary* here is the handler's `DNS_SERVER`, which takes the updates and need not be public. A *stub* is a
-//! forwarder on this machine, such as systemd-resolved, which may make up answers from /etc/hosts.
+//! ask. The *primary* here is the handler's `DNS_SERVER`, which takes the updates and need not be public.
 
-use core::net::{IpAddr, SocketAddr};
-use core::time::Duration;
-use std::net::ToSocketAddrs;
-
-use super::message::{A, AAAA, Data, NS, Record, Reply};
+use super::answer::NameServer;
+use super::hosts::{distinct, named};
+use super::message::{Data, NS, Record, Reply};
 use super::{DnsClient, Managed, PORT, parents, variable};
 
-/// The timeout for each try at a resolver, which may have to ask several servers itself.
-const RESOLVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How many name servers of one zone are used. The root zone has 13.
-const HOSTS_MAX: usize = 16;
-/// How many addresses of one name server are used. Cloudflare's have six.
-const ADDRESSES_MAX: usize = 16;
 /// How many servers of the parent zone are tried.
 const PARENTS_MAX: usize = 2;
-
-/// One address of a name server.
-#[derive(Clone)]
-pub struct NameServer {
-    pub host: String,
-    pub addr: SocketAddr,
-}
 
 impl DnsClient {
     /// Servers that know the name's records: the handler's `DNS_SERVER`, or else those of the zone.
@@ -119,78 +103,10 @@ impl DnsClient {
     fn hosts_listed_by(&mut self, servers: &[NameServer], zone: &str) -> Vec<String> {
         self.ask(servers, zone, NS).iter().flat_map(|(_, reply)| hosts_in(&reply.records)).collect()
     }
-
-    fn with_addresses(&mut self, hosts: &[String], primary: &[NameServer]) -> Vec<NameServer> {
-        let mut hosts = hosts.to_vec();
-        hosts.sort();
-        hosts.dedup();
-
-        let mut servers = Vec::new();
-        for host in hosts.iter().take(HOSTS_MAX) {
-            servers.extend(named(host, self.addresses_of(host, primary)));
-        }
-        distinct(servers)
-    }
-
-    /// The addresses of a name server, from the resolvers and from `primary`. The C library is asked last, because it
-    /// reads /etc/hosts, which visitors do not see.
-    fn addresses_of(&mut self, host: &str, primary: &[NameServer]) -> Vec<SocketAddr> {
-        let mut addrs = Vec::new();
-        for resolver in self.resolvers.clone() {
-            addrs = self.addresses_from(resolver, host);
-            // A stub takes loopback addresses from /etc/hosts.
-            addrs.retain(|addr| !addr.ip().is_loopback());
-            if !addrs.is_empty() {
-                break;
-            }
-        }
-        for server in primary {
-            addrs.extend(self.addresses_from(server.addr, host));
-        }
-
-        if addrs.is_empty() { self.system_addresses(host, PORT) } else { addrs }
-    }
-
-    fn addresses_from(&mut self, server: SocketAddr, host: &str) -> Vec<SocketAddr> {
-        let replies = [A, AAAA].map(|kind| self.ask_once(server, host, kind));
-        replies
-            .iter()
-            .flatten()
-            .flat_map(Reply::addresses)
-            .map(|(addr, _)| SocketAddr::new(addr, PORT))
-            .collect()
-    }
-
-    /// Asks the C library for the host's addresses, and keeps the answer.
-    fn system_addresses(&mut self, host: &str, port: u16) -> Vec<SocketAddr> {
-        // The C library has no deadline, and would wait for the same dead resolver.
-        let would_hang = self.resolvers.first().is_some_and(|&first| self.transport.is_silent(first));
-        if would_hang && self.timeout_max < RESOLVER_TIMEOUT && host.parse::<IpAddr>().is_err() {
-            return Vec::new();
-        }
-
-        let key = format!("{host} {port}");
-        if self.resolved.get(&key).is_none() && self.has_time() {
-            let addrs = (host, port).to_socket_addrs().into_iter().flatten().collect();
-            self.resolved.insert(key.clone(), addrs);
-        }
-        self.resolved.get(&key).cloned().unwrap_or_default()
-    }
-
-    /// Asks one server, and keeps the reply, because many names share their zone or its servers.
-    fn ask_once(&mut self, server: SocketAddr, name: &str, kind: u16) -> Option<Reply> {
-        let key = format!("{server} {name} {kind}");
-        if self.replies.get(&key).is_none() && self.has_time() {
-            let (_, reply) =
-                self.transport.ask(&[server], name, kind, RESOLVER_TIMEOUT.min(self.timeout_max)).pop()?;
-            self.replies.insert(key.clone(), reply);
-        }
-        self.replies.get(&key).cloned()
-    }
 }
 
 /// Whether the reply proves that `name` is not a zone, by a CNAME or by the SOA of a domain above it (RFC 2308, 3). A
-/// denial that a local stub makes up has no SOA.
+/// denial that a local forwarder, such as systemd-resolved, makes up has no SOA.
 fn denies_zone(reply: &Reply, name: &str) -> bool {
     let is_below = parents(name).iter().skip(1).any(|&zone| reply.zone.as_deref() == Some(zone));
     is_below || reply.records.iter().any(|record| matches!(record.data, Data::Alias(_)))
@@ -204,14 +120,4 @@ fn hosts_in(records: &[Record]) -> Vec<String> {
         }
     }
     hosts
-}
-
-fn named(host: &str, addrs: Vec<SocketAddr>) -> Vec<NameServer> {
-    addrs.into_iter().take(ADDRESSES_MAX).map(|addr| NameServer { host: host.into(), addr }).collect()
-}
-
-fn distinct(mut servers: Vec<NameServer>) -> Vec<NameServer> {
-    servers.sort_by_key(|server| server.addr);
-    servers.dedup_by_key(|server| server.addr);
-    servers
 }
