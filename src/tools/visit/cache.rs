@@ -1,6 +1,6 @@
 //! Finds a page cache that answers a check in the application's place.
 
-use super::site::{TIMEOUT, past_caches};
+use super::browser::{TIMEOUT, past_caches};
 use crate::check::attempt::HttpTarget;
 use crate::tools::host::page::Page;
 

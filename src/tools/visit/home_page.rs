@@ -8,9 +8,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::assets::{Assets, is_local};
+use super::browser::{Browser, Caches};
 use super::cache;
 use super::outline::Outline;
-use super::site::{Browser, Caches, Website};
+use super::site::Website;
 use crate::limits::HTTP_BODY_MAX;
 use crate::text::shortened;
 use crate::tools::host::page::Page;
@@ -148,16 +149,23 @@ impl HomePage {
 
     fn load_assets(&mut self, browser: &Browser<'_>, assets: Assets) {
         let Some(base) = browser.at(&assets.base.unwrap_or_default()) else { return };
-        self.missing
-            .extend(assets.urls.iter().filter(|url| is_local(url) && base.at(url).is_none()).cloned());
-        let own = assets.urls.into_iter().filter_map(|url| Some((base.at(&url)?, url)));
+        for url in &assets.urls {
+            if is_local(url) && base.at(url).is_none() {
+                self.missing.push(url.clone());
+            }
+        }
 
+        let own = assets.urls.into_iter().filter_map(|url| Some((base.at(&url)?, url)));
         for (mut asset, url) in own.take(ASSETS_MAX) {
-            match asset.has_time().then(|| asset.load("*/*")) {
+            if !asset.has_time() {
+                self.untested += 1;
+                continue;
+            }
+            match asset.load("*/*") {
                 // nginx's `limit_req` answers 503.
-                None | Some(Err(_) | Ok(Page { status: 429 | 503, .. })) => self.untested += 1,
-                Some(Ok(answer)) if is_missing(&answer) => self.missing.push(url),
-                Some(Ok(_)) => {}
+                Err(_) | Ok(Page { status: 429 | 503, .. }) => self.untested += 1,
+                Ok(answer) if is_missing(&answer) => self.missing.push(url),
+                Ok(_) => {}
             }
         }
     }

@@ -1,16 +1,20 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
 
 mod assets;
+mod browser;
 mod cache;
 mod home_page;
+mod links;
 mod outline;
+mod private_files;
 mod release;
 mod site;
 
+pub use browser::TIMEOUT;
 pub use cache::evidence as cache_evidence;
 pub use home_page::{Grade, HomePage, Loss};
 pub use release::{PublishedFolder, RunningRelease, STALE_ADVICE};
-pub use site::{OTHERS_MAX, TIMEOUT, Website, health_pages};
+pub use site::{OTHERS_MAX, Website, health_pages};
 
 use std::ffi::OsString;
 use std::path::PathBuf;

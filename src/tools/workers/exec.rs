@@ -80,40 +80,8 @@ fn end_with_the_daemon() {
 
 /// Executes the program. Returns only on failure.
 fn exec_program(job: &ExecRequest) -> Failure {
-    let Some((name, args)) = job.argv.split_first() else {
-        return cannot_run(format!("{EXEC}: no program given"));
-    };
-    reset_signals();
-    let program = match (name == https::PROGRAM).then(|| files::companion(https::PROGRAM)) {
-        Some(Ok(program)) => program,
-        Some(Err(text)) => return Failure { code: NOT_FOUND, text },
-        None => find(Path::new(name)),
-    };
-    if getuid().is_root()
-        && program.exists()
-        && let Err(text) = files::check_program(&program)
-    {
-        return cannot_run(text);
-    }
-    let mut command = Command::new(&program);
-    command.args(args).arg0(name);
-    // The children's PATH need not have this program's folder.
-    if !job.is_check
-        && let Ok(dns_program) = files::companion(files::DNS_PROGRAM)
-    {
-        match files::check_program(&dns_program) {
-            Ok(()) => {
-                command.env(DNS_PROGRAM_VARIABLE, &dns_program).env(POST_PROGRAM_VARIABLE, &dns_program)
-            }
-            Err(text) if files::starts_dns_program(&program) => return cannot_run(text),
-            // An operator's script may still call a shipped handler, which must then not search for the program.
-            Err(_) => command.env(DNS_PROGRAM_VARIABLE, "refused"),
-        };
-    }
-    match switch_user(job.user.as_deref()) {
-        // A configured HOME takes precedence.
-        Ok(home) if std::env::var_os("HOME").is_none() => command.env("HOME", home),
-        Ok(_) => &mut command,
+    let (program, mut command) = match prepare(job) {
+        Ok(prepared) => prepared,
         Err(failure) => return failure,
     };
     // This comes last, because changing the user clears the setting.
@@ -124,6 +92,47 @@ fn exec_program(job: &ExecRequest) -> Failure {
     let failure = explain(&program, &error);
     let code = if job.is_check && lacks_resources(&error) { EXIT_NO_RESOURCES } else { failure.code };
     Failure { code, ..failure }
+}
+
+/// Finds the program, switches to its user, and returns its path and the command that executes it.
+fn prepare(job: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
+    let Some((name, args)) = job.argv.split_first() else {
+        return Err(cannot_run(format!("{EXEC}: no program given")));
+    };
+    reset_signals();
+
+    let program = if name == https::PROGRAM {
+        files::companion(https::PROGRAM).map_err(|text| Failure { code: NOT_FOUND, text })?
+    } else {
+        find(Path::new(name))
+    };
+    if getuid().is_root() && program.exists() {
+        files::check_program(&program).map_err(cannot_run)?;
+    }
+
+    let mut command = Command::new(&program);
+    command.args(args).arg0(name);
+    if !job.is_check {
+        name_dns_program(&mut command, &program)?;
+    }
+    let home = switch_user(job.user.as_deref())?;
+    // A configured HOME takes precedence.
+    if std::env::var_os("HOME").is_none() {
+        command.env("HOME", home);
+    }
+    Ok((program, command))
+}
+
+/// Tells the `handler` where `picored-dns` is, because the children's PATH need not have this program's folder.
+fn name_dns_program(command: &mut Command, handler: &Path) -> Result<(), Failure> {
+    let Ok(dns_program) = files::companion(files::DNS_PROGRAM) else { return Ok(()) };
+    match files::check_program(&dns_program) {
+        Ok(()) => command.env(DNS_PROGRAM_VARIABLE, &dns_program).env(POST_PROGRAM_VARIABLE, &dns_program),
+        Err(text) if files::starts_dns_program(handler) => return Err(cannot_run(text)),
+        // An operator's script may still call a shipped handler, which must then not search for the program.
+        Err(_) => command.env(DNS_PROGRAM_VARIABLE, "refused"),
+    };
+    Ok(())
 }
 
 /// Whether the program's nearest existing directory is empty, like an unused mount point. Such a failure is

@@ -4,20 +4,23 @@
 pub mod front;
 pub mod mounts;
 pub mod network;
+mod open;
+mod pattern;
 pub mod process;
 pub mod sockets;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use rustix::fs::{Mode, OFlags, open, openat, readlinkat};
-use rustix::io::Errno;
+pub use open::{link_to, open_shared_folder};
+use open::{open_below, open_without_waiting};
+pub use pattern::is_pattern;
+use pattern::matches;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const ENTRIES_MAX: usize = 20_000;
@@ -111,104 +114,10 @@ pub fn is_missing(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 
-pub fn is_pattern(path: &OsStr) -> bool {
-    path.as_bytes().iter().any(|byte| b"*?[".contains(byte))
-}
-
-/// Opens a folder of the host in which a container can write. It follows no link.
-pub fn open_shared_folder(path: &Path) -> io::Result<File> {
-    open_below(&File::open("/")?, path, 0)
-}
-
-/// A path that leads to this very file, whatever is renamed meanwhile.
-pub fn link_to(file: &File) -> PathBuf {
-    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
-}
-
 /// Whether the path leads to this open file.
 fn is_same(file: &File, path: &Path) -> bool {
     let identity = |facts: io::Result<fs::Metadata>| facts.ok().map(|facts| (facts.dev(), facts.ino()));
     identity(file.metadata()).is_some_and(|own| Some(own) == identity(fs::metadata(path)))
-}
-
-/// Opens a file for reading, without blocking if it is a named pipe.
-fn open_without_waiting(path: &Path) -> io::Result<File> {
-    Ok(open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
-}
-
-/// Opens a folder or a regular file below `root`. It follows links itself, because the kernel would resolve an absolute one
-/// from the host's root.
-fn open_below(root: &File, path: &Path, mut links_left: usize) -> io::Result<File> {
-    let (mut opened, mut rest) = (Vec::<File>::new(), reversed_parts(path));
-
-    while let Some(name) = rest.pop() {
-        if name == ".." {
-            opened.pop();
-            continue;
-        }
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let next = File::from(openat(opened.last().unwrap_or(root), &name, flags, Mode::empty())?);
-        let kind = next.metadata()?.file_type();
-
-        if kind.is_symlink() {
-            links_left = links_left.checked_sub(1).ok_or(Errno::LOOP)?;
-            let target = readlinkat(&next, "", Vec::new())?;
-            let target = Path::new(OsStr::from_bytes(target.as_bytes()));
-            if target.is_absolute() {
-                opened.clear();
-            }
-            rest.extend(reversed_parts(target));
-        } else if kind.is_dir() || kind.is_file() {
-            opened.push(next);
-        } else {
-            return Err(ErrorKind::InvalidInput.into());
-        }
-    }
-    open_without_waiting(&link_to(opened.last().unwrap_or(root)))
-}
-
-fn reversed_parts(path: &Path) -> Vec<OsString> {
-    let parts = path.components().filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));
-    parts.rev().map(|part| part.as_os_str().into()).collect()
-}
-
-/// Whether the name matches the pattern, as in fnmatch(3), with `*`, `?` and sets such as `[^.#]`.
-fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
-    // The pattern after the last star, and the part of the name that this star has not taken yet.
-    let mut last_star = None;
-    loop {
-        if let [b'*', rest @ ..] = pattern {
-            last_star = Some((rest, name));
-            pattern = rest;
-            continue;
-        }
-        let [byte, rest_of_name @ ..] = name else { return pattern.is_empty() };
-
-        match (after_match(pattern, *byte), last_star) {
-            (Some(rest), _) => (pattern, name) = (rest, rest_of_name),
-            (None, Some((rest, [_, later @ ..]))) => {
-                last_star = Some((rest, later));
-                (pattern, name) = (rest, later);
-            }
-            (None, _) => return false,
-        }
-    }
-}
-
-/// The rest of the pattern, if it begins with something that matches this byte.
-fn after_match(pattern: &[u8], byte: u8) -> Option<&[u8]> {
-    let (&first, rest) = pattern.split_first()?;
-    let end = match rest.iter().position(|next| *next == b']') {
-        Some(end) if first == b'[' => end,
-        _ if first == b'?' || first == byte => return Some(rest),
-        _ => return None,
-    };
-
-    let is_negated = matches!(rest[0], b'!' | b'^');
-    let set = &rest[usize::from(is_negated)..end];
-    let is_in_range = set.windows(3).any(|range| range[1] == b'-' && (range[0]..=range[2]).contains(&byte));
-    let is_in_set = set.contains(&byte) || is_in_range;
-    if is_in_set == is_negated { None } else { Some(&rest[end + 1..]) }
 }
 
 #[cfg(test)]
@@ -216,6 +125,8 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use rustix::fs::{CWD, FileType, mknodat};
+
+    use rustix::fs::Mode;
 
     use super::*;
 
