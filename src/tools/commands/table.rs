@@ -1,11 +1,8 @@
 //! Tables that fit 80 columns, with colour where it is wanted.
 
-use crate::check::AppState;
-use crate::control::{Level, Word};
-use crate::delivery::Phase;
+pub use super::tone::Tone;
+use crate::control::Word;
 use crate::encoding::names::Named;
-use crate::membership::State;
-use crate::safety::ranking::site::SiteState;
 use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.
@@ -14,87 +11,6 @@ pub const WIDTH: usize = 80;
 const GAP: usize = 2;
 /// No column is made narrower than this to make room.
 const COLUMN_MIN: usize = 8;
-
-/// The severity of a cell, which selects its colour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
-    Plain,
-    Good,
-    Warning,
-    Bad,
-}
-
-impl Tone {
-    /// Returns `text` in this tone's colour, or unchanged if `colour` is false.
-    pub fn paint(self, text: &str, colour: bool) -> String {
-        let code = match self {
-            Self::Good => "32",
-            Self::Warning => "33",
-            Self::Bad => "31",
-            Self::Plain => return text.into(),
-        };
-        if colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.into() }
-    }
-}
-
-impl<T: Named + Into<Self>> From<&Word<T>> for Tone {
-    fn from(word: &Word<T>) -> Self {
-        word.known().map_or(Self::Plain, Into::into)
-    }
-}
-
-impl From<State> for Tone {
-    fn from(state: State) -> Self {
-        match state {
-            State::Alive => Self::Good,
-            State::Suspect | State::Left => Self::Warning,
-            State::Dead => Self::Bad,
-        }
-    }
-}
-
-impl From<AppState> for Tone {
-    fn from(state: AppState) -> Self {
-        match state {
-            AppState::Up => Self::Good,
-            AppState::Unknown | AppState::Maint => Self::Warning,
-            AppState::Down => Self::Bad,
-        }
-    }
-}
-
-impl From<SiteState> for Tone {
-    fn from(state: SiteState) -> Self {
-        match state {
-            SiteState::Well => Self::Good,
-            SiteState::Degraded | SiteState::Overloaded | SiteState::Maintenance | SiteState::Unknown => {
-                Self::Warning
-            }
-            SiteState::Down => Self::Bad,
-        }
-    }
-}
-
-impl From<Phase> for Tone {
-    fn from(phase: Phase) -> Self {
-        match phase {
-            Phase::Running => Self::Good,
-            Phase::Backoff => Self::Warning,
-            Phase::StandsBack => Self::Bad,
-            Phase::Idle | Phase::Debouncing | Phase::Waiting | Phase::Stuck => Self::Plain,
-        }
-    }
-}
-
-impl From<Level> for Tone {
-    fn from(level: Level) -> Self {
-        match level {
-            Level::Error => Self::Bad,
-            Level::Warn => Self::Warning,
-            Level::Info => Self::Plain,
-        }
-    }
-}
 
 /// One cell of a table. Its text has the control characters escaped.
 struct Cell {
@@ -140,22 +56,7 @@ impl Table {
         let widths = self.widths();
         let mut out = String::new();
         for row in self.cells.chunks(self.columns) {
-            let cells: Vec<Vec<String>> =
-                row.iter().zip(&widths).map(|(cell, &width)| wrap(&cell.text, width)).collect();
-            let height = cells.iter().map(Vec::len).max().unwrap_or(0);
-            for line in 0..height {
-                let mut pending = 0; // deferred, to avoid trailing spaces
-                for ((cell, lines), &width) in row.iter().zip(&cells).zip(&widths) {
-                    let text = lines.get(line).map_or("", String::as_str);
-                    if !text.is_empty() {
-                        out.extend(core::iter::repeat_n(' ', pending));
-                        out.push_str(&cell.tone.paint(text, colour));
-                        pending = 0;
-                    }
-                    pending += width.saturating_sub(columns(text)) + GAP;
-                }
-                out.push('\n');
-            }
+            render_row(&mut out, row, &widths, colour);
         }
         out
     }
@@ -182,6 +83,28 @@ impl Table {
             }
         }
         widths
+    }
+}
+
+/// Appends one row. It takes as many lines as its highest cell.
+fn render_row(out: &mut String, row: &[Cell], widths: &[usize], colour: bool) {
+    let wrapped: Vec<Vec<String>> =
+        row.iter().zip(widths).map(|(cell, &width)| wrap(&cell.text, width)).collect();
+    let height = wrapped.iter().map(Vec::len).max().unwrap_or(0);
+
+    for line in 0..height {
+        // Spaces are written only once text follows them, so that no line ends with a space.
+        let mut spaces = 0;
+        for (column, cell) in row.iter().enumerate() {
+            let text = wrapped[column].get(line).map_or("", String::as_str);
+            if !text.is_empty() {
+                out.extend(core::iter::repeat_n(' ', spaces));
+                out.push_str(&cell.tone.paint(text, colour));
+                spaces = 0;
+            }
+            spaces += widths[column].saturating_sub(columns(text)) + GAP;
+        }
+        out.push('\n');
     }
 }
 

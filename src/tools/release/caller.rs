@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::env;
 use std::io;
 
-use super::machine::Caller;
+use super::turn::Caller;
 use crate::driver::os::clock;
 use crate::time::Instant;
 use crate::tools::visit::PublishedFolder;
@@ -26,7 +26,7 @@ pub const UNDO: &str = "PICORED_TURN_UNDO";
 /// Set if the release must fail when visitors can download a private file.
 pub const PRIVATE: &str = "PICORED_TURN_PRIVATE";
 /// A caller whose heartbeat has stopped for this long counts as gone.
-const SILENCE_MAX: Duration = Duration::from_secs(20);
+const HEARTBEAT_GAP_MAX: Duration = Duration::from_secs(20);
 
 pub struct CallerWatch {
     /// The viewer's process ID. The viewer has ended once it is no longer this process's parent.
@@ -52,7 +52,7 @@ impl CallerWatch {
             *last_beat = now;
             return Caller::Present;
         }
-        if now.since(*last_beat) < SILENCE_MAX { Caller::Silent } else { Caller::Gone }
+        if now.since(*last_beat) < HEARTBEAT_GAP_MAX { Caller::NoHeartbeat } else { Caller::Gone }
     }
 }
 

@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::path::Path;
 
 use super::caller::release_number;
-use super::machine::Hold;
+use super::turn::Lease;
 use crate::check::AppState;
 use crate::control::{Lapse, NOT_SERVED, Override, Request, Status, TurnKept, Why};
 use crate::driver::os::exit;
@@ -34,7 +34,7 @@ impl TurnClient<'_> {
 
     /// Renews the turn's lease for `time`. The daemon does what `lapse` says if the lease runs out. `serves` says that this
     /// server, as a primary, may still take the visitors that its standby hands over.
-    pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Hold, Failure> {
+    pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Lease, Failure> {
         let request =
             Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
         let kept = match reply_to(self.socket, &request) {
@@ -45,9 +45,9 @@ impl TurnClient<'_> {
             reply => reply?.parse()?,
         };
         Ok(match kept {
-            TurnKept { is_held: false, .. } => Hold::NotHeld,
-            TurnKept { needed: Some(why), .. } => Hold::Needed(why),
-            TurnKept { needed: None, .. } => Hold::Held,
+            TurnKept { is_held: false, .. } => Lease::NotGranted,
+            TurnKept { needed: Some(why), .. } => Lease::ServerNeeded(why),
+            TurnKept { needed: None, .. } => Lease::Granted,
         })
     }
 

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use super::caller::{FOLDER, HEARTBEAT, PRIVATE, RELEASE, UNDO, VIEWER};
 use super::log::{self, LOG_PATH};
-use super::machine::Progress;
+use super::turn::Progress;
 use crate::check::attempt::Exit;
 use crate::driver::children;
 use crate::driver::disk::files;

@@ -13,6 +13,7 @@ mod machine;
 mod options;
 mod quick;
 mod standby;
+mod turn;
 mod viewer;
 mod worker;
 

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use super::machine::Progress;
+use super::turn::Progress;
 use crate::config::Config;
 use crate::driver::children::trampoline;
 use crate::driver::os::console::print;

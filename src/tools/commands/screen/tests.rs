@@ -1,7 +1,11 @@
 //! Tests the text of `status`, `members`, `events` and `ping`.
 
 use super::*;
-use crate::control::{App, Check, Instance, LastRun, Member, MemberApp, MemberCounts};
+use crate::control::{
+    App, Check, Counters, EventLine, Handler, Instance, LastRun, Member, MemberApp, MemberCounts, Members,
+    Pinged, Status, Word,
+};
+use crate::tools::commands::table::WIDTH;
 
 fn members(reply: &Members) -> String {
     super::members(reply, false)

@@ -1,0 +1,42 @@
+//! One line of JSON from the daemon's control socket, kept both as text and parsed.
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::failure::Failure;
+use crate::driver::os::exit;
+use crate::encoding::json;
+
+/// One line from the daemon.
+#[derive(Debug)]
+pub struct Reply {
+    /// The text as it was received, which `--json` prints.
+    pub line: String,
+    pub value: Value,
+}
+
+impl Reply {
+    pub fn new(line: String) -> Result<Self, Failure> {
+        match json::read(&line) {
+            Ok(value @ Value::Object(_)) => Ok(Self { line, value }),
+            Ok(_) => Err(invalid("not a JSON object")),
+            Err(error) => Err(invalid(&error.to_string())),
+        }
+    }
+
+    /// Rejects a reply that lacks `field`. Use this where the field's default would look like success.
+    pub fn require(self, field: &str) -> Result<Self, Failure> {
+        if self.value[field].is_null() {
+            return Err(invalid(&format!("missing field `{field}`")));
+        }
+        Ok(self)
+    }
+
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        json::read(&self.line).map_err(|error| invalid(&error.to_string()))
+    }
+}
+
+fn invalid(error: &str) -> Failure {
+    Failure::new(exit::SYSTEM, format!("invalid answer from the daemon: {error}"))
+}

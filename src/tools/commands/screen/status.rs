@@ -1,0 +1,117 @@
+//! Formats the reply to `status`, in one of three forms.
+//!
+//! A cluster without problems gets the *short form*, with one line for each site. One with problems gets the *full form*,
+//! with a table each for servers, apps, overrides and handlers. If those tables would not fit on a screen, it gets the
+//! *overview* of `overview.rs` instead. `status -v` always gives the full form, with more details.
+
+use super::lines::{counted, labelled, or_dash, push_line, push_table};
+use super::{cluster, handlers, overview, process, tables};
+use crate::control::{App, Status};
+use crate::text::{alike, columns, visible};
+use crate::tools::commands::table::{Table, Tone};
+
+/// The most servers, apps and handlers together that plain `status` lists. If there are more, it only counts them.
+const ROWS_MAX: usize = 16;
+/// The columns that are left for the names of a site's servers, beside the longest name of an app.
+const NAMES_WIDTH_MAX: usize = 30;
+
+/// Formats `status`, with the most urgent information first. The first line is the summary for Nagios.
+pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
+    let mut out = String::new();
+    let tone = match status.code {
+        0 => Tone::Good,
+        1 => Tone::Warning,
+        _ => Tone::Bad,
+    };
+    push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
+
+    // An older daemon lists no servers.
+    let is_healthy = status.problems.is_empty() && !status.servers.is_empty();
+    let rows = status.servers.len() + status.apps.len() + status.handlers.len();
+    if !verbose && is_healthy && status.apps.len() <= alike::LISTED_MAX {
+        short_form(&mut out, status, colour);
+    } else if !verbose && rows > ROWS_MAX {
+        overview::append(&mut out, status);
+    } else {
+        full_form(&mut out, status, verbose, colour);
+    }
+    out
+}
+
+/// Makes the text safe as a plugin's first line. It replaces `|`, which Nagios would read as the start of performance
+/// data.
+pub fn first_line(text: &str) -> String {
+    visible(text).replace('|', "¦")
+}
+
+fn full_form(out: &mut String, status: &Status, verbose: bool, colour: bool) {
+    // A single problem is already in the first line.
+    if status.problems.len() > 1 {
+        for problem in &status.problems {
+            labelled(out, "  !", problem);
+        }
+    }
+    tables::servers(out, status, colour);
+    tables::apps(out, status, verbose, colour);
+    tables::overrides(out, status, colour);
+    handlers::append(out, status, verbose, colour);
+    cluster::append(out, status);
+    if verbose && let Some(counters) = &status.counters {
+        process::traffic(out, counters);
+    }
+    process::append(out, status, verbose);
+}
+
+/// Appends the short form for a cluster without problems: one line for each site, and a few for the cluster.
+fn short_form(out: &mut String, status: &Status, colour: bool) {
+    let mut table = Table::new(&["APP", "HERE", "SITE", "PUBLISHED"]);
+    for app in &status.apps {
+        table.cell(&app.name);
+        table.word(&app.state);
+        table.toned(or_dash(&app.site), Tone::from(&app.site));
+        table.cell(&published_text(status, app));
+    }
+    if !status.apps.is_empty() {
+        push_table(out, &table, colour);
+    }
+
+    push_line(out, "");
+    cluster::node(out, status);
+    let checks: Vec<String> = status.apps.iter().map(|app| [&app.name, " ", &app.summary].concat()).collect();
+    labelled(out, "checks", &counted(&checks));
+    cluster::hand_over(out, status);
+    cluster::copies(out, status);
+    labelled(out, "servers", &takeover_text(status));
+    let witnesses = status.witness.as_ref().map(|count| format!("; {count} witnesses answer"));
+    labelled(out, "quorum", &(cluster::quorum_text(status) + &witnesses.unwrap_or_default()));
+    overview::footer(out, status);
+}
+
+/// Names the published servers, or counts them if that would take a second line. Then names those that are held out.
+fn published_text(status: &Status, app: &App) -> String {
+    let published = status.servers.iter().filter(|server| server.published.contains(&app.name));
+    let names: Vec<&str> = published.map(|server| &*server.node).collect();
+    let mut text = or_dash(&names.join(", ")).to_owned();
+    if columns(&text) > NAMES_WIDTH_MAX {
+        text = format!("{} of {} servers", names.len(), app.instances.len());
+    }
+
+    let held = app.instances.iter().filter(|instance| instance.held_out);
+    let held: Vec<String> = held.map(|instance| instance.node.clone()).collect();
+    if held.is_empty() { text } else { format!("{text}; held out: {}", alike::few(&held)) }
+}
+
+/// Sums up which servers can take over, as in `2 can take over, par1 cannot take over`.
+fn takeover_text(status: &Status) -> String {
+    let mut entries = Vec::new();
+    for server in &status.servers {
+        let ability = match server.takes_over {
+            Some(true) if server.is_retested => "can take over",
+            Some(true) => "can take over (not tested)",
+            Some(false) => "cannot take over",
+            None => &server.state,
+        };
+        entries.push([&server.node, " ", ability].concat());
+    }
+    counted(&entries)
+}
