@@ -1,0 +1,159 @@
+//! Sends a provider's requests within the run's time, and parses the answers.
+//!
+//! The adapters in `dns/providers/` send everything through one [`Api`]. It adds the token, and counts each request towards
+//! the account's rate limits. `errors.rs` words the failures.
+
+mod errors;
+
+use core::time::Duration;
+use std::sync::Mutex;
+use std::thread;
+use std::time::Instant;
+
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use crate::dns::account::Account;
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, ErrorClass, Result};
+use crate::dns::http::{HttpClient, HttpFault, HttpReply, HttpRequest, Method};
+use crate::dns::parallel::lock;
+use crate::dns::profile::Profile;
+use crate::dns::settings::Settings;
+use crate::text::shortened;
+
+/// The longest message from the provider that is shown in full.
+const REASON_MAX: usize = 200;
+
+pub struct Api<'a> {
+    pub profile: &'static Profile,
+    settings: &'a Settings,
+    pub account: &'a Account,
+    client: HttpClient<'a>,
+    deadline: Mutex<Instant>,
+}
+
+/// A reply with a status of 2xx.
+pub struct ApiAnswer {
+    pub reply: HttpReply,
+    /// The request as messages name it, such as `GET /zones`.
+    request: String,
+    title: &'static str,
+}
+
+impl<'a> Api<'a> {
+    pub fn new(
+        profile: &'static Profile,
+        settings: &'a Settings,
+        environment: &'a Environment,
+        account: &'a Account,
+    ) -> Self {
+        let deadline = Mutex::new(Instant::now() + settings.timeout);
+        Self { profile, settings, account, client: HttpClient::new(&settings.url, environment), deadline }
+    }
+
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.ask(Method::Get, path)?.parse()
+    }
+
+    /// A request without a body.
+    pub fn ask(&self, method: Method, path: &str) -> Result<ApiAnswer> {
+        self.request(method, path, None)
+    }
+
+    pub fn send(&self, method: Method, path: &str, body: &impl Serialize) -> Result<ApiAnswer> {
+        let body = serde_json::to_string(body).expect("strings and numbers");
+        self.request(method, path, Some(&body))
+    }
+
+    /// Tests the token by deleting something that does not exist, which needs the same permission as any write.
+    pub fn test_by_deleting(&self, path: &str) -> Result<String> {
+        let Profile { token_setting, title, .. } = self.profile;
+
+        match self.ask(Method::Delete, path) {
+            // Success or HTTP 404 shows that the token may write. Another plain refusal leaves that open. Any other error,
+            // such as a refused token, fails the test.
+            Err(error) if error.kind != ErrorClass::Refused || error.status.is_none() => Err(error),
+            Err(error) if !error.is_not_found() => {
+                Ok(format!("could not determine whether {token_setting} may write: {}", error.message))
+            }
+            _ => Ok(format!("{token_setting} may write: {title} let it delete a record that does not exist")),
+        }
+    }
+
+    pub fn time_left(&self) -> Duration {
+        lock(&self.deadline).saturating_duration_since(Instant::now())
+    }
+
+    /// The requests of `work` get half of the time that is left.
+    pub fn in_half_the_time<R>(&self, work: impl FnOnce() -> R) -> R {
+        let half = self.time_left() / 2;
+        *lock(&self.deadline) -= half;
+        let result = work();
+        *lock(&self.deadline) += half;
+        result
+    }
+
+    /// Sends a request. Without `DNS_ZONE`, it repeats the request after HTTP 429 while there is time. Such a run may have
+    /// so many zones that it reaches the rate limit every time, so failing and repeating the whole run would never succeed.
+    fn request(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
+        loop {
+            match self.request_once(method, path, body) {
+                Err(Error { status: Some(429), retry_after: Some(wait), .. })
+                    if self.settings.zone.is_none() && wait + Duration::from_secs(1) < self.time_left() =>
+                {
+                    thread::sleep(wait);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn request_once(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
+        let name = format!("{} {}", method.as_str(), path.split('?').next().unwrap_or(path));
+        let timeout = self.time_left();
+        if timeout.is_zero() {
+            return Err(self.explain(HttpFault::TimedOut, &name));
+        }
+
+        self.account.handle_request(method);
+        let (header, prefix) = self.profile.authorization;
+        let credentials = format!("{prefix}{}", self.settings.token);
+        let mut headers =
+            vec![(header, credentials.as_str()), ("Accept", "application/json"), ("User-Agent", "picored")];
+        if body.is_some() {
+            headers.push(("Content-Type", "application/json"));
+        }
+        let request = HttpRequest { method, path, headers, body, timeout };
+        let reply = self.client.send(&request).map_err(|fault| self.explain(fault, &name))?;
+
+        let answer = ApiAnswer { reply, request: name, title: self.profile.title };
+        if !(200..300).contains(&answer.reply.status) {
+            let error = self.refusal(&answer);
+            self.account.handle_refusal(method, &error);
+            return Err(error);
+        }
+        if method == Method::Get || !answer.reply.body.is_empty() {
+            answer.parse::<IgnoredAny>()?;
+        }
+        Ok(answer)
+    }
+}
+
+impl ApiAnswer {
+    /// Parses the JSON body. A missing list is an error, so that it is never mistaken for an empty one.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T> {
+        serde_json::from_slice(&self.reply.body).map_err(|error| {
+            let flaw = if error.is_data() {
+                format!("but not as it is documented ({})", shortened(&error.to_string(), REASON_MAX))
+            } else {
+                "but not with JSON; is a proxy or a login page in the way?".into()
+            };
+            let Self { reply, request, title } = self;
+            Error::new(
+                ErrorClass::Unavailable,
+                format!("{title} answers with HTTP {}, {flaw} ({request})", reply.status),
+            )
+        })
+    }
+}

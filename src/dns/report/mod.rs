@@ -1,0 +1,170 @@
+//! What the handler prints, and its exit code. After a failure, the last line has the causes, then the names that they
+//! affect, the advice and the changes. An alert may show only its beginning.
+
+mod changes;
+mod failures;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::Mutex;
+
+use crate::delivery::RETRY_AFTER;
+use crate::text::cut;
+
+use crate::dns::environment::Environment;
+use crate::dns::error::{Error, Result};
+use crate::dns::parallel::lock;
+use crate::dns::profile::Profile;
+use crate::dns::records::{Record, normal, words};
+pub use failures::joined;
+
+/// The longest line that lists the changes name by name. Beyond that, names with the same change are grouped.
+const CHANGES_MAX: usize = 1_000;
+/// The longest message that is printed in full, because picored keeps only the end of a long output. A longer message
+/// is cut to its beginning and its end.
+const MESSAGE_MAX: usize = 3_000;
+const HEAD: usize = 1_500;
+const TAIL: usize = 1_000;
+/// The shortest token that is hidden in messages. A shorter one could match an ordinary word.
+const SECRET_MIN: usize = 12;
+
+/// Collects the changes and prints the result. The zones' threads update it after each write, so that it is complete
+/// even if a signal ends the run.
+pub struct RunReport {
+    handler: &'static str,
+    token: String,
+    is_dry_run: bool,
+    /// Whether the daemon understands a line with [`RETRY_AFTER`], which asks it to repeat the run later instead of
+    /// counting a failure. Versions up to 0.4 do not.
+    can_postpone: bool,
+    /// The names of `DNS_NAME`, in its order.
+    names: Vec<String>,
+    /// The description of each name's changes.
+    changes: Mutex<BTreeMap<String, String>>,
+}
+
+/// The result of a successful run.
+pub enum RunOutcome {
+    Compared,
+    /// The account had no requests to spare.
+    NotCompared,
+}
+
+impl RunReport {
+    pub fn new(profile: &Profile, environment: &Environment) -> Self {
+        let mut names = Vec::new();
+        for name in environment.list("DNS_NAME").into_iter().map(normal) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+
+        Self {
+            handler: profile.name,
+            token: environment.get(profile.token_setting).unwrap_or_default().into(),
+            is_dry_run: environment.is_on("PICORED_DRY_RUN"),
+            can_postpone: environment.get("PICORED_SHARE").is_some(),
+            names,
+            changes: Mutex::default(),
+        }
+    }
+
+    /// Prints a line that is not the last.
+    pub fn note(&self, text: &str) {
+        let _ = writeln!(io::stdout(), "{}", self.one_line(text));
+    }
+
+    /// Notes how the records of `name` have changed since they were first read.
+    pub fn handle_records(&self, name: &str, before: &[Record], after: &[Record]) {
+        let text = changes::difference(name, before, after, self.is_dry_run);
+        lock(&self.changes).insert(name.into(), text);
+    }
+
+    /// Prints the last line. Returns the exit code.
+    pub fn finish(&self, result: Result<RunOutcome>) -> u8 {
+        let (changes, names) = (self.changes_text(), words(&self.names));
+        let line = match result {
+            Err(error) => return self.fail(&error, &changes),
+            Ok(RunOutcome::NotCompared) => format!("not compared, to keep requests for a failover: {names}"),
+            Ok(RunOutcome::Compared) if changes.is_empty() => {
+                format!("unchanged: {names} already up to date")
+            }
+            Ok(RunOutcome::Compared) => changes,
+        };
+        let _ = writeln!(io::stdout(), "{line}");
+        0
+    }
+
+    /// After how long the daemon is asked to repeat the run.
+    pub fn postponement(&self, error: &Error) -> Option<Duration> {
+        error.retry_after.filter(|_| self.can_postpone)
+    }
+
+    fn fail(&self, error: &Error, changes: &str) -> u8 {
+        let mut message = error.message.clone();
+        if self.is_dry_run && error.retry_after.is_some() {
+            message.insert_str(0, "not tested yet: ");
+        }
+        for advice in &error.advice {
+            add_sentence(&mut message, advice);
+        }
+        if !changes.is_empty() {
+            let label = if self.is_dry_run { "" } else { "Changes already made: " };
+            add_sentence(&mut message, &format!("{label}{changes}"));
+        }
+
+        if let Some(wait) = self.postponement(error) {
+            let _ = writeln!(io::stderr(), "{RETRY_AFTER}{}", wait.as_secs_f64().ceil());
+        }
+        let _ = writeln!(io::stderr(), "{} handler: {}", self.handler, self.one_line(&message));
+        error.exit_code()
+    }
+
+    fn changes_text(&self) -> String {
+        let changes = lock(&self.changes);
+        let mut changes: Vec<(&String, &String)> =
+            changes.iter().filter(|(_, text)| !text.is_empty()).collect();
+        let position = |name: &str| self.names.iter().position(|known| known == name);
+        // Keep the order of `DNS_NAME`. With `DNS_FOLLOW_WWW`, `example.com` may have changed in place of
+        // `www.example.com`, and then takes its position.
+        changes.sort_by_key(|(name, _)| position(name).or_else(|| position(&format!("www.{name}"))));
+
+        let each: Vec<String> = changes.iter().map(|(name, text)| format!("{name}: {text}")).collect();
+        let line = each.join("; ");
+        if line.len() <= CHANGES_MAX {
+            return line;
+        }
+        Vec::from_iter(grouped(&changes).map(|(names, text)| format!("{names}: {text}"))).join("; ")
+    }
+
+    /// Makes one line of limited length. It hides a text with the token, because some servers and proxies echo the
+    /// request.
+    pub fn one_line(&self, text: &str) -> String {
+        if self.token.len() >= SECRET_MIN && text.contains(&self.token) {
+            return "the message is hidden because it contains the key".into();
+        }
+        let line = words(text.split(|c: char| c == ' ' || c.is_control()).filter(|word| !word.is_empty()));
+        if line.len() <= MESSAGE_MAX {
+            return line;
+        }
+        format!("{} [...] {}", cut(&line, HEAD), &line[cut(&line, line.len() - TAIL).len()..])
+    }
+}
+
+fn add_sentence(text: &mut String, sentence: &str) {
+    *text += if text.ends_with(['.', '?']) { " " } else { ". " };
+    *text += sentence;
+}
+
+/// Each text once, with all names that have it.
+fn grouped<'a>(texts: &[(&'a String, &'a String)]) -> impl Iterator<Item = (String, &'a String)> {
+    let mut groups: Vec<(Vec<&String>, &String)> = Vec::new();
+    for &(name, text) in texts {
+        match groups.iter_mut().find(|(_, known)| *known == text) {
+            Some((names, _)) => names.push(name),
+            None => groups.push((vec![name], text)),
+        }
+    }
+    groups.into_iter().map(|(names, text)| (words(names), text))
+}
