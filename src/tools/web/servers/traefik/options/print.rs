@@ -1,0 +1,72 @@
+//! Writes options that Traefik lacks as lines of advice: in YAML, in TOML, as flags or as environment variables.
+//!
+//! Each option is a key with dots and a value, such as `entryPoints.web.allowACMEByPass` and `true`. The items of a list are
+//! joined with commas.
+
+/// Lists the options with a heading. `section` is where they belong in a compose file: `command` or `environment`.
+pub fn list(
+    section: &str,
+    options: &[(String, String)],
+    as_line: fn(&str, &str) -> String,
+    is_in_container: bool,
+) -> Vec<String> {
+    let (mut lines, indent) = if is_in_container {
+        (
+            vec!["Give Traefik's service in the compose file these lines:".into(), format!("  {section}:")],
+            "    - ",
+        )
+    } else {
+        (vec![format!("Add these options to Traefik's {section}:")], "  ")
+    };
+    for (key, value) in options {
+        lines.push(format!("{indent}{}", as_line(key, value)));
+    }
+    lines
+}
+
+/// A flag has its key in lower case. Only the second part, such as the name of an entry point, keeps its case.
+pub fn as_flag(key: &str, value: &str) -> String {
+    let parts = key
+        .split('.')
+        .enumerate()
+        .map(|(position, part)| if position == 1 { part.into() } else { part.to_lowercase() });
+    format!("--{}={value}", Vec::from_iter(parts).join("."))
+}
+
+pub fn as_variable(key: &str, value: &str) -> String {
+    format!("TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
+}
+
+pub fn as_yaml(options: &[(String, String)]) -> Vec<String> {
+    let (mut lines, mut last) = (Vec::new(), Vec::new());
+    for (key, value) in options {
+        let parts = Vec::from_iter(key.split('.'));
+        // The sections that this key shares with the previous one are already written.
+        let shared = parts.iter().zip(&last).take_while(|(part, earlier)| part == earlier).count();
+        for (depth, part) in parts.iter().enumerate().skip(shared) {
+            let value =
+                if depth + 1 == parts.len() { format!(" {}", literal(key, value)) } else { String::new() };
+            lines.push(format!("{}{part}:{value}", "  ".repeat(depth + 1)));
+        }
+        last = parts;
+    }
+    lines
+}
+
+pub fn as_toml(options: &[(String, String)]) -> Vec<String> {
+    let lines = options.iter().flat_map(|(key, value)| {
+        let (table, name) = key.rsplit_once('.').unwrap_or_default();
+        [format!("  [{table}]"), format!("    {name} = {}", literal(key, value))]
+    });
+    lines.collect()
+}
+
+/// An option's value, written so that it is valid in both YAML and TOML.
+fn literal(key: &str, value: &str) -> String {
+    match value {
+        "true" => value.into(),
+        number if key.ends_with("priority") => number.into(),
+        list if key.ends_with("IPs") => format!("{:?}", Vec::from_iter(list.split(','))),
+        text => format!("{text:?}"),
+    }
+}
