@@ -1,23 +1,27 @@
-//! Caddy, with a Caddyfile: reads its configuration, and finds the settings that would harm the hand-over (*flaws*), and
-//! the certificates that it renews. It implements the two traits that each kind of web server has.
+//! Caddy, with a Caddyfile: reads its configuration, and answers the questions that picored asks of each kind of web server.
+//!
+//! A *flaw* is a setting that would harm the hand-over. `advice.rs` finds the changes that the Caddyfile needs, `renewals.rs` the
+//! certificates that Caddy renews, and `render.rs` makes picored's files for it.
 
 mod addresses;
 mod advice;
+mod diff;
+mod headers;
 mod reload;
 mod render;
+mod renewals;
+mod sites;
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::adapter::{
-    Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, is_header_name,
-    present_flaws, run, version_in,
+    Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, present_flaws, run,
+    version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::{Process, option};
-use crate::tools::host::users;
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, Challenges};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
@@ -90,33 +94,6 @@ impl CaddyServer {
         };
         version_in(&text.unwrap_or_default())
     }
-
-    /// The response headers that a `header` sets.
-    fn header_names(&self) -> BTreeSet<String> {
-        let mut words = Vec::new();
-        for header in self.tree.find("header") {
-            // A matcher may come before the header's name.
-            words.extend(
-                [header.word(1), header.word(2)].into_iter().find(|word| !word.starts_with(['@', '/', '*'])),
-            );
-            words.extend(header.block.iter().map(|field| field.word(0)));
-        }
-        let names = words.into_iter().map(|word| word.trim_start_matches('+').trim_end_matches(':'));
-        let names = names.filter(|name| is_header_name(name)).map(as_in_go);
-        names.filter(|name| !["Defer", "Match", "Set-Cookie"].contains(&&**name)).collect()
-    }
-
-    /// The folders in which Caddy may keep its own files, by the XDG specification: below the one in `variable`, or in a
-    /// home folder.
-    fn folders(&self, variable: &str, below_home: &str) -> Vec<PathBuf> {
-        let process = self.instance.process.as_ref();
-        let own = |name| process?.variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        let usual = [PathBuf::from("/var/lib/caddy")]
-            .into_iter()
-            .chain(users::find("root").map(|root| root.home.into()));
-        let homes = own("HOME").into_iter().chain(usual).map(|home| home.join(below_home));
-        own(variable).into_iter().chain(homes).map(|folder| folder.join("caddy")).collect()
-    }
 }
 
 impl WebServer for CaddyServer {
@@ -144,7 +121,10 @@ impl WebServer for CaddyServer {
     }
 
     fn copy_settings(&self, copied: &mut Copied) {
-        copied.set(render::KEY, &CaddySettings { version: self.version(), headers: self.header_names() });
+        copied.set(
+            render::KEY,
+            &CaddySettings { version: self.version(), headers: headers::names(&self.tree) },
+        );
     }
 
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
@@ -181,30 +161,8 @@ impl WebServer for CaddyServer {
         challenges.has_rules |= self.tree.has(CHALLENGE_WORD);
     }
 
-    /// Finds the names of Caddy's stored certificates. Caddy does not record which challenge it has used, so that is
-    /// inferred from the configuration that it has saved.
     fn renewals(&self) -> Vec<Renewal> {
-        let place = &self.instance.place;
-        let saved = self.folders("XDG_CONFIG_HOME", ".config").into_iter();
-        let saved = saved
-            .filter_map(|folder| place.text(&folder.join("autosave.json")).ok())
-            .next()
-            .unwrap_or_default();
-        // A Caddy that is not running renews nothing, and one with a DNS challenge needs no relay.
-        if self.instance.process.is_none() || saved.contains(r#""dns":{"#) {
-            return Vec::new();
-        }
-
-        let source =
-            if self.tree.has("disable_http_challenge") { Renewal::OTHER } else { Renewal::AT_PORT_80 };
-        let folders = self.folders("XDG_DATA_HOME", ".local/share").into_iter();
-        let paths =
-            folders.flat_map(|folder| place.matching(&folder.join("certificates/*/*")).unwrap_or_default());
-        // The path is `certificates/ISSUER/NAME`, and the issuer `local` is Caddy's own CA.
-        let is_public =
-            |path: &PathBuf| path.parent().and_then(Path::file_name).is_some_and(|issuer| issuer != "local");
-        let names = paths.filter(is_public).filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));
-        BTreeSet::from_iter(names).iter().map(|name| Renewal::new("Caddy", name, source)).collect()
+        renewals::find(&self.instance, &self.tree)
     }
 
     fn warnings(&self, _: &WebSurvey) -> Vec<String> {
@@ -219,6 +177,7 @@ impl WebServer for CaddyServer {
     }
 }
 
+/// The flaws of one site's block.
 fn flaws(site: &Directive, plan: &HandOverPlan) -> Vec<Flaw> {
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
     let seen_addresses = addresses::seen_addresses(site);
@@ -232,10 +191,4 @@ fn flaws(site: &Directive, plan: &HandOverPlan) -> Vec<Flaw> {
         (Flaw::PeersAddress, seen_addresses.contains(&SeenAddress::Server)),
         (Flaw::PeerInHeader, seen_addresses.contains(&SeenAddress::Both)),
     ])
-}
-
-/// A header's name as Go spells it, such as `X-Xss-Protection`. A placeholder needs this spelling.
-fn as_in_go(name: &str) -> String {
-    let parts = name.split_inclusive('-').map(|part| part[..1].to_uppercase() + &part[1..].to_lowercase());
-    parts.collect()
 }

@@ -6,7 +6,9 @@
 
 use core::time::Duration;
 
-use super::settings::{PROTOCOLS, in_effect, is_on, page_for, statuses, time, unset_timeouts};
+use super::error_pages::{page_for, statuses};
+use super::settings::{PROTOCOLS, unset_timeouts};
+use super::values::{in_effect, is_on, time};
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::servers::adapter::present_flaws;
 use crate::tools::web::servers::directives::Directive;

@@ -4,12 +4,17 @@
 //! open; pools need a file of their own in the `http` block. nginx is *managed* if Nginx Proxy Manager writes its sites, so
 //! that the operator cannot add picored's line.
 
+mod caches;
+mod challenges;
+mod error_pages;
 mod flaws;
 mod line_removal;
+mod pools;
 mod reload;
 mod render;
 mod settings;
 mod site_edit;
+mod values;
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -23,16 +28,16 @@ use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::option;
 use crate::tools::web::facts::FOLDER;
-use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
+use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
-use settings::{NginxSettings, in_effect, is_on, time};
+use settings::NginxSettings;
+use values::is_on;
 
-const FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
 /// The main files that the usual builds of nginx read without `-c`.
 const FILES: [&str; 4] = [
     "/etc/nginx/nginx.conf",
@@ -114,6 +119,18 @@ impl NginxServer {
     fn is_managed(&self) -> bool {
         self.http.has(MANAGED_SITES) && !self.includes(FOLDER)
     }
+
+    /// The flaws that a `server` block would have with picored's line, as sentences.
+    fn future_flaws(&self, server: &Directive) -> Vec<&'static str> {
+        let mut found = Vec::from_iter(flaws::with_line(&self.http, server).map(Flaw::text));
+        if self.instance.place.is_container() && flaws::connects_slowly(&self.http, server) {
+            found.push(Flaw::SlowConnection.text());
+        }
+        if is_on(&self.http, server, "disable_symlinks") {
+            found.push(HIDES_MARKS);
+        }
+        found
+    }
 }
 
 impl WebServer for NginxServer {
@@ -183,14 +200,7 @@ impl WebServer for NginxServer {
                 continue;
             }
             for server in servers {
-                let mut found = Vec::from_iter(flaws::with_line(&self.http, server).map(Flaw::text));
-                if self.instance.place.is_container() && flaws::connects_slowly(&self.http, server) {
-                    found.push(Flaw::SlowConnection.text());
-                }
-                if is_on(&self.http, server, "disable_symlinks") {
-                    found.push(HIDES_MARKS);
-                }
-                notes.extend(found.into_iter().map(String::from));
+                notes.extend(self.future_flaws(server).into_iter().map(String::from));
             }
         }
         Changes { diff: Vec::new(), notes }
@@ -212,26 +222,20 @@ impl WebServer for NginxServer {
 
     /// Looks only at the `server` blocks with picored's line, so that another customer's folder cannot answer for our site.
     fn add_challenges(&self, challenges: &mut Challenges) {
-        let has_line = |server: &&Directive| server.block.iter().any(|one| one.mentions("/etc/picored-"));
-        self.servers().into_iter().filter(has_line).for_each(|server| add_challenges(server, challenges));
+        for server in self.servers() {
+            if server.block.iter().any(|one| one.mentions("/etc/picored-")) {
+                challenges::add(server, challenges);
+            }
+        }
     }
 
     /// Infers the renewals in a container from nginx's webroots. The ACME client itself cannot be seen, because it runs in
     /// another container, and only now and then.
     fn renewals(&self) -> Vec<Renewal> {
-        let mut renewals = Vec::new();
         if !self.instance.place.is_container() || self.is_managed() {
-            return renewals;
+            return Vec::new();
         }
-        for server in self.servers() {
-            let mut own = Challenges::default();
-            add_challenges(server, &mut own);
-            for name in server.children("server_name").iter().flat_map(|list| &list.words[1..]) {
-                renewals
-                    .extend(own.folders.iter().map(|folder| Renewal::new("the ACME client", name, folder)));
-            }
-        }
-        renewals
+        self.servers().into_iter().flat_map(challenges::renewals).collect()
     }
 
     fn preparations(&self, _: &WebSurvey) -> Vec<String> {
@@ -246,32 +250,16 @@ impl WebServer for NginxServer {
         if self.is_managed() { vec![warning] } else { Vec::new() }
     }
 
-    /// The time for which `open_file_cache` lets a worker remember that a mark is missing, or that it is set.
     fn mark_delay(&self, site: &ServedName<'_>) -> Duration {
-        let mut servers = blocks_with_line(site, self.servers());
-        servers.retain(|server| is_on(&self.http, server, "open_file_cache"));
-
-        let valid_for =
-            |server| time(in_effect(&self.http, server, "open_file_cache_valid").first()?.word(1));
-        servers
-            .into_iter()
-            .map(|server| valid_for(server).unwrap_or(FILE_CACHE_DEFAULT))
-            .max()
-            .unwrap_or_default()
+        caches::file_cache_time(&self.http, &blocks_with_line(site, self.servers()))
     }
 
     fn page_cache(&self, name: &str) -> Option<&'static str> {
-        let servers = blocks_named(name, self.servers());
-        ["fastcgi_cache", "proxy_cache", "uwsgi_cache"].into_iter().find(|cache| {
-            let mut found = servers
-                .iter()
-                .flat_map(|server| [server.find(cache), in_effect(&self.http, server, cache)].concat());
-            found.any(|one| one.word(1) != "off")
-        })
+        caches::page_cache(&self.http, &blocks_named(name, self.servers()))
     }
 
     fn pools_file(&self) -> Option<PathBuf> {
-        let file = settings::pools_file(&self.http, self.file.parent()?)?;
+        let file = pools::pools_file(&self.http, self.file.parent()?)?;
         let is_free = file.parent()?.is_dir() && !file.exists();
         if is_free && self.passes_test() { Some(file) } else { None }
     }
@@ -288,32 +276,5 @@ impl WebServer for NginxServer {
     fn line_removal(&self) -> Option<LineRemoval> {
         let removal = line_removal::of(&self.traces, &self.instance.name)?;
         if self.passes_test() { Some(removal) } else { None }
-    }
-}
-
-/// Adds the ways in which one `server` block answers ACME challenges.
-fn add_challenges(server: &Directive, challenges: &mut Challenges) {
-    for location in server.find("location") {
-        let path = trimmed(location.word(location.words.len() - 1));
-        if !path.contains(CHALLENGE_WORD) && !path.ends_with(".well-known") {
-            continue;
-        }
-
-        let answers = |name: &str| ["return", "alias"].contains(&name) || name.ends_with("_pass");
-        let has_own_answer = location.block.iter().any(|one| answers(one.word(0)));
-        let inherits = !has_own_answer && path.contains(CHALLENGE_WORD);
-        let roots =
-            [location.children("root"), if inherits { server.children("root") } else { Vec::new() }].concat();
-
-        // nginx appends the whole URL path to a `root`, but only the part after the location's path to an `alias`.
-        if let Some(root) = roots.first() {
-            challenges.folders.push([trimmed(root.word(1)), CHALLENGES].concat());
-        } else if let Some((alias, rest)) =
-            location.children("alias").first().zip(CHALLENGES.strip_prefix(path))
-        {
-            challenges.folders.push([trimmed(alias.word(1)), rest].concat());
-        } else {
-            challenges.has_rules |= has_own_answer;
-        }
     }
 }

@@ -8,7 +8,8 @@
 
 use serde_json::{Value, json};
 
-use super::settings::{self, ErrorPages, NginxSettings};
+use super::error_pages::ErrorPages;
+use super::settings::{self, NginxSettings};
 use crate::tools::web::facts::plan::{Copied, SharedSite};
 use crate::tools::web::facts::trust::HASHED_FOLDER;
 use crate::tools::web::render::hand_over::{

@@ -4,27 +4,32 @@
 //! A *flaw* is a setting in the operator's configuration that would harm the hand-over. The *plan* lists this server's
 //! shared sites, and the *survey* is the plan with all else that picored's files are made from. "picored's folders" are
 //! /etc/picored-web for the hand-over, and /etc/picored-acme for the relay.
+//!
+//! `instance.rs` describes where a web server runs, and `changes.rs` has the types for changes to the operator's files.
 
-use core::net::IpAddr;
+mod changes;
+mod instance;
+mod networks;
+mod support;
+
+pub use changes::{Changes, LineAdvice, LineRemoval, SiteEdit};
+pub use instance::WebInstance;
+pub use networks::outside_of;
+pub use support::{is_header_name, present_flaws, run, version_in};
+
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use super::traces::Traces;
-use crate::tools::host::place::Place;
-use crate::tools::host::place::process::Process;
-use crate::tools::host::program;
-use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::marks::MARKS;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 
+/// The end of a warning about a web server that picored's files cannot be added to.
 pub const REFUSE_ADVICE: &str = "It has no hand-over either, so use the handler `refuse`; see refuse.md.";
 
 /// One kind of web server, such as nginx.
@@ -73,14 +78,15 @@ pub trait WebServer {
     /// The flaws in the configuration for this name. Returns `None` if no part that serves the name has picored's line.
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>>;
 
-    /// The changes that the operator must make in his files, other than what [`LineAdvice::advice`] and [`Self::flaws`]
-    /// say.
+    /// The changes that the operator's files need, other than what [`LineAdvice::advice`] and [`Self::flaws`] say.
     fn changes(&self, _survey: &WebSurvey) -> Changes {
         Changes::default()
     }
 
     /// Tests the new files, and puts them into effect. After an error, the web server keeps running with the old ones.
     fn reload(&self) -> Result<Reloaded, String>;
+
+    // The remaining methods have a default, because only some kinds of web server have anything to say.
 
     /// The host names in the configuration, in their order, as they are written.
     fn names(&self) -> Vec<String> {
@@ -162,19 +168,6 @@ pub trait WebServer {
     }
 }
 
-/// A web server that is installed on the host, or that runs in a container.
-#[derive(Clone, Default)]
-pub struct WebInstance {
-    /// The name of the web server's process.
-    pub name: String,
-    /// The host or the container, through which the web server's files are read.
-    pub place: Place,
-    /// The main process, if the web server is running.
-    pub process: Option<Process>,
-    /// The port at which this web server has taken a connection for the site. `None` if it has not.
-    pub port: Option<u16>,
-}
-
 /// One name of a site.
 pub struct ServedName<'a> {
     pub plan: &'a HandOverPlan,
@@ -183,122 +176,8 @@ pub struct ServedName<'a> {
     pub has_line: bool,
 }
 
-/// The advice on how a web server includes picored's file.
-pub struct LineAdvice {
-    /// The line for the hand-over and the relay, and where to put it.
-    pub advice: &'static str,
-    /// The line for an operator who wants only the relay.
-    pub relay_alone: &'static str,
-}
-
-/// The changes that the operator's own files still need.
-#[derive(Default)]
-pub struct Changes {
-    /// The exact changes, as the lines of a diff. They add picored's line wherever that is missing.
-    pub diff: Vec<String>,
-    /// The changes that can only be described in words. A note may come several times.
-    pub notes: Vec<String>,
-}
-
 pub enum Reloaded {
     Done,
     /// picored has no safe way to reload the web server, so the operator must do it. The new files stay.
     ByOperator,
-}
-
-/// One of the operator's files, before and after picored's line is added or removed.
-pub struct SiteEdit {
-    pub web_server: String,
-    /// The file's path with all links resolved, so that a link in `sites-enabled` stays a link.
-    pub path: PathBuf,
-    pub before: String,
-    pub after: String,
-    pub diff: String,
-    /// The reason why the line must not be added yet, if there is one.
-    pub obstacle: Option<&'static str>,
-}
-
-impl Changes {
-    pub fn text(self) -> Vec<String> {
-        let notes = BTreeSet::from_iter(self.notes).into_iter().map(|note| format!("Note: {note}."));
-        self.diff.into_iter().chain(notes).collect()
-    }
-}
-
-/// The changes that take picored's line out of one web server.
-pub struct LineRemoval {
-    pub web_server: String,
-    /// The operator's files without the line.
-    pub edits: Vec<SiteEdit>,
-    /// The files that picored has written, and that are of no use without the line.
-    pub deletions: Vec<PathBuf>,
-}
-
-impl WebInstance {
-    /// The main process, if it is known to serve the site. Another process of that name may belong to an application.
-    pub fn front(&self) -> Option<&Process> {
-        self.process.as_ref().filter(|_| self.port.is_some())
-    }
-
-    pub fn arguments(&self) -> Vec<String> {
-        self.front().map(Process::arguments).unwrap_or_default()
-    }
-
-    /// The advice for a container that does not mount picored's folders. A folder that was deleted and made again counts as
-    /// missing, because the container still has the old one.
-    pub fn missing_mounts(&self) -> Vec<String> {
-        let folders = [facts::FOLDER, MARKS];
-        if !self.place.is_container() || folders.iter().all(|folder| self.place.shares(folder)) {
-            return Vec::new();
-        }
-
-        let mut lines = vec![
-            format!("{} runs in a container. Give its service in the compose file these lines:", self.name),
-            "  volumes:".into(),
-        ];
-        lines.extend(folders.map(|folder| format!("    - {folder}:{folder}:ro")));
-        lines.push("Then run `docker compose up -d --force-recreate`. See docker.md.".into());
-        lines
-    }
-}
-
-/// Takes a table of flaws, each with whether the configuration has it, and returns those that it has.
-pub fn present_flaws(table: impl IntoIterator<Item = (Flaw, bool)>) -> Vec<Flaw> {
-    table.into_iter().filter(|(_, is_present)| *is_present).map(|(flaw, _)| flaw).collect()
-}
-
-/// Runs a program of the host, and returns all that it has printed: as `Ok` if it has succeeded, and otherwise as `Err`.
-pub fn run(words: &[&str]) -> Result<String, String> {
-    program::all_output(Command::new(words[0]).args(&words[1..]).current_dir("/"), "")
-}
-
-/// The first three numbers in a text.
-pub fn version_in(text: &str) -> Vec<u32> {
-    text.split(|letter: char| !letter.is_ascii_digit())
-        .filter_map(|number| number.parse().ok())
-        .take(3)
-        .collect()
-}
-
-/// The addresses that are in none of the networks, sorted. A network is an address, with or without a prefix length.
-pub fn outside_of(networks: &[String], addrs: &[IpAddr]) -> Vec<String> {
-    let outside = addrs.iter().filter(|addr| !networks.iter().any(|network| contains(network, **addr)));
-    BTreeSet::from_iter(outside).iter().map(ToString::to_string).collect()
-}
-
-fn contains(network: &str, addr: IpAddr) -> bool {
-    // An IPv4 address goes into the top 32 bits, so that a prefix length counts from the same end in both families.
-    let bits = |addr: IpAddr| match addr {
-        IpAddr::V4(addr) => u128::from(addr.to_bits()) << 96,
-        IpAddr::V6(addr) => addr.to_bits(),
-    };
-    let (start, length) = network.trim().split_once('/').unwrap_or((network.trim(), "128"));
-    let (Ok(start), Ok(length)) = (start.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
-    start.is_ipv4() == addr.is_ipv4() && (bits(start) ^ bits(addr)).leading_zeros() >= length
-}
-
-/// Whether the word is a header's name that needs no quotes in a configuration.
-pub fn is_header_name(word: &str) -> bool {
-    word.starts_with(|letter: char| letter.is_ascii_alphabetic())
-        && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

@@ -1,0 +1,58 @@
+//! Finds out how the operator's own `server` blocks answer a CA's challenges, so that the relay can go on doing the same.
+//!
+//! For example, `location /.well-known/acme-challenge/ { root /var/www/acme; }` means that the ACME client puts its tokens into
+//! `/var/www/acme/.well-known/acme-challenge`. A location may also answer with a rule of its own, such as `proxy_pass`.
+
+use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
+use crate::tools::web::facts::learned::Renewal;
+use crate::tools::web::servers::directives::Directive;
+
+/// Adds the ways in which one `server` block answers challenges.
+pub fn add(server: &Directive, challenges: &mut Challenges) {
+    for location in server.find("location") {
+        let path = trimmed(location.word(location.words.len() - 1));
+        if !path.contains(CHALLENGE_WORD) && !path.ends_with(".well-known") {
+            continue;
+        }
+
+        match token_folder(server, location, path) {
+            Some(folder) => challenges.folders.push(folder),
+            None => challenges.has_rules |= has_own_answer(location),
+        }
+    }
+}
+
+/// One renewal for each of the block's names, and each folder from which it serves tokens.
+pub fn renewals(server: &Directive) -> Vec<Renewal> {
+    let mut challenges = Challenges::default();
+    add(server, &mut challenges);
+
+    let mut renewals = Vec::new();
+    for name in server.children("server_name").iter().flat_map(|list| &list.words[1..]) {
+        for folder in &challenges.folders {
+            renewals.push(Renewal::new("the ACME client", name, folder));
+        }
+    }
+    renewals
+}
+
+/// The folder from which the location for this URL `path` serves tokens, if it does.
+fn token_folder(server: &Directive, location: &Directive, path: &str) -> Option<String> {
+    let mut roots = location.children("root");
+    if path.contains(CHALLENGE_WORD) && !has_own_answer(location) {
+        roots.extend(server.children("root"));
+    }
+
+    // nginx appends the whole URL path to a `root`, but only the part after the location's path to an `alias`.
+    if let Some(root) = roots.first() {
+        return Some([trimmed(root.word(1)), CHALLENGES].concat());
+    }
+    let alias = *location.children("alias").first()?;
+    Some([trimmed(alias.word(1)), CHALLENGES.strip_prefix(path)?].concat())
+}
+
+/// Whether the location answers in another way than with the files below its `root`.
+fn has_own_answer(location: &Directive) -> bool {
+    let mut names = location.block.iter().map(|directive| directive.word(0));
+    names.any(|name| name == "return" || name == "alias" || name.ends_with("_pass"))
+}
