@@ -18,7 +18,7 @@ pub trait Database: Sync {
     /// The fields of [`DataState`] that a dump does not tell: the version and the rights.
     fn describe(&self) -> Result<DataState, String>;
 
-    /// The database's birth marks, such as the times of creation of its oldest tables. They show whether it was created anew.
+    /// The database's *births*, such as the times of creation of its oldest tables. They show whether it was created anew.
     /// A database that is missing or has no table has none. The query is quick.
     fn births(&self) -> Result<Vec<String>, String>;
 

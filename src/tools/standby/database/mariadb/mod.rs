@@ -7,9 +7,13 @@
 mod accounts;
 mod catalog;
 mod client;
+mod columns;
+mod definitions;
 mod load;
+mod plan;
 mod rows;
 mod schema;
+mod script;
 mod statements;
 
 use std::fs::File;
@@ -121,7 +125,7 @@ impl Database for MariaDb {
         for object in schema.objects.iter().filter(|object| object.kind <= Kind::Table) {
             match object.kind {
                 Kind::Table => out.write_all(
-                    object.create_table(&object.name, load::counter(dump, &object.name)).as_bytes(),
+                    object.create_table(&object.name, script::counter(dump, &object.name)).as_bytes(),
                 )?,
                 _ => out.write_all(object.sql.as_bytes())?,
             }
@@ -188,7 +192,7 @@ fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, S
 
     for table in &after.tables {
         if table.is_in_memory {
-            dump.mark_volatile(&table.piece());
+            dump.note_volatile(&table.piece());
             continue;
         }
         dump.index.table_births.insert(table.piece(), after.births[&table.name].clone());

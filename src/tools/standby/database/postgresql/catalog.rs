@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::client::Client;
 use super::reader;
-use super::roles::SETTING;
+use super::role_queries::SETTING;
 use super::schema::{DATABASE, Entry, LARGE_OBJECTS, SEQUENCES};
 use crate::tools::host::program;
 use crate::tools::standby::database::applied::Fingerprints;
@@ -97,8 +97,8 @@ pub fn sequences(client: &Client) -> Result<Vec<Sequence>, String> {
     client.rows(COUNTERS)
 }
 
-/// A mark for each of the oldest relations, made of the cluster's ID and the OID. A database that was created anew has none
-/// of its earlier marks.
+/// A *birth* for each of the oldest relations, made of the cluster's ID and the OID. A database that was created anew has none
+/// of its earlier births.
 pub fn births(settings: &ServerSettings, relations: &[Relation]) -> Vec<String> {
     relations
         .iter()

@@ -1,6 +1,6 @@
 //! A PostgreSQL database, from version 12 on. pg_dump makes the dump, and `reader.rs` splits that into pieces.
 //!
-//! A *piece* is a file with the rows of one table, and an *entry* is pg_dump's SQL for one object. *Births* are marks that
+//! A *piece* is a file with the rows of one table, and an *entry* is pg_dump's SQL for one object. *Births* are values that
 //! change when the database or a table is created anew. A *lack* is something that this server would miss as the primary.
 //!
 //! The rows of a materialized view are not sent. Its piece has only a *stamp*, a text that changes when the primary refreshes
@@ -8,12 +8,17 @@
 
 mod catalog;
 mod client;
+mod dump_text;
 mod lexer;
 mod load;
 mod migration;
 mod reader;
+mod role_queries;
 mod roles;
 mod schema;
+mod stale;
+mod transaction;
+mod undo;
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -114,7 +119,7 @@ impl Database for PostgreSql {
             dump.add_counter(&sequence.name, sequence.value, sequence.table.as_deref());
         }
         for table in relations.iter().filter(|relation| relation.is_unlogged) {
-            dump.mark_volatile(&table.name);
+            dump.note_volatile(&table.name);
         }
         let tables = relations.iter().filter(|relation| !relation.is_view);
         dump.index.table_births = tables.map(|table| (table.name.clone(), table.oid.to_string())).collect();
@@ -141,11 +146,12 @@ impl Database for PostgreSql {
         let pieces = Vec::from_iter(dump.index.data());
         let (late, early): (Vec<&Entry>, _) = schema.entries.iter().partition(|entry| entry.follows_rows);
 
-        out.write_all(load::DUMP_SETTINGS.as_bytes())?;
+        out.write_all(transaction::DUMP_SETTINGS.as_bytes())?;
         early.iter().try_for_each(|entry| writeln!(out, "{}", migration::creation(entry)))?;
-        load::write_rows(dump, &schema, &pieces, reader == WholeReader::Version0_9, out)?;
+        transaction::write_rows(dump, &schema, &pieces, reader == WholeReader::Version0_9, out)?;
         late.iter().try_for_each(|entry| writeln!(out, "{}", entry.sql))?;
-        load::views(&schema, &pieces).try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))
+        transaction::views(&schema, &pieces)
+            .try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))
     }
 
     fn rescue_commands(&self, file: &str) -> String {

@@ -3,15 +3,16 @@
 //! pg_dump puts a comment with a name and a type, the *header*, before the statements for each object. A header and its
 //! statements are one *entry*. The data does not become entries. Each table's rows go into a file of their own, a *piece*,
 //! and so do the values of all sequences, and all large objects.
+//!
+//! `dump_text.rs` cuts the text into comments, statements and rows. This file puts each in its place.
 
-use std::io::{BufRead, Read};
+use std::io::BufRead;
 
-use super::lexer::{self, Quoting};
+use super::dump_text::{DumpText, TextItem};
+use super::lexer;
 use super::schema::{DATABASE, Entry, Filling, LARGE_OBJECTS, SEQUENCES, Schema, TocDetails};
 use crate::tools::standby::database::dump::{DumpWriter, PieceWriter};
 
-/// The most bytes of a row that are read at once. A longer row is read in parts.
-const ROW_PART_MAX: u64 = 64 << 10;
 const LAST_COMMENT: &str = "PostgreSQL database dump complete";
 const ACCESS_METHOD: &str = "SET default_table_access_method = ";
 
@@ -26,7 +27,7 @@ pub struct DumpContents {
 }
 
 struct DumpReader<'a, 'w> {
-    input: &'a mut dyn BufRead,
+    text: DumpText<'a>,
     /// Where the data is written. `None` for a text that has only a schema.
     output: Option<PieceOutput<'a, 'w>>,
     contents: DumpContents,
@@ -61,16 +62,22 @@ pub fn read_dump(input: &mut dyn BufRead, dump: &mut DumpWriter<'_>) -> Result<D
 impl<'a, 'w> DumpReader<'a, 'w> {
     fn new(input: &'a mut dyn BufRead, output: Option<PieceOutput<'a, 'w>>) -> Self {
         let (contents, origin) = Default::default();
-        Self { input, output, contents, entry: None, origin, access_method: None, has_seen_rows: false }
+        Self {
+            text: DumpText(input),
+            output,
+            contents,
+            entry: None,
+            origin,
+            access_method: None,
+            has_seen_rows: false,
+        }
     }
 
     fn read(mut self) -> Result<DumpContents, String> {
-        while let Some(line) = self.line()? {
-            if let Some(comment) = line.strip_prefix("--") {
-                self.take_comment(comment.trim_start().trim_end_matches('\n'));
-            } else if !line.trim().is_empty() && !is_restriction(&line) {
-                let statement = self.complete_statement(line)?;
-                self.take_statement(&statement)?;
+        while let Some(item) = self.text.next_item()? {
+            match item {
+                TextItem::Comment(comment) => self.take_comment(&comment),
+                TextItem::Statement(statement) => self.take_statement(&statement)?,
             }
         }
         self.end_entry();
@@ -85,41 +92,13 @@ impl<'a, 'w> DumpReader<'a, 'w> {
         Ok(self.contents)
     }
 
-    fn line(&mut self) -> Result<Option<String>, String> {
-        let mut line = Vec::new();
-        self.input.read_until(b'\n', &mut line).map_err(|error| error.to_string())?;
-        Ok((!line.is_empty()).then(|| String::from_utf8_lossy(&line).into()))
-    }
-
-    /// Reads on until a line ends with a semicolon that is in no quotes.
-    fn complete_statement(&mut self, first_line: String) -> Result<String, String> {
-        let (mut statement, mut quoting, mut next) = (String::new(), Quoting::Outside, Some(first_line));
-
-        while let Some(line) = next {
-            let mut has_backslash = false;
-            quoting.advance(line.as_bytes(), &mut |at| has_backslash |= line.as_bytes()[at] == b'\\');
-            if has_backslash {
-                return Err("the dump has a command for psql, which picored does not run".into());
-            }
-
-            statement += &line;
-            if quoting == Quoting::Outside && line.trim_end().ends_with(';') {
-                break;
-            }
-            next = self.line()?;
-        }
-        Ok(statement)
-    }
-
     fn take_comment(&mut self, comment: &str) {
-        let words = || comment.split([' ', '(', ')']).filter_map(|word| word.parse().ok());
-
         // With `--verbose`, comments like `TOC entry 215 (class 1259 OID 16386)` and `Dependencies: 5 214` precede a header.
         if comment.starts_with("TOC entry ") {
-            let [number, catalog, oid] = Vec::from_iter(words())[..] else { return };
+            let [number, catalog, oid] = numbers_in(comment)[..] else { return };
             self.origin = TocDetails { number, catalog, oid, dependencies: Vec::new() };
         } else if comment.starts_with("Dependencies:") {
-            self.origin.dependencies = words().collect();
+            self.origin.dependencies = numbers_in(comment);
         } else if let Some(entry) = parse_header(comment) {
             self.end_entry();
             self.entry = Some(Entry { origin: core::mem::take(&mut self.origin), ..entry });
@@ -177,20 +156,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             return Err("the dump has rows that are in no COPY statement".into());
         };
         let mut piece = output.dump.begin(table)?;
-        let (mut part, mut begins_row) = (Vec::new(), true);
-
-        loop {
-            part.clear();
-            self.input.take(ROW_PART_MAX).read_until(b'\n', &mut part).map_err(|error| error.to_string())?;
-            if part.is_empty() || (begins_row && part == b"\\.\n") {
-                break;
-            }
-            piece.write(&part)?;
-            begins_row = part.ends_with(b"\n");
-            if begins_row {
-                piece.end_row();
-            }
-        }
+        self.text.copy_rows(&mut piece)?;
 
         self.contents.schema.fillings.insert((*table).into(), Filling::Copy(statement.into()));
         self.has_seen_rows = true;
@@ -202,6 +168,11 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             self.contents.schema.entries.push(Entry { follows_rows: self.has_seen_rows, ..entry });
         }
     }
+}
+
+/// The words of a comment that are numbers.
+fn numbers_in(comment: &str) -> Vec<u32> {
+    comment.split([' ', '(', ')']).filter_map(|word| word.parse().ok()).collect()
 }
 
 /// Reads the comment before an entry, which looks like `Name: posts; Type: TABLE; Schema: public; Owner: site`.
@@ -219,10 +190,4 @@ fn is_about_large_objects(entry: &Entry) -> bool {
         "ACL" | "COMMENT" | "SECURITY LABEL" => entry.name.starts_with("LARGE OBJECT"),
         _ => false,
     }
-}
-
-/// Whether a line is `\restrict` or `\unrestrict`, between which pg_dump forbids psql's own commands. Such lines are left
-/// out, because they have a random word, and older versions of psql do not know them.
-fn is_restriction(line: &str) -> bool {
-    line.starts_with("\\restrict") || line.starts_with("\\unrestrict")
 }

@@ -1,0 +1,118 @@
+//! Writes a dump: a folder with one file, a *piece*, for each table, and an index of them.
+//!
+//! The code for each kind of database calls [`DumpWriter::begin`] for a table, writes its rows to the [`PieceWriter`], and passes
+//! that to [`DumpWriter::end`]. The index is written last, by [`DumpWriter::finish`].
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::{Counter, Dump, INDEX, Index, Piece, SCHEMA, file_name};
+use crate::encoding::json;
+use crate::tools::standby::crypto::Digest;
+use crate::tools::standby::disk::{self, MakeRoom};
+
+/// The number of bytes that are written between two checks of the free space.
+const SPACE_CHECK_BYTES: u64 = 8 << 20;
+
+/// Writes a dump into a folder that exists.
+pub struct DumpWriter<'a> {
+    pub folder: &'a Path,
+    pub make_room: MakeRoom<'a>,
+    pub index: Index,
+    /// The digests of the tables' first rows, by the names of the pieces.
+    first_rows: BTreeMap<String, String>,
+}
+
+/// Writes one piece. It stops before the disk is full, which would stop the site too.
+pub struct PieceWriter<'a> {
+    piece: Piece,
+    path: PathBuf,
+    file: BufWriter<File>,
+    digest: Digest,
+    /// The digest of the bytes up to the end of the first row.
+    first_row: Digest,
+    /// The size of the piece up to which the free space has been checked.
+    checked_until: u64,
+    make_room: MakeRoom<'a>,
+}
+
+impl<'a> DumpWriter<'a> {
+    pub fn new(folder: &'a Path, make_room: MakeRoom<'a>) -> Self {
+        Self { folder, make_room, index: Index::default(), first_rows: BTreeMap::new() }
+    }
+
+    pub fn begin(&self, name: &str) -> Result<PieceWriter<'a>, String> {
+        let path = self.folder.join(file_name(name));
+        Ok(PieceWriter {
+            piece: Piece { name: name.into(), ..Piece::default() },
+            file: BufWriter::new(File::create(&path).map_err(disk::error(&path))?),
+            path,
+            digest: Digest::start(),
+            first_row: Digest::start(),
+            checked_until: 0,
+            make_room: self.make_room,
+        })
+    }
+
+    /// Adds the piece to the index.
+    pub fn end(&mut self, mut writer: PieceWriter<'_>) -> Result<(), String> {
+        writer.file.flush().map_err(disk::error(&writer.path))?;
+        if writer.piece.rows > 0 {
+            self.first_rows.insert(writer.piece.name.clone(), writer.first_row.text());
+        }
+        self.index.pieces.push(Piece { digest: writer.digest.text(), ..writer.piece });
+        Ok(())
+    }
+
+    pub fn add_text(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let mut piece = self.begin(name)?;
+        piece.write(text.as_bytes())?;
+        self.end(piece)
+    }
+
+    pub fn add_schema(&mut self, schema: &impl Serialize) -> Result<(), String> {
+        self.add_text(SCHEMA, &json::text(schema))
+    }
+
+    /// Adds a counter. The piece of the `table` that it numbers must be complete.
+    pub fn add_counter(&mut self, name: &str, value: u64, table: Option<&str>) {
+        let first_row = table.and_then(|table| self.first_rows.get(table)).cloned();
+        self.index.counters.insert(name.into(), Counter { value, first_row, reuses_numbers: false });
+    }
+
+    /// Notes that a restart or a crash empties this table.
+    pub fn note_volatile(&mut self, table: &str) {
+        if let Some(piece) = self.index.pieces.iter_mut().find(|piece| piece.name == table) {
+            piece.is_volatile = true;
+        }
+    }
+
+    pub fn finish(self) -> Result<Dump, String> {
+        disk::replace(&self.folder.join(INDEX), &json::text(&self.index))?;
+        Ok(Dump { folder: self.folder.into(), index: self.index })
+    }
+}
+
+impl PieceWriter<'_> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.piece.bytes += bytes.len() as u64;
+        if self.piece.bytes > self.checked_until {
+            (self.make_room)(&self.path, SPACE_CHECK_BYTES + bytes.len() as u64)?;
+            self.checked_until = self.piece.bytes + SPACE_CHECK_BYTES;
+        }
+
+        self.digest.add(bytes);
+        if self.piece.rows == 0 {
+            self.first_row.add(bytes);
+        }
+        self.file.write_all(bytes).map_err(disk::error(&self.path))
+    }
+
+    pub fn end_row(&mut self) {
+        self.piece.rows += 1;
+    }
+}

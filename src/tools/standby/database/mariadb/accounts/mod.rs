@@ -1,0 +1,131 @@
+//! The accounts that a database needs. A standby creates those that it lacks, and gives them rights only in that database.
+//!
+//! An account that the standby has keeps its password, because the application there may depend on it.
+//!
+//! The *source* is the server that gives the copy. It calls [`read`], and puts the result into its dump. The standby calls
+//! [`create_missing`] before the load, and [`follow_rights`] after it. `listing.rs` reads the accounts of either server.
+
+mod listing;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::client::{Client, literal};
+use crate::tools::standby::database::applied::Applied;
+use listing::read_all;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Account {
+    user: String,
+    /// The host that the account logs in from. It is empty for a role of MariaDB.
+    host: String,
+    /// The statement that creates it.
+    creation: String,
+    /// Set if a view, trigger, routine or event of the database runs with this account's rights.
+    is_definer: bool,
+    /// Set if it has rights on the whole server.
+    #[serde(skip)]
+    is_admin: bool,
+    /// Set if it was given rights in this database in particular, or may write to all without being an administrator.
+    #[serde(skip)]
+    has_own_grants: bool,
+    /// Its rights in the database, such as `SELECT ON *` or ``EXECUTE ON FUNCTION `f` ``. The global ones count as rights on `*`,
+    /// and those of its roles as its own.
+    rights: BTreeSet<String>,
+}
+
+/// The accounts that have rights in the database, or that something in it runs as.
+pub fn read(client: &Client) -> Result<Vec<Account>, String> {
+    let mut needed = Vec::from_iter(read_all(client)?.into_values());
+    needed.retain(|account| !account.user.is_empty() && (account.is_definer || account.has_own_grants));
+
+    // MySQL's hashes have bytes that are no text.
+    let as_text = if client.server.version.is_mariadb {
+        ""
+    } else {
+        "/*!80017 SET print_identified_with_as_hex = 1 */; "
+    };
+    for account in &mut needed {
+        account.creation = if account.host.is_empty() {
+            format!("CREATE ROLE {}", account.name())
+        } else if account.is_admin {
+            // An administrator's password stays on his server.
+            format!("CREATE USER {} ACCOUNT LOCK", account.name())
+        } else {
+            client.query(&format!("{as_text}SHOW CREATE USER {}", account.name()))?.concat().concat()
+        };
+    }
+    Ok(needed)
+}
+
+/// Creates the missing accounts. Returns what is left for the operator to do.
+pub fn create_missing(client: &Client, source: &[Account]) -> Result<Vec<String>, String> {
+    let (own, mut lacks) = (read_all(client)?, Vec::new());
+    let is_from_source = |account: &Account| source.iter().any(|known| known.key() == account.key());
+
+    for account in source.iter().filter(|account| !own.contains_key(&account.key())) {
+        // A namesake is an account that only this server has, with the same user and another host. The application here
+        // probably logs in with it. The server might prefer a second account of that name, with another password, so none is
+        // created.
+        let has_namesake =
+            own.values().any(|other| other.user == account.user && !other.is_admin && !is_from_source(other));
+        let result = match (has_namesake, account.is_definer) {
+            (true, false) => Ok(()),
+            (true, true) => Err("an account of that name has another host".into()),
+            (false, _) => client.query(&account.creation).map(drop),
+        };
+        if let Err(why) = result {
+            lacks.push(format!(
+                "the database's account {} is missing here; create it as on the primary ({why})",
+                account.key()
+            ));
+        }
+    }
+    Ok(lacks)
+}
+
+/// Grants the missing rights, and revokes those that the source has revoked. The tables and routines must exist. Returns what is
+/// left for the operator to do.
+pub fn follow_rights(
+    client: &Client,
+    source: &[Account],
+    applied: &mut Applied,
+) -> Result<Vec<String>, String> {
+    let own = read_all(client)?;
+    let (mut grants, mut revocations) = (String::new(), BTreeSet::new());
+
+    for account in source {
+        let Some(here) = own.get(&account.key()) else { continue };
+        for right in account.rights.difference(&here.rights) {
+            grants += &format!("GRANT {right} TO {};\n", account.name());
+        }
+        revocations
+            .extend(account.rights.iter().map(|right| format!("REVOKE {right} FROM {};\n", account.name())));
+    }
+
+    let revocations = applied.follow_rights(revocations).concat();
+    if !revocations.is_empty() {
+        // A right that has gone with its table or its account gives an error.
+        client.run_all(&revocations)?;
+    }
+    let errors = if grants.is_empty() { Vec::new() } else { client.run_all(&grants)? };
+    let warning = errors
+        .first()
+        .map(|error| format!("an account lacks a right here; compare SHOW GRANTS on both servers ({error})"));
+    Ok(Vec::from_iter(warning))
+}
+
+impl Account {
+    fn key(&self) -> String {
+        format!("{}@{}", self.user, self.host)
+    }
+
+    /// The account's name, quoted for a statement.
+    fn name(&self) -> String {
+        match &*self.host {
+            "" => literal(&self.user),
+            host => format!("{}@{}", literal(&self.user), literal(host)),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Decides which columns of a table go into a dump, and how their values are written. `catalog.rs` calls it for each table.
+//!
+//! A computed column is left out, because the other server computes it again. A *system-versioned* table of MariaDB also keeps
+//! its old rows, and two computed *period* columns say when each row was valid. Those two are dumped if the history is.
+
+use super::client::{Row, Version};
+use super::schema::{Column, ColumnKind, Table};
+
+const BYTE_TYPES: [&str; 17] = [
+    "binary",
+    "varbinary",
+    "tinyblob",
+    "blob",
+    "mediumblob",
+    "longblob",
+    "bit",
+    "vector",
+    "geometry",
+    "point",
+    "linestring",
+    "polygon",
+    "multipoint",
+    "multilinestring",
+    "multipolygon",
+    "geometrycollection",
+    "geomcollection",
+];
+
+/// What `information_schema.columns` says about one column.
+struct ListedColumn<'a> {
+    name: &'a str,
+    data_type: &'a str,
+    extra: &'a str,
+    /// The expression that computes the column.
+    expression: &'a str,
+}
+
+/// Describes a table for the dump. Each of the `rows` has the table's name, and then the fields of a [`ListedColumn`].
+pub fn describe_table(name: &str, table_type: &str, engine: &str, rows: &[&Row], version: Version) -> Table {
+    let columns = Vec::from_iter(rows.iter().map(|row| ListedColumn {
+        name: &row[1],
+        data_type: &row[2],
+        extra: &row[3],
+        expression: &row[4],
+    }));
+    let is_versioned = table_type == "SYSTEM VERSIONED";
+    let has_history = is_versioned && can_insert_history(&columns, version);
+
+    let mut dumped = Vec::new();
+    for column in &columns {
+        if !column.is_computed() || (has_history && column.is_period()) {
+            dumped.push(Column { name: column.name.into(), kind: column.kind() });
+        }
+    }
+    // A table that declares no period columns has two hidden ones.
+    if has_history && !columns.iter().any(ListedColumn::is_period) {
+        dumped.extend(
+            ["row_start", "row_end"].map(|name| Column { name: name.into(), kind: ColumnKind::Text }),
+        );
+    }
+
+    Table {
+        name: name.into(),
+        columns: dumped,
+        has_history,
+        is_plain_innodb: engine == "InnoDB" && !is_versioned,
+        is_in_memory: engine == "MEMORY",
+    }
+}
+
+/// Whether old rows can be inserted again. This needs MariaDB 10.11, and periods that are timestamps instead of transaction IDs.
+fn can_insert_history(columns: &[ListedColumn<'_>], version: Version) -> bool {
+    let mut periods = columns.iter().filter(|column| column.is_period());
+    version.is_mariadb_from(10, 11) && periods.all(|column| column.data_type == "timestamp")
+}
+
+impl ListedColumn<'_> {
+    fn is_period(&self) -> bool {
+        matches!(self.expression, "ROW START" | "ROW END")
+    }
+
+    fn is_computed(&self) -> bool {
+        ["VIRTUAL GENERATED", "STORED GENERATED"].iter().any(|extra| self.extra.contains(extra))
+    }
+
+    fn kind(&self) -> ColumnKind {
+        match self.data_type {
+            "float" => ColumnKind::Float,
+            data_type if BYTE_TYPES.contains(&data_type) => ColumnKind::Bytes,
+            _ => ColumnKind::Text,
+        }
+    }
+}
