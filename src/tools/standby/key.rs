@@ -1,6 +1,6 @@
 //! The SSH key of the copy. It is derived from the gossip key, so all servers have it without any exchange.
 //!
-//! root's `authorized_keys` lets it run `serve.rs`, and nothing else.
+//! root's `authorized_keys` lets it run `serve/`, and nothing else.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::wire::base64;
 
 /// The step of `__copy` that sshd runs.
 pub const SERVE: &str = "serve";
-/// The comment that marks picored's lines in `authorized_keys`.
+/// The comment that identifies picored's lines in `authorized_keys`.
 const COMMENT: &str = "picored-copy";
 const KIND: &str = "ssh-ed25519";
 /// The options of the key in `authorized_keys`. Older versions of dropbear know these, but not `restrict`.

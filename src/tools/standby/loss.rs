@@ -2,8 +2,8 @@
 //!
 //! A primary that boots without its volume often creates an empty database, and passes its checks. To notice that, it notes
 //! two facts about each *entry* (a folder or database in the app's setting `copy`) whenever it gives a copy: the number of
-//! files or rows, and the *births*. Those are marks, such as times of creation, of the oldest tables or files. If none of the
-//! noted marks is left, the entry was created anew. If over half of its rows or files are gone too, it is *lost*.
+//! files or rows, and the *births*. Those are values, such as times of creation, of the oldest tables or files. If none of the
+//! noted births is left, the entry was created anew. If over half of its rows or files are gone too, it is *lost*.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -84,7 +84,7 @@ pub fn note_own_data(site: &StandbyApp<'_>) -> Result<(), String> {
     note(site, DataVersion { term: site.daemon().role()?.term, serial: 0 }, &states)
 }
 
-/// Describes an entry by its birth marks and its number of files or rows only.
+/// Describes an entry by its births and its number of files or rows only.
 fn measure(site: &StandbyApp<'_>, data: Data<'_>) -> DataState {
     match count(site, data) {
         Ok(item_count) => {

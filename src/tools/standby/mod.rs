@@ -15,12 +15,14 @@ mod docker;
 mod drain;
 mod fetch;
 mod folder;
+mod follow;
 mod key;
 mod link;
 mod look_up;
 mod loss;
 mod promotion;
 mod proposal;
+mod protocol;
 mod readiness;
 mod record;
 mod rights;
@@ -51,7 +53,7 @@ use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
-use set_up::CopyCaller;
+use follow::{CopyCaller, follow_primary};
 use site::StandbyApp;
 pub use site::saves_folder;
 
@@ -139,7 +141,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
         match record::try_lock(&site) {
             Ok(None) => {}
             Ok(Some(_lock)) if turns::is_paused(&site) => {}
-            Ok(Some(_lock)) => drop(set_up::follow_primary(&site, CopyCaller::Daemon, &|_| {})),
+            Ok(Some(_lock)) => drop(follow_primary(&site, CopyCaller::Daemon, &|_| {})),
             Err(why) => drop(site.daemon().report(CopyStep::Fail { why: &why })),
         }
     }
@@ -150,7 +152,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
 fn catch_up(site: &StandbyApp<'_>, is_forced: bool) -> Result<(), String> {
     let _lock = record::lock(site)?;
     let caller = if is_forced { CopyCaller::ForcingOperator } else { CopyCaller::Operator };
-    let lacks = set_up::follow_primary(site, caller, &|line| say(site, line))?;
+    let lacks = follow_primary(site, caller, &|line| say(site, line))?;
     if lacks.is_empty() { Ok(()) } else { Err(lacks.join("; also, ")) }
 }
 

@@ -154,29 +154,41 @@ fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
         )));
     }
 
+    Some(of_promotion(site, role, old, new))
+}
+
+/// Says whether the server `new` could become the primary in place of `old`.
+fn of_promotion(site: &StandbyApp<'_>, role: &Role, old: &str, new: &str) -> CopyFinding {
     let change = format!("{new} becomes the primary, in place of {old}");
-    // While the old primary takes writes, the switch needs a last copy, which only picored can make. Otherwise it depends on
-    // the data that the new primary already has, and only that server can judge it.
-    Some(match site.copying() {
-        Copying::Made if new != site.node() => {
-            CopyFinding::Note(format!("{change}, once {new} has this file"))
-        }
-        Copying::Made if role.has_writes && role.failure.is_empty() => {
+    let (copying, is_this_server) = (site.copying(), new == site.node());
+    if copying == Copying::Made && !is_this_server {
+        return CopyFinding::Note(format!("{change}, once {new} has this file"));
+    }
+
+    // While the old primary takes writes, the switch needs a last copy, which only picored can make.
+    if role.has_writes {
+        return if copying != Copying::Made {
+            CopyFinding::Fail(format!(
+                "{new} lacks the latest writes to {old}; run `picored maint on` there and copy its data, or name {old} \
+                 first in \"prefer\""
+            ))
+        } else if role.failure.is_empty() {
             CopyFinding::Note(format!("{change}. Writes pause for the last copy"))
-        }
-        Copying::Made if role.has_writes => CopyFinding::Fail(format!(
-            "{new} cannot become the primary until `picored copy` works: {}",
-            role.failure
-        )),
-        _ if role.has_writes => CopyFinding::Fail(format!(
-            "{new} lacks the latest writes to {old}; run `picored maint on` there and copy its data, or name {old} \
-             first in \"prefer\""
-        )),
-        _ if new != site.node() => CopyFinding::Note(change),
-        copying => match promotion::obstacle(site, role) {
-            Some(obstacle) => CopyFinding::Fail(obstacle),
-            None if copying == Copying::Unknown => CopyFinding::Note(change),
-            None => CopyFinding::Note(format!("{change}; {}", promotion::describe_age(new, role))),
-        },
-    })
+        } else {
+            CopyFinding::Fail(format!(
+                "{new} cannot become the primary until `picored copy` works: {}",
+                role.failure
+            ))
+        };
+    }
+
+    // Otherwise it depends on the data that the new primary already has, and only that server can judge it.
+    if !is_this_server {
+        return CopyFinding::Note(change);
+    }
+    match promotion::obstacle(site, role) {
+        Some(obstacle) => CopyFinding::Fail(obstacle),
+        None if copying == Copying::Unknown => CopyFinding::Note(change),
+        None => CopyFinding::Note(format!("{change}; {}", promotion::describe_age(new, role))),
+    }
 }

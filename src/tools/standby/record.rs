@@ -1,7 +1,7 @@
 //! What a standby has loaded. The record is in the app's folder, and version 0.9 can read it too.
 //!
 //! An *entry* is one folder or database in the app's setting `copy`, and the *source* is the server that gave the copy. A
-//! *save* is a folder in this server's *store*, with the data that a copy has replaced. *Birth marks*, such as times of
+//! *save* is a folder in this server's *store*, with the data that a copy has replaced. *Births*, such as times of
 //! creation, tell tables and files from later ones of the same name. A *volume* is a mounted file system that a folder is on,
 //! or has inside it. The fields named `own_…` describe the data on this server.
 
@@ -50,7 +50,7 @@ pub struct Loaded {
     pub serial: u64,
     /// The source's boot ID at the last copy.
     pub boot: String,
-    /// The birth marks of the data here, after the copy. They show if other data has taken its place since.
+    /// The births of the data here, after the copy. They show if other data has taken its place since.
     pub own_births: Vec<String>,
 
     /// The digest of a folder here, after the copy.
@@ -59,7 +59,7 @@ pub struct Loaded {
     pub own_volumes: Option<Vec<Volume>>,
     /// The volumes of a folder on the source. `None` unless the source has reported them.
     pub volumes: Option<Vec<Volume>>,
-    /// Set if the last copy of a folder was incomplete: it has held its deletions back, has left out a link, or has lacked an
+    /// Set if the last copy of a folder was incomplete: it was not allowed to delete, has left out a link, or has lacked an
     /// owner.
     pub is_partial: bool,
     /// Set while a volume of a folder is missing on the source.
@@ -114,17 +114,21 @@ pub struct Inherited {
 }
 
 impl Loaded {
+    /// Whether a copy of the entry has been made, and the last one was not interrupted.
+    pub fn is_finished(&self) -> bool {
+        !self.digest.is_empty()
+    }
+
     /// The last dump in this folder. `None` if version 0.9 has made the last copy, because an index there is then out of date.
     pub fn last_dump(&self, folder: &Path) -> Option<Dump> {
         // A finished load of some rows always leaves notes in `applied`, unless version 0.9 has made it.
-        let is_from_0_9 =
-            !self.digest.is_empty() && self.applied == Applied::default() && self.item_count > 0;
+        let is_from_0_9 = self.is_finished() && self.applied == Applied::default() && self.item_count > 0;
         Dump::open(folder).ok().filter(|_| !is_from_0_9)
     }
 
-    /// Whether data with these birth marks has taken the place of what the last copy has left here.
+    /// Whether data with these births has taken the place of what the last copy has left here.
     pub fn is_displaced(&self, own_births: &[String]) -> bool {
-        !self.digest.is_empty() && !own_births.is_empty() && state::is_recreated(&self.own_births, own_births)
+        self.is_finished() && !own_births.is_empty() && state::is_recreated(&self.own_births, own_births)
     }
 }
 

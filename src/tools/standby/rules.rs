@@ -6,7 +6,7 @@
 //! - *Pieces*: one for each table, with its digest and number of rows. `lasting_rows` are those with rows that survive a
 //!   restart.
 //! - *Counters*: sequences and the like, which only rise in normal use. Each has a digest of its table's first row.
-//! - *Births*: marks, such as times of creation, that change when the database or a table is created anew.
+//! - *Births*: values, such as times of creation, that change when the database or a table is created anew.
 //!
 //! For example, the counter of `posts` falls from 900 to 700. If the first row is the same, an old backup was restored, which
 //! is `Back`. If it differs, the table may just have been emptied and filled again, which is `Doubtful`.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Data that has lost no more than this many files or rows has not shrunk, however little is left.
 pub const SHRINK_MARGIN: u64 = 10;
-/// The most birth marks that describe an entry. See [`DataState::births`].
+/// The most births that describe an entry. See [`DataState::births`].
 pub const BIRTHS_MAX: usize = 16;
 
 /// A description of the data of one entry of `copy`, which is a folder or a database.
@@ -27,9 +27,9 @@ pub struct DataState {
 
     /// Why the entry cannot be read. The other fields are then empty.
     pub trouble: Option<String>,
-    /// The birth marks of the oldest tables, or of a folder's oldest children. A birth mark, such as a time of creation,
+    /// The births of the oldest tables, or of a folder's oldest children. A *birth*, such as a time of creation,
     /// tells a table or a file from a later one of the same name. So data that was created anew has none of its earlier
-    /// marks.
+    /// births.
     pub births: Vec<String>,
     /// The database server and its release series, such as `PostgreSQL 15`.
     pub version: Option<String>,
@@ -60,7 +60,7 @@ pub struct Rights {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Volume {
     pub mount_point: String,
-    /// The birth mark of the volume's root, which tells it from another volume at the same place.
+    /// The birth of the volume's root, which tells it from another volume at the same place.
     pub birth: Option<String>,
 }
 
@@ -74,7 +74,7 @@ pub struct OutwardLink {
     pub leads_to_folder: bool,
 }
 
-/// Whether data with the marks `now` was created after the data with the marks `before`, and has taken its place.
+/// Whether data with the births `now` was created after the data with the births `before`, and has taken its place.
 pub fn is_recreated(before: &[String], now: &[String]) -> bool {
-    !before.is_empty() && before.iter().all(|mark| !now.contains(mark))
+    !before.is_empty() && before.iter().all(|birth| !now.contains(birth))
 }

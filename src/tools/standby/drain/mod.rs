@@ -1,9 +1,9 @@
 //! On the primary: waits until no write can arrive any more, before the last copy of a promotion. This is the *drain*.
 //!
 //! The web server refuses new writes at once. But an upload that began earlier still reaches the application. So each
-//! connection from before the freeze must be closed, or silent for 30 s. The drain waits up to two minutes for the requests
+//! connection from before the freeze must be closed, or idle for 30 s. The drain waits up to two minutes for the requests
 //! under way, closes the TCP connections, and verifies that they are gone. HTTP/3 connections cannot be closed, so it waits
-//! for their silence. An *obstacle* is a reason why a write may still arrive.
+//! until they are idle. An *obstacle* is a reason why a write may still arrive.
 
 mod datagrams;
 mod entrances;

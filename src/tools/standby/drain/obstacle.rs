@@ -12,9 +12,9 @@ use crate::driver::disk::files;
 pub enum DrainObstacle {
     /// A TCP connection of this client has a request under way.
     Request(IpAddr),
-    /// A TCP connection of this client has survived our attempt to close it, and is not silent.
+    /// A TCP connection of this client has survived our attempt to close it, and is not idle.
     Unclosed(IpAddr),
-    /// Some datagrams were not seen, so the silence of HTTP/3 is not proven.
+    /// Some datagrams were not seen, so HTTP/3 may not have been idle.
     MissedDatagrams,
     /// This client still uses an HTTP/3 connection from before the freeze.
     Http3(IpAddr),

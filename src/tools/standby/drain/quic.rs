@@ -1,6 +1,6 @@
 //! Tells from inbound datagrams whether an HTTP/3 connection from before the freeze is still in use.
 //!
-//! The kernel knows no such connections, so we can neither list nor close them. We can only wait for their silence.
+//! The kernel knows no such connections, so we can neither list nor close them. We can only wait until they are idle.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -9,9 +9,9 @@ use std::time::Instant;
 
 use super::obstacle::DrainObstacle;
 
-/// The silence after which a connection counts as ended. Browsers send a ping every 15 s while a request is open, and drop a
-/// connection after 30 s of silence.
-const SILENCE: Duration = Duration::from_secs(30);
+/// The idle time after which a connection counts as ended. Browsers send a ping every 15 s while a request is open, and drop a
+/// connection after 30 s without traffic.
+const IDLE_TIME: Duration = Duration::from_secs(30);
 /// The most flows that are remembered, which takes about 4 MB. Any further flow counts as one from before the freeze.
 const FLOWS_MAX: usize = 50_000;
 /// RFC 8999, 5.1: this bit of the first byte marks a long header, which only a handshake uses.
@@ -27,7 +27,7 @@ pub struct Flows {
 /// Something that shows that a request may have been open at a certain time.
 struct ActivitySign {
     at: Instant,
-    /// What to report until the silence after it has been long enough.
+    /// What to report until the client has been idle for long enough.
     obstacle: DrainObstacle,
 }
 
@@ -69,7 +69,7 @@ impl Flows {
 
     pub fn obstacle(&self, now: Instant) -> Option<DrainObstacle> {
         let ActivitySign { at, obstacle } = &self.last_sign;
-        if now < *at + SILENCE { Some(obstacle.clone()) } else { None }
+        if now < *at + IDLE_TIME { Some(obstacle.clone()) } else { None }
     }
 }
 
@@ -88,32 +88,32 @@ mod tests {
     fn only_silence_that_we_have_seen_counts() {
         let began = Instant::now();
         let mut flows = Flows::new(began);
-        assert!(flows.obstacle(began + SILENCE / 2).is_some());
-        assert_eq!(flows.obstacle(began + SILENCE), None);
+        assert!(flows.obstacle(began + IDLE_TIME / 2).is_some());
+        assert_eq!(flows.obstacle(began + IDLE_TIME), None);
 
-        flows.handle_loss(began + SILENCE);
-        assert_eq!(flows.obstacle(began + SILENCE), Some(DrainObstacle::MissedDatagrams));
+        flows.handle_loss(began + IDLE_TIME);
+        assert_eq!(flows.obstacle(began + IDLE_TIME), Some(DrainObstacle::MissedDatagrams));
     }
 
     #[test]
     fn the_first_datagram_decides_whether_a_flow_holds_the_promotion_up() {
         let began = Instant::now();
-        let (mut flows, now) = (Flows::new(began), began + SILENCE);
+        let (mut flows, now) = (Flows::new(began), began + IDLE_TIME);
 
         flows.handle_datagram(now, client(1), HANDSHAKE);
         flows.handle_datagram(now, client(1), DATA);
         assert_eq!(flows.obstacle(now), None);
 
         flows.handle_datagram(now, client(2), DATA);
-        flows.handle_datagram(now + SILENCE, client(2), HANDSHAKE);
-        assert_eq!(flows.obstacle(now + SILENCE), Some(DrainObstacle::Http3(client(2).ip())));
-        assert_eq!(flows.obstacle(now + SILENCE * 2), None);
+        flows.handle_datagram(now + IDLE_TIME, client(2), HANDSHAKE);
+        assert_eq!(flows.obstacle(now + IDLE_TIME), Some(DrainObstacle::Http3(client(2).ip())));
+        assert_eq!(flows.obstacle(now + IDLE_TIME * 2), None);
     }
 
     #[test]
     fn a_flow_that_finds_the_table_full_counts_as_an_earlier_one() {
         let began = Instant::now();
-        let (mut flows, now) = (Flows::new(began), began + SILENCE);
+        let (mut flows, now) = (Flows::new(began), began + IDLE_TIME);
         for port in 0..=u16::MAX {
             flows.handle_datagram(now, client(port), HANDSHAKE);
         }

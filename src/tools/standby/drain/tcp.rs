@@ -11,8 +11,8 @@ use std::time::Instant;
 use super::obstacle::DrainObstacle;
 use super::sock_diag::{SockDiag, SocketId, Traffic};
 
-/// The silence after which a client is taken to have no request under way.
-const SILENCE: Duration = Duration::from_secs(30);
+/// The idle time after which a client is taken to have no request under way.
+const IDLE_TIME: Duration = Duration::from_secs(30);
 /// The period over which traffic is measured to tell whether a client is uploading.
 const WINDOW: Duration = Duration::from_secs(5);
 /// The fewest bytes in one window that count as an upload. Pings and most polling stay below that.
@@ -42,7 +42,7 @@ enum RequestPhase {
     /// The client has just sent data. The first window shows whether that is an upload.
     Unclear,
     /// The client is uploading. With HTTP/2, the server also sends during and after an upload, so we cannot recognise its
-    /// answer, and wait for silence instead.
+    /// answer, and wait for the client to be idle instead.
     Uploading { until: Instant },
     /// The request is open for as long as the client has sent data more recently than the server.
     AwaitingAnswer,
@@ -64,7 +64,7 @@ impl Connections {
     }
 
     /// Fails while a connection from before the freeze has a request under way. After [`Self::close`], it fails while one of
-    /// them is still open and not silent.
+    /// them is still open and not idle.
     pub fn require_quiet(&mut self) -> Result<(), DrainObstacle> {
         let (now, mut result) = (Instant::now(), Ok(()));
 
@@ -72,7 +72,7 @@ impl Connections {
             let Some(request) = self.earlier.get_mut(&id) else { continue };
             request.handle_traffic(now, traffic);
 
-            if self.has_closed && traffic.since_received < SILENCE {
+            if self.has_closed && traffic.since_received < IDLE_TIME {
                 result = Err(DrainObstacle::Unclosed(id.client()));
             } else if !self.has_closed && request.is_under_way(now) {
                 result = Err(DrainObstacle::Request(id.client()));
@@ -105,8 +105,8 @@ impl EarlierRequest {
             self.end_window(now, traffic);
         }
 
-        // The client has sent data more recently than the server, and has not been silent for long.
-        let awaits_answer = traffic.since_received < traffic.since_sent && traffic.since_received < SILENCE;
+        // The client has sent data more recently than the server, and has not been idle for long.
+        let awaits_answer = traffic.since_received < traffic.since_sent && traffic.since_received < IDLE_TIME;
         match self.phase {
             RequestPhase::Uploading { until } if now >= until => self.phase = RequestPhase::AwaitingAnswer,
             RequestPhase::AwaitingAnswer if !awaits_answer => self.phase = RequestPhase::Ended { at: now },
@@ -126,7 +126,7 @@ impl EarlierRequest {
         self.phase = match self.phase {
             RequestPhase::Ended { .. } => self.phase,
             _ if is_upload => {
-                RequestPhase::Uploading { until: now + SILENCE.saturating_sub(traffic.since_received) }
+                RequestPhase::Uploading { until: now + IDLE_TIME.saturating_sub(traffic.since_received) }
             }
             RequestPhase::Unclear => RequestPhase::AwaitingAnswer,
             RequestPhase::Uploading { .. } | RequestPhase::AwaitingAnswer => self.phase,
@@ -154,7 +154,7 @@ mod tests {
     fn waited_secs(exchange: impl Fn(u32) -> (u64, u64)) -> Option<u32> {
         let began = Instant::now();
         let mut traffic =
-            Traffic { since_received: SILENCE, since_sent: SILENCE, bytes_received: 0, bytes_sent: 0 };
+            Traffic { since_received: IDLE_TIME, since_sent: IDLE_TIME, bytes_received: 0, bytes_sent: 0 };
         let mut request = None;
 
         for second in 0..120 {

@@ -8,7 +8,8 @@
 
 use std::path::Path;
 
-use crate::tools::standby::link::{Manifest, SshLink, Step};
+use crate::tools::standby::link::SshLink;
+use crate::tools::standby::protocol::{Manifest, Step};
 use crate::tools::standby::record::{CopyRecord, Inheritance, Inherited, Loaded};
 use crate::tools::standby::rules::{self, DataVersion};
 use crate::tools::standby::site::StandbyApp;
@@ -81,10 +82,10 @@ impl<'a> Context<'a> {
             .parts
             .get(entry)
             .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
-        // In two cases nobody can tell what the source lacks, so the save must not expire. A source of version 0.9 (without
-        // `has_pieces`) cannot say what it had copied. And no primary has ever seen the data that was here before the first
-        // copy.
-        if !self.manifest.has_pieces || (loaded.is_none() && !self.has_new_primary) {
+        // In two cases nobody can tell what the source lacks, so the save must not expire. A source of version 0.9 cannot
+        // say what it had copied. And no primary has ever seen the data that was here before the first copy.
+        let is_first_copy = loaded.is_none() && !self.has_new_primary;
+        if self.is_source_0_9() || is_first_copy {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }
 
@@ -110,6 +111,16 @@ impl<'a> Context<'a> {
         let (term, boot) = (self.manifest.term, self.manifest.boot.clone());
         self.record.parts.insert(entry.into(), Loaded { term, boot, ..loaded });
         self.record.write(self.site)
+    }
+
+    /// Like [`Self::note`], but records the entry's copy as unfinished, so that the next one repeats it after an interruption.
+    pub fn note_unfinished(&mut self, entry: &str, loaded: Loaded) -> Result<(), String> {
+        self.note(entry, Loaded { digest: String::new(), ..loaded })
+    }
+
+    /// Whether the source runs version 0.9, which sends each dump as one file and knows fewer requests.
+    pub fn is_source_0_9(&self) -> bool {
+        !self.manifest.has_pieces
     }
 
     /// The serial of this copy. Another standby's copy has none, and counts as this server's last.

@@ -22,7 +22,7 @@ pub fn run(
     folder: &Path,
 ) -> Result<Dump, String> {
     // A source of version 0.9 sends one file, which is converted here.
-    if !context.manifest.has_pieces {
+    if context.is_source_0_9() {
         link(&context.site.dump_folder(part.entry).join(WHOLE), folder);
         context.store.make_room(folder, part.source.bytes)?;
         fetch_files(context, part, &[WHOLE.into()], folder)?;

@@ -1,7 +1,7 @@
 //! One copy, on the standby.
 //!
 //! The *source*, which is the server that gives the copy, first sends a *manifest* that describes each *entry* (or *part*): a
-//! folder or database in the app's setting `copy`. The entries are then copied one by one, and trouble with one holds back
+//! folder or database in the app's setting `copy`. The entries are then copied one by one, and trouble with one stops
 //! only that one. What they replace goes into *saves*, folders in this server's *store*. The *record* notes what was loaded.
 //!
 //! A *failure* means that an entry was not copied. A *lack* is something that this server would miss as the primary although
@@ -9,8 +9,12 @@
 //! last.
 
 mod context;
+mod deletions;
 mod download;
+mod dump_saves;
+mod file_saves;
 mod files;
+mod last_dump;
 pub mod repair;
 mod rows;
 
@@ -19,8 +23,9 @@ use std::time::Instant;
 
 use super::database::{self, Database};
 use super::disk;
-use super::link::{Manifest, SshLink, Step};
+use super::link::SshLink;
 use super::loss::Served;
+use super::protocol::{Manifest, Step};
 use super::record::CopyRecord;
 use super::site::Say;
 use super::store::{NOTICE, SaveKind, SaveStore};
@@ -61,13 +66,7 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
     } else if failures.is_empty() {
         say(&format!("the data here is up to date with {}", link.server));
     }
-    let saves = [SaveKind::LastState, SaveKind::Lasting].map(|kind| store.path(&store.name(kind)));
-    for save in saves.iter().filter(|save| save.exists()) {
-        say(&format!("saved what that has replaced in {}", save.display()));
-        if save.join(NOTICE).exists() {
-            say(&format!("{} lacks some of those writes; read {NOTICE} there", link.server));
-        }
-    }
+    announce_saves(&store, &link.server, say);
     if !failures.is_empty() {
         return Err([failures, lacks].concat().join("; also, "));
     }
@@ -75,6 +74,17 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
 
     site.daemon().report_copy(manifest.age_secs + began.elapsed().as_secs(), &lacks)?;
     Ok(lacks)
+}
+
+/// Tells the operator about the saves of this copy, except for an ordinary one.
+fn announce_saves(store: &SaveStore, source: &str, say: Say<'_>) {
+    let saves = [SaveKind::LastState, SaveKind::Lasting].map(|kind| store.path(&store.name(kind)));
+    for save in saves.iter().filter(|save| save.exists()) {
+        say(&format!("saved what that has replaced in {}", save.display()));
+        if save.join(NOTICE).exists() {
+            say(&format!("{source} lacks some of those writes; read {NOTICE} there"));
+        }
+    }
 }
 
 /// Reads the record, and tells the daemon if new data is about to arrive. `own_term` is the term of the data that this server
@@ -113,7 +123,7 @@ fn begin<'a>(
 
 /// Copies all entries. The databases are loaded last, so that no row refers to a file that is not here yet.
 fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
-    let mut tally = CopyResults::default();
+    let mut results = CopyResults::default();
     let mut fetched: Vec<(CopyPart<'a>, Box<dyn Database>)> = Vec::new();
 
     for (position, ((entry, data), source)) in
@@ -121,15 +131,15 @@ fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
     {
         let part = CopyPart { position, entry, source };
         if let Some(why) = &source.trouble {
-            tally.failures.push(format!("on {}: {why}", context.link.server));
+            results.failures.push(format!("on {}: {why}", context.link.server));
         } else if let Data::Folder(path) = data {
-            tally.add(entry, files::copy(context, &part, path));
+            results.add(entry, files::copy(context, &part, path));
         } else {
             match database::open(data)
-                .and_then(|database| rows::fetch(context, &part, &*database).map(|()| database))
+                .and_then(|database| last_dump::update(context, &part, &*database).map(|()| database))
             {
                 Ok(database) => fetched.push((part, database)),
-                Err(why) => tally.failures.push(why),
+                Err(why) => results.failures.push(why),
             }
         }
     }
@@ -137,10 +147,10 @@ fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
     let _ = context.link.ask::<bool>(Step::End);
 
     for (part, database) in fetched {
-        tally.lacks.extend(rows::version_lack(context, &part, &*database));
-        tally.add(part.entry, rows::load(context, &part, &*database));
+        results.lacks.extend(rows::version_lack(context, &part, &*database));
+        results.add(part.entry, rows::load(context, &part, &*database));
     }
-    tally
+    results
 }
 
 /// Removes the dumps of entries that are no longer copied, and writes the record.

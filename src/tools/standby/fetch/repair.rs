@@ -63,14 +63,13 @@ fn reload(
     loaded: &mut Loaded,
     threshold: Threshold,
 ) -> Result<(), String> {
-    // A database without birth marks is missing or has no table, so it cannot be asked for its rows.
+    // A database without births is missing or has no table, so it cannot be asked for its rows.
     let rows = if database.births()?.is_empty() { 0 } else { database.count_rows()? };
     let has_lost_rows = match threshold {
         Threshold::HalfLost => rules::has_shrunk(loaded.item_count, rows, 0),
         Threshold::AnyLost => rows < loaded.item_count,
     };
-    // The record's digest is empty from the start of a load until its end, so an empty one means that the load was killed.
-    if !has_lost_rows && !loaded.digest.is_empty() {
+    if !has_lost_rows && loaded.is_finished() {
         return Ok(());
     }
 

@@ -3,3 +3,4 @@
 pub mod links;
 pub mod receive;
 pub mod survey;
+mod totals;

@@ -1,32 +1,21 @@
-//! Describes a folder on this server, without changing it.
+//! Describes a folder on this server, without changing it. Both the primary and the standby do so before each copy.
 //!
-//! One walk gives the folder's size, its number of files, and a digest of all names, sizes, times and rights. It reads no
-//! file's content. An *entry* is a folder or database in the app's setting `copy`. A *birth mark* is a file's time of
-//! creation with its inode, which tells it from a later file of the same name.
+//! One walk gives the folder's size, its number of files, and a digest (`totals.rs`). An *entry* is a folder or database in the
+//! app's setting `copy`. A *birth* is a file's time of creation with its inode, which tells it from a later file of the same name.
 
 use std::collections::BTreeSet;
-use std::fs::{self, Metadata};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{lgetxattr, llistxattr};
-
-use super::links;
+use super::totals::FolderTotals;
 use crate::config::data::Data;
 use crate::driver::disk::files;
-use crate::encoding::json;
-use crate::tools::standby::crypto::Digest;
 use crate::tools::standby::database::SQLITE_ENDINGS;
 use crate::tools::standby::site::StandbyApp;
 use crate::tools::standby::state::{BIRTHS_MAX, DataState, Rights, Volume};
 use crate::tools::standby::{disk, rights};
 
 const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
-/// The name of the folders whose files are not counted, because they come and go.
-const CACHE: &str = "cache";
-/// The limit of Linux for the value of an extended attribute, and for the list of their names.
-const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
 /// An entry of `copy` that is a folder.
 pub struct Folder {
@@ -36,16 +25,6 @@ pub struct Folder {
     pub excluded: Vec<PathBuf>,
     /// The paths of all entries of `copy`.
     listed: Vec<PathBuf>,
-}
-
-/// What a walk through a folder adds up.
-struct FolderTotals {
-    state: DataState,
-    digest: Digest,
-    uids: BTreeSet<u32>,
-    gids: BTreeSet<u32>,
-    /// Room for the names of a file's extended attributes, and for one value.
-    buffer: Vec<u8>,
 }
 
 impl Folder {
@@ -77,14 +56,14 @@ impl Folder {
         Ok(DataState { digest: digest.text(), rights, births: self.births(), ..state })
     }
 
-    /// Describes the folder without its owners and birth marks. Equal digests spare rsync from sending the list of an
+    /// Describes the folder without its owners and births. Equal digests spare rsync from sending the list of an
     /// unchanged folder's files.
     pub fn inspect(&self) -> Result<DataState, String> {
         let FolderTotals { state, digest, .. } = self.tally()?;
         Ok(DataState { digest: digest.text(), ..state })
     }
 
-    /// The birth marks of the folder's oldest children. See [`DataState::births`].
+    /// The births of the folder's oldest children. See [`DataState::births`].
     pub fn births(&self) -> Vec<String> {
         let mut births =
             Vec::from_iter(disk::children(&self.root).iter().filter_map(|child| disk::birth(child)));
@@ -118,71 +97,15 @@ impl Folder {
     }
 
     fn tally(&self) -> Result<FolderTotals, String> {
-        let (state, uids, gids) = Default::default();
-        let mut tally = FolderTotals {
-            state,
-            digest: Digest::start(),
-            uids,
-            gids,
-            buffer: vec![0; 2 * ATTRIBUTE_BYTES_MAX],
-        };
-
+        let mut totals = FolderTotals::new();
         disk::walk(&self.root, &self.excluded, &mut |path, found| {
             let within = path.strip_prefix(&self.root).unwrap_or(path);
-            tally.add(path, found);
-            if found.is_file() && within.iter().all(|name| name != CACHE) {
-                tally.state.item_count += 1;
-            }
-            if found.is_symlink() {
-                links::note(&mut tally.state.outward_links, path, within, &self.listed);
-            }
+            totals.add(path, within, found, &self.listed);
         })?;
 
-        tally.state.volumes = volumes(&self.root);
-        // A standby that has left a link out must copy again once its target is listed.
-        let links = &tally.state.outward_links;
-        if !links.is_empty() {
-            tally.digest.add(json::text(links).as_bytes());
-        }
-        Ok(tally)
-    }
-}
-
-impl FolderTotals {
-    fn add(&mut self, path: &Path, found: &Metadata) {
-        let size_and_time =
-            if found.is_dir() { (0, 0, 0) } else { (found.len(), found.mtime(), found.mtime_nsec()) };
-        self.digest.add(path.as_os_str().as_bytes());
-        self.digest.add(
-            format!("\0{size_and_time:?} {} {} {}\0", found.mode(), found.uid(), found.gid()).as_bytes(),
-        );
-        if found.is_file() {
-            self.state.bytes += found.len();
-        }
-        if !found.is_symlink() {
-            self.uids.insert(found.uid());
-            self.gids.insert(found.gid());
-            self.add_attributes(path);
-        }
-    }
-
-    /// Adds a file's ACLs and its attributes in the namespace `user` to the digest.
-    ///
-    /// Other attributes belong to one server, such as labels of SELinux, or are dangerous, such as capabilities.
-    fn add_attributes(&mut self, path: &Path) {
-        let (names, value) = self.buffer.split_at_mut(ATTRIBUTE_BYTES_MAX);
-        let length = llistxattr(path, &mut *names).unwrap_or(0);
-
-        for name in names[..length].split(|byte| *byte == 0) {
-            let (is_acl, is_users) = (name.starts_with(b"system.posix_acl_"), name.starts_with(b"user."));
-            if is_acl || is_users {
-                self.state.rights.has_acls |= is_acl;
-                self.state.rights.has_attributes |= is_users;
-                let length = lgetxattr(path, name, &mut *value).unwrap_or(0);
-                self.digest.add(name);
-                self.digest.add(&value[..length]);
-            }
-        }
+        totals.state.volumes = volumes(&self.root);
+        totals.add_links_to_digest();
+        Ok(totals)
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::obstacle::LoginObstacle;
 use super::rules::ONLY_COMMANDS;
-use super::server::SshdSettings;
+use super::settings::SshdSettings;
 use crate::driver::os::clock::unix_now;
 use crate::tools::standby::disk;
 

@@ -1,16 +1,19 @@
-//! The settings of sshd that refuse the copy's login, each with the line that overrides it in a `Match` block.
+//! Finds the settings of sshd that refuse the copy's login, each with the line that overrides it in a `Match` block.
+//!
+//! A standby logs in to the primary as root, with a key that has a fixed command. `doctor` uses these findings to say why that
+//! would fail, such as "AllowUsers does not list root". The keywords are looked up in lower case, as `sshd -T` prints them.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-
+use super::key_files;
 use super::patterns::{matches, matches_client};
-use super::server::{RootLogin, SshdSettings};
+use super::server::RootLogin;
+use super::settings::SshdSettings;
 use crate::tools::host::program;
-use crate::tools::host::users;
 use crate::tools::standby::disk;
 
 /// The line of sshd_config that lets root log in only with a key that has a fixed command.
 pub const ONLY_COMMANDS: &str = "PermitRootLogin forced-commands-only";
+/// The algorithm of the copy's key.
+const ALGORITHM: &str = "ssh-ed25519";
 
 /// One setting that refuses the login.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -25,8 +28,9 @@ pub struct RefusingSetting {
     pub is_denial: bool,
 }
 
+/// All settings that refuse this login.
 pub fn refusals(settings: &SshdSettings, connection: &RootLogin) -> Vec<RefusingSetting> {
-    let mut found = switches(settings);
+    let mut found = of_switches(settings);
     found.extend(of_users(settings, connection));
     found.extend(of_groups(settings));
     found.extend(of_methods(settings));
@@ -55,7 +59,7 @@ impl RefusingSetting {
 }
 
 /// The settings that have one value which refuses the login.
-fn switches(settings: &SshdSettings) -> Vec<RefusingSetting> {
+fn of_switches(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     for (keyword, bad, remedy) in [
         ("PermitRootLogin", "no", ONLY_COMMANDS),
@@ -151,8 +155,8 @@ fn of_algorithms(settings: &SshdSettings) -> Option<RefusingSetting> {
 
 fn of_key_files(settings: &SshdSettings) -> Option<RefusingSetting> {
     let ours = disk::roots_ssh_folder().join("authorized_keys");
-    let files = Vec::from_iter(settings.get("authorizedkeysfile")?.split(' ').map(key_file));
-    if files.iter().any(|file| provides_key(file, &ours)) {
+    let files = key_files::paths(settings.get("authorizedkeysfile")?);
+    if files.iter().any(|file| key_files::provides_key(file, &ours)) {
         return None;
     }
 
@@ -161,30 +165,6 @@ fn of_key_files(settings: &SshdSettings) -> Option<RefusingSetting> {
         || files.iter().any(|file| file.is_symlink() || file.to_string_lossy().contains(['*', '?', '[']));
     let cause = format!("AuthorizedKeysFile does not name {}", ours.display());
     Some(RefusingSetting::new(cause, "AuthorizedKeysFile .ssh/authorized_keys").certain_if(!has_other_way))
-}
-
-/// An entry of `AuthorizedKeysFile`, with its tokens replaced for root.
-fn key_file(entry: &str) -> PathBuf {
-    let home = users::find("root").map_or("/".into(), |root| root.home);
-    let parts =
-        entry.split("%%").map(|part| part.replace("%h", &home).replace("%u", "root").replace("%U", "0"));
-    Path::new(&home).join(Vec::from_iter(parts).join("%"))
-}
-
-/// Whether `file` is the one that picored writes, or the operator has copied picored's line into it.
-fn provides_key(file: &Path, ours: &Path) -> bool {
-    matches(&file.to_string_lossy(), &ours.to_string_lossy())
-        || real_path(file) == real_path(ours)
-        || String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).contains(KEY_COMMENT)
-}
-
-/// The path without links. Its end need not exist.
-fn real_path(path: &Path) -> PathBuf {
-    match (path.canonicalize(), path.parent().zip(path.file_name())) {
-        (Ok(real), _) => real,
-        (Err(_), Some((folder, name))) => real_path(folder).join(name),
-        (Err(_), None) => path.into(),
-    }
 }
 
 /// Checks `ForceCommand` and `ChrootDirectory`. These are rarely certain, because the operator's command may start picored's,
@@ -205,7 +185,3 @@ fn of_session(settings: &SshdSettings) -> Vec<RefusingSetting> {
     }
     found
 }
-
-const ALGORITHM: &str = "ssh-ed25519";
-/// The end of picored's lines in `authorized_keys`.
-const KEY_COMMENT: &str = "picored-copy";

@@ -1,10 +1,14 @@
 //! Finds this server's sshd, and reads its effective settings with `sshd -T`.
+//!
+//! A running sshd may have been started with another file or with options, so its process is looked up in /proc, and `sshd -T`
+//! gets the same arguments.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::IpAddr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use super::settings::SshdSettings;
 use crate::tools::host::program;
 
 /// An OpenSSH server.
@@ -23,14 +27,6 @@ pub struct RootLogin {
     pub host: String,
     pub local: Option<IpAddr>,
     pub port: u16,
-}
-
-/// The output of `sshd -T`.
-pub struct SshdSettings {
-    /// Each line's keyword and value. The keyword is put into lower case, because OpenSSH prints it in mixed case since 10.4.
-    lines: Vec<(String, String)>,
-    /// Set if a `Match` block tests more than the user. Behind NAT, other blocks may apply than picored expects.
-    pub depends_on_connection: bool,
 }
 
 impl Sshd {
@@ -84,54 +80,6 @@ impl Sshd {
     }
 }
 
-impl SshdSettings {
-    fn parse(printed: &str, debug_log: &str) -> Self {
-        let pairs = printed.lines().filter_map(|line| line.split_once(' '));
-        Self {
-            lines: pairs.map(|(keyword, value)| (keyword.to_ascii_lowercase(), value.into())).collect(),
-            depends_on_connection: debug_log.lines().any(tests_connection),
-        }
-    }
-
-    /// The value of a keyword in lower case. It is `None` if this version or build of sshd lacks the keyword.
-    pub fn get(&self, keyword: &str) -> Option<&str> {
-        self.all(keyword).next()
-    }
-
-    /// Like [`Self::get`], but also returns `None` for the value "none".
-    pub fn unless_none(&self, keyword: &str) -> Option<&str> {
-        self.get(keyword).filter(|value| !value.eq_ignore_ascii_case("none"))
-    }
-
-    /// The values of a list that has a line for each entry.
-    pub fn all(&self, keyword: &str) -> impl Iterator<Item = &str> {
-        self.lines.iter().filter(move |(other, _)| other == keyword).map(|(_, value)| &**value)
-    }
-
-    pub fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
-        self.all("listenaddress").filter_map(|value| value.split(' ').next()?.parse().ok())
-    }
-
-    /// Whether sshd listens at this address and port. Only the port is compared if `local` is unknown.
-    pub fn listens_at(&self, local: Option<IpAddr>, port: u16) -> bool {
-        self.sockets().filter(|socket| socket.port() == port).any(|socket| match local {
-            Some(local) if socket.ip().is_unspecified() => socket.is_ipv4() == local.is_ipv4(),
-            Some(local) => socket.ip() == local,
-            None => true,
-        })
-    }
-
-    /// The name by which sshd knows a client. It looks the name up only with `UseDNS yes`.
-    pub fn host_name(&self, remote: IpAddr) -> String {
-        let address = remote.to_string();
-        if self.get("usedns") != Some("yes") {
-            return address;
-        }
-        let entry = program::run(program::command("getent").args(["hosts", &address])).unwrap_or_default();
-        entry.split_whitespace().nth(1).map_or(address, str::to_ascii_lowercase)
-    }
-}
-
 /// Whether the real, effective and saved user of a process are all root.
 fn is_roots(process: &Path) -> bool {
     let status = fs::read_to_string(process.join("status")).unwrap_or_default();
@@ -176,15 +124,6 @@ fn listener_arguments(command_line: &str) -> Option<Vec<String>> {
     }
     Some(arguments)
 }
-
-/// Whether a line of the debug log quotes a `Match` line that tests an address, a port or a host.
-fn tests_connection(line: &str) -> bool {
-    let quoted = line.split('\'').nth(1).unwrap_or_default().to_ascii_lowercase();
-    let mut words = quoted.split([' ', '\t', '=']);
-    words.next() == Some("match") && words.any(|word| CONNECTION_CRITERIA.contains(&word))
-}
-
-const CONNECTION_CRITERIA: [&str; 5] = ["address", "host", "localaddress", "localport", "rdomain"];
 
 #[cfg(test)]
 mod tests {

@@ -1,12 +1,18 @@
-//! Why the key of the copy cannot log in to this server as root, and how to fix that. It changes nothing.
+//! Finds out why the key of the copy cannot log in to this server as root, and how to fix that. It changes nothing.
+//!
+//! `doctor` calls [`obstacles`]. `server.rs` reads sshd's settings for a login from each other server, `rules.rs` finds those
+//! that refuse it, `account.rs` checks root's account, and `advice.rs` words the remedies.
 //!
 //! The rules follow sshd_config(5), and `allowed_user` and `auth_root_allowed` in OpenSSH's auth.c.
 
 mod account;
+mod advice;
+mod key_files;
 mod obstacle;
 mod patterns;
 mod rules;
 mod server;
+mod settings;
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::BTreeMap;
@@ -18,9 +24,12 @@ use super::site::StandbyApp;
 use crate::control::Role;
 use crate::encoding::json;
 use crate::membership::State;
+use advice::PeerServer;
 pub use obstacle::LoginObstacle;
 use rules::RefusingSetting;
-use server::{RootLogin, Sshd, SshdSettings};
+use server::{RootLogin, Sshd};
+
+const SSH_PORT: u16 = 22;
 
 /// Returns all that keeps the other servers of the site from logging in here. `role` is the running daemon's.
 pub fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>) -> Vec<LoginObstacle> {
@@ -69,7 +78,8 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
     }
     refused.remove(&Vec::new());
 
-    let mut found = Vec::from_iter(refused.iter().map(|(refusals, peers)| describe(refusals, peers)));
+    let mut found =
+        Vec::from_iter(refused.iter().map(|(refusals, peers)| advice::for_refusals(refusals, peers)));
     found.extend(account::obstacles(&global));
 
     // Another program may serve the port, such as dropbear, and these settings then mean nothing.
@@ -78,7 +88,7 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
         obstacle.is_certain &= listens && sshd.is_running;
     }
     if !listens {
-        found.insert(0, wrong_port(site.node(), &global, local, port));
+        found.insert(0, advice::for_wrong_port(site.node(), &global, local, port));
     }
     found
 }
@@ -89,12 +99,6 @@ pub fn port_of(site: &StandbyApp<'_>, server: &str) -> u16 {
     let file: Value = json::read(text.trim_start_matches('\u{feff}')).unwrap_or_default();
     let url = file["nodes"][server]["ssh"].as_str().and_then(|login| login.strip_prefix("ssh://"));
     url.and_then(|url| url.rsplit_once(':')?.1.trim_end_matches('/').parse().ok()).unwrap_or(SSH_PORT)
-}
-
-/// Another server of the site.
-struct PeerServer {
-    name: String,
-    address: IpAddr,
 }
 
 /// The gossip address of each server of the site, including this one. The copy connects to that address.
@@ -117,62 +121,3 @@ fn addresses(site: &StandbyApp<'_>) -> BTreeMap<String, IpAddr> {
     }
     found
 }
-
-/// Words the settings that refuse these peers as one obstacle.
-///
-/// The remedy is a `Match` block for root and these servers only. So it changes nothing for the operator's own login, and
-/// lets no key open a shell.
-fn describe(refusals: &[RefusingSetting], peers: &[PeerServer]) -> LoginObstacle {
-    let names = Vec::from_iter(peers.iter().map(|peer| &*peer.name)).join(", ");
-    let addresses = Vec::from_iter(peers.iter().map(|peer| peer.address.to_string())).join(",");
-    let causes = Vec::from_iter(refusals.iter().map(|refusal| &*refusal.cause)).join(", and ");
-    let is_certain = refusals.iter().any(|refusal| refusal.is_certain);
-
-    let mut lines = vec![format!("Match User root Address {addresses}"), rules::ONLY_COMMANDS.into()];
-    for refusal in refusals {
-        if !lines.contains(&refusal.remedy) {
-            lines.push(refusal.remedy.clone());
-        }
-    }
-
-    let mut text = format!(
-        "{names} {} log in here as root to copy the data, because sshd's {causes}. Add these lines to sshd_config, \
-         before its first Match line or else at its end: `{}`. They give root no shell. Test them with `sshd -t`, and \
-         reload sshd",
-        if is_certain { "cannot" } else { "may be unable to" },
-        lines.join("`, `"),
-    );
-    if refusals.iter().any(|refusal| refusal.is_denial) {
-        text += ". If another Match block denies root, remove root from that block too";
-    }
-    LoginObstacle { text, is_certain }
-}
-
-/// The obstacle that sshd does not listen where the copy connects. It is never certain, because a router may forward the
-/// port.
-fn wrong_port(node: &str, settings: &SshdSettings, local: Option<IpAddr>, port: u16) -> LoginObstacle {
-    let host = match local {
-        Some(IpAddr::V6(address)) => format!("[{address}]"),
-        Some(IpAddr::V4(address)) => address.to_string(),
-        None => "ADDRESS".into(),
-    };
-    let mut ports = settings.sockets().map(|socket| socket.port());
-    let remedy = match ports.find(|other| settings.listens_at(local, *other)) {
-        Some(other) => {
-            format!(
-                "name the port in the entry of {node} in \"nodes\", as in \"ssh\": \"ssh://root@{host}:{other}\""
-            )
-        }
-        None => format!(
-            "let sshd listen there too, with one more ListenAddress line for {host}:{port}. Keep its other addresses, and \
-             limit the new one to your servers in the firewall"
-        ),
-    };
-
-    let sockets = Vec::from_iter(settings.all("listenaddress")).join(", ");
-    LoginObstacle::possible(format!(
-        "the copy connects to {host}:{port}, but sshd listens at {sockets}. Unless that port is forwarded, {remedy}"
-    ))
-}
-
-const SSH_PORT: u16 = 22;

@@ -1,0 +1,103 @@
+//! The small file operations that the copy's code shares. Their errors are sentences that name the path.
+//!
+//! `space.rs` measures the free space, and `resolve.rs` decides which paths are safe to copy.
+
+mod resolve;
+mod space;
+
+pub use resolve::{resolve, roots_ssh_folder};
+pub use space::{MakeRoom, Space, require_room, size};
+
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+
+use crate::driver::disk::files;
+use crate::tools::host::file::{Access, Replacement};
+
+/// Returns a function that words an I/O error at this path, for `map_err`.
+pub fn error(path: &Path) -> impl Fn(io::Error) -> String {
+    move |error| format!("{}: {}", path.display(), files::reason(&error))
+}
+
+/// Replaces a private file, and creates its folder if that is missing.
+pub fn replace(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), String> {
+    fs::create_dir_all(path.parent().unwrap_or(path)).map_err(error(path))?;
+    Replacement::of(path, Access::Private).beside_other_writers().write(content.as_ref()).map_err(error(path))
+}
+
+/// A temporary folder that is empty at first, and is removed when it is dropped. Creating it clears what a killed process has
+/// left there.
+pub struct Scratch(pub PathBuf);
+
+impl Scratch {
+    pub fn new(path: PathBuf) -> Result<Self, String> {
+        let _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(&path).map_err(error(&path))?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// The *birth* of a file or a folder: its time of creation and its inode. That tells it from a later one of the same name, and
+/// survives a reboot.
+pub fn birth(path: &Path) -> Option<String> {
+    let inode = path.symlink_metadata().ok()?.ino();
+    let facts = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).ok();
+    let created = facts.filter(|facts| facts.stx_mask & StatxFlags::BTIME.bits() != 0);
+    let (secs, nanos) = created.map_or((0, 0), |facts| (facts.stx_btime.tv_sec, facts.stx_btime.tv_nsec));
+    Some(format!("{secs:011}.{nanos:09}/{inode}"))
+}
+
+/// Creates the missing folders of a path, so that the site's user can pass through them.
+pub fn create_readable(path: &Path) -> Result<(), String> {
+    let missing = Vec::from_iter(path.ancestors().take_while(|folder| !folder.exists()));
+    for folder in missing.into_iter().rev() {
+        fs::create_dir(folder).map_err(error(folder))?;
+        fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).map_err(error(folder))?;
+    }
+    Ok(())
+}
+
+/// The paths in a folder, sorted. A folder that cannot be read has none.
+pub fn children(folder: &Path) -> Vec<PathBuf> {
+    let mut paths =
+        Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()));
+    paths.sort_unstable();
+    paths
+}
+
+/// Visits a folder and all that is in it, in a fixed order and without following links. What vanishes meanwhile is left out.
+pub fn walk(
+    root: &Path,
+    excluded: &[PathBuf],
+    visit: &mut dyn FnMut(&Path, &Metadata),
+) -> Result<(), String> {
+    let mut pending = vec![root.to_owned()];
+    while let Some(path) = pending.pop() {
+        let Ok(found) = path.symlink_metadata() else { continue };
+        visit(&path, &found);
+        if !found.is_dir() {
+            continue;
+        }
+
+        let entries = match fs::read_dir(&path) {
+            Err(_) if !path.exists() => continue,
+            read => read.map_err(error(&path))?,
+        };
+        let mut children = Vec::from_iter(
+            entries.flatten().map(|entry| entry.path()).filter(|child| !excluded.contains(child)),
+        );
+        children.sort_unstable();
+        pending.append(&mut children);
+    }
+    Ok(())
+}

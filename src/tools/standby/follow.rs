@@ -1,0 +1,108 @@
+//! One round of a standby's work for one app. The daemon's child does it every minute, and so do `picored copy` and `install`.
+//!
+//! Usually that is one copy from the primary. If the operator copies the data with other tools, picored only asks a program how
+//! old it is. And if the operator has changed `prefer` to name this server first, which is `role.is_called`, this server is
+//! promoted instead. `role.has_writes` means that the primary takes writes.
+
+use core::time::Duration;
+
+use super::fetch::repair::{self, Threshold};
+use super::fetch::{self, CopyOccasion};
+use super::link::SshLink;
+use super::promotion;
+use super::record::CopyRecord;
+use super::site::{Say, StandbyApp};
+use super::store::SaveStore;
+use crate::config::data::Data;
+use crate::control::Role;
+use crate::control::copy::CopyStep;
+use crate::driver::disk::files;
+use crate::text::duration;
+use crate::tools::host::program;
+
+/// The age at which a copy that the operator makes with other tools counts as failing.
+const AGE_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// Who has asked for a copy.
+#[derive(Clone, Copy, PartialEq)]
+pub enum CopyCaller {
+    Daemon,
+    Operator,
+    /// The operator, with `--force`.
+    ForcingOperator,
+}
+
+/// Makes one copy from the primary, or the promotion that the configuration asks for. Returns what this standby would miss as the
+/// primary, such as a user.
+///
+/// The caller must hold the app's lock. A failed copy is also reported to the daemon.
+pub fn follow_primary(
+    site: &StandbyApp<'_>,
+    caller: CopyCaller,
+    say: Say<'_>,
+) -> Result<Vec<String>, String> {
+    let role = site.daemon().role()?;
+    if role.primary.as_deref() == Some(site.node()) {
+        say(&format!("{} is the primary", site.node()));
+        return Ok(Vec::new());
+    }
+    let record = CopyRecord::read(site);
+    let was_refused = record.refusal.is_some();
+    // The promotion is no longer asked for, so its refusal must not block a later one.
+    if was_refused && !role.is_called {
+        CopyRecord { refusal: None, ..record }.write(site)?;
+    }
+    // Each attempt stops the site's writes, so the daemon does not repeat a promotion that was refused.
+    let waits_for_operator = was_refused && caller == CopyCaller::Daemon && role.has_writes;
+    if role.is_called && !waits_for_operator {
+        return promotion::run(site, false, say).map(|()| Vec::new());
+    }
+
+    if let [(_, Data::Age(program))] = site.parts()[..] {
+        return report_age(site, program, say).map(|()| Vec::new());
+    }
+
+    let result = copy(site, &role, caller, say);
+    if let Err(why) = &result {
+        let _ = site.daemon().report(CopyStep::Fail { why });
+        SaveStore::of(site).review(site);
+        // No new copy will come soon, and this server may be serving the readers. If a database here has lost half of its
+        // rows, load the last dump again.
+        if !role.has_writes {
+            let _ = repair::run(site, Threshold::HalfLost);
+        }
+    }
+    result
+}
+
+fn copy(site: &StandbyApp<'_>, role: &Role, caller: CopyCaller, say: Say<'_>) -> Result<Vec<String>, String> {
+    let primary = role.primary.as_deref().ok_or("no server is the primary; see `picored status`")?;
+    let occasion = match caller {
+        CopyCaller::Daemon | CopyCaller::Operator => CopyOccasion::Routine,
+        CopyCaller::ForcingOperator => CopyOccasion::Forced,
+    };
+    fetch::run(&SshLink::open(site, primary)?, occasion, say)
+}
+
+/// Asks the operator's program how old the data here is, and tells the daemon. It fails above [`AGE_MAX`].
+fn report_age(site: &StandbyApp<'_>, program: &str, say: Say<'_>) -> Result<(), String> {
+    let age = read_age(program).inspect_err(|why| drop(site.daemon().report(CopyStep::Fail { why })))?;
+    let text = format!("the data here is {} old", duration(age));
+
+    let fault = if age > AGE_MAX { Some(text.as_str()) } else { None };
+    site.daemon().report(CopyStep::Done { age_secs: age.as_secs(), fault })?;
+    if age > AGE_MAX {
+        return Err(text);
+    }
+    say(&text);
+    Ok(())
+}
+
+fn read_age(program: &str) -> Result<Duration, String> {
+    files::check_program(program.as_ref())?;
+    let said = program::run(program::command("timeout").args(["30", program]));
+    let said = said.map_err(|why| format!("{program}{}", why.trim_start_matches("timeout")))?;
+
+    let whole = said.trim().split('.').next().unwrap_or_default();
+    whole.parse().map(Duration::from_secs).map_err(|_| format!("{program} prints no number of seconds"))
+}

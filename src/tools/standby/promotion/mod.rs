@@ -1,0 +1,134 @@
+//! Makes this server the primary. `picored promote` calls [`run`], and so does the daemon's child.
+//!
+//! If the old primary runs, the switch loses nothing: it stops its writes, gives a last copy, and resigns (`take_over.rs`). If it
+//! is down, or that fails, this server goes on with the newest data that it can get (`sources.rs`). The operator then needs
+//! `--force` if `risk.rs` finds that writes could be lost.
+//!
+//! `site.copying()` says who copies the data: picored (`Made`), or the operator, whose copy has a known age (`Watched`) or
+//! not (`Unknown`). In the daemon's `Role`, `has_writes` means that the primary takes writes.
+
+mod risk;
+mod sources;
+mod take_over;
+
+pub use risk::{describe_age, obstacle};
+
+use super::fetch::repair::{self, Threshold};
+use super::fetch::{self, CopyOccasion};
+use super::link::SshLink;
+use super::loss;
+use super::record::CopyRecord;
+use super::site::{Say, StandbyApp};
+use crate::control::copy::CopyStep;
+use crate::control::{Member, Role};
+use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::position::Stage;
+use risk::how_to_force;
+use take_over::TakeOverError;
+
+/// The result of the last copy from the old primary.
+enum LastCopy {
+    /// The copy is complete, and the old primary has resigned.
+    Made,
+    /// No running primary has data to give, or picored does not copy this app's data.
+    NotTried,
+    Failed(String),
+}
+
+/// Promotes this server. The caller must hold the app's lock.
+pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
+    let (daemon, me) = (site.daemon(), site.node());
+    let role = daemon.role()?;
+    if !role.has_settled {
+        return Err("picored has just started; try again in a minute".into());
+    }
+    // There is nothing to do if this server is the primary and takes writes, or has only paused them for a freeze.
+    if role.primary.as_deref() == Some(me) && (role.stage == Stage::Ready || role.stage == Stage::Frozen) {
+        say(&format!("{me} is the primary"));
+        return Ok(());
+    }
+
+    let members = daemon.members()?;
+    let last_copy = match sources::running_primary(site, &role, &members) {
+        Some(primary) if site.copying() == Copying::Made => make_last_copy(site, primary, is_forced, say)?,
+        _ => LastCopy::NotTried,
+    };
+    match last_copy {
+        LastCopy::Made => {}
+        LastCopy::NotTried => go_on_without_primary(site, &role, &members, is_forced, say)?,
+        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, is_forced, say)
+            .map_err(|obstacle| format!("the last copy has failed: {why}; {obstacle}"))?,
+    }
+
+    daemon.report(CopyStep::Promote)?;
+    say(&format!("{me} is the primary now, and takes writes"));
+    if site.copying() == Copying::Made {
+        let _ = CopyRecord { refusal: None, ..CopyRecord::read(site) }.write(site);
+        let _ = loss::note_own_data(site);
+    }
+    Ok(())
+}
+
+/// Tries to take over from the running primary. It fails only if that is refused and the promotion is not forced.
+fn make_last_copy(
+    site: &StandbyApp<'_>,
+    primary: &str,
+    is_forced: bool,
+    say: Say<'_>,
+) -> Result<LastCopy, String> {
+    match take_over::run(site, primary, is_forced, say) {
+        Ok(()) => Ok(LastCopy::Made),
+        Err(TakeOverError::Refused(why)) if is_forced => Ok(LastCopy::Failed(why)),
+        Err(TakeOverError::Refused(why)) => {
+            CopyRecord { refusal: Some(why.clone()), ..CopyRecord::read(site) }.write(site)?;
+            Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)))
+        }
+        Err(TakeOverError::Copy(why)) => {
+            let _ = site.daemon().report(CopyStep::Fail { why: &why });
+            Ok(LastCopy::Failed(why))
+        }
+    }
+}
+
+/// Prepares a promotion without a last copy. Unless `is_forced` is set, it fails if there is an [`obstacle`]. `before` is the
+/// role from before the promotion began.
+fn go_on_without_primary(
+    site: &StandbyApp<'_>,
+    before: &Role,
+    members: &[Member],
+    is_forced: bool,
+    say: Say<'_>,
+) -> Result<(), String> {
+    let is_standby = before.primary.as_deref() != Some(site.node());
+    if site.copying() == Copying::Made && is_standby && !before.has_writes {
+        let fetched = get_newest_data(site, members, say);
+        if !is_forced {
+            fetched?;
+        }
+    }
+
+    // An attempt that has just failed may have frozen the primary, so the daemon may say that it takes no writes. It will
+    // take them again in a moment, so the earlier answer counts too.
+    let mut role = site.daemon().role()?;
+    role.has_writes |= before.has_writes;
+    if !is_forced && let Some(obstacle) = obstacle(site, &role) {
+        return Err(obstacle);
+    }
+    if is_standby && site.copying() != Copying::Unknown {
+        say(&describe_age(site.node(), &role));
+    }
+    Ok(())
+}
+
+/// Fetches a newer copy from another standby, or else repairs the data here.
+fn get_newest_data(site: &StandbyApp<'_>, members: &[Member], say: Say<'_>) -> Result<(), String> {
+    let Some(other) = sources::newer_standby(site, members) else {
+        return repair::run(site, Threshold::AnyLost);
+    };
+    match SshLink::open(site, other).and_then(|link| fetch::run(&link, CopyOccasion::FromStandby, say)) {
+        Ok(_) => Ok(()),
+        Err(why) => {
+            Err(format!("{other} has a newer copy, which cannot be fetched: {why}. Promote that server"))
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! What a standby and another server say to each other over SSH. `link.rs` is the standby's end, and `serve/` the other.
+//!
+//! The standby sends a [`Question`] as JSON, and gets one line of JSON back. The other server is the *source* of the copy, and an
+//! *entry* is a folder or database in the app's setting `copy`. A copy asks `Prove`, then `Export`, fetches the data with rsync,
+//! and asks `End`. A promotion also asks `Drain` and `Resign`.
+
+use serde::{Deserialize, Serialize};
+
+use super::state::DataState;
+
+/// The first word of the remote command that reads a [`Question`] and answers it.
+pub const ASK: &str = "ask";
+/// The first word of the remote command that starts rsync's sender.
+pub const SEND: &str = "send";
+
+/// A standby's request to another server, which is sent as JSON.
+#[derive(Serialize, Deserialize)]
+pub struct Question {
+    pub app: String,
+    /// The asking server.
+    pub node: String,
+    pub step: Step,
+}
+
+/// What a [`Question`] asks the other server to do.
+#[derive(Serialize, Deserialize)]
+pub enum Step {
+    /// Asks the server to prove that it has the cluster's key. The answer has a proof for each key.
+    Prove { challenge: String },
+    /// Makes the dumps. The answer is a [`Manifest`]. `term` and `serial` say which data the asking standby has.
+    Export {
+        entries: Vec<Box<str>>,
+        term: u64,
+        serial: u64,
+        /// Set if the source is asked as a fellow standby, because the primary is dead.
+        asks_standby: bool,
+        /// Set if the asking server can fetch a dump in pieces, with a file for each table. Version 0.9 lacks the field, and
+        /// gets each dump as one file.
+        #[serde(default)]
+        takes_pieces: bool,
+    },
+    /// Asks a promoted server what it had copied last. The answer is an [`Inheritance`](super::record::Inheritance).
+    Inheritance,
+    /// Removes the dumps.
+    End,
+    /// Waits until the primary's writes have ended. The answer is the number of that freeze.
+    Drain,
+    /// Like `Drain`, but goes on even if a write may still arrive. The answer is a `drain::Drained`. Version 0.9 does not
+    /// know this step.
+    ForcedDrain,
+    /// Has the primary give up its role, if it is still in the freeze with this number.
+    Resign { freeze: u64 },
+}
+
+/// The source's description of one copy.
+#[derive(Serialize, Deserialize)]
+pub struct Manifest {
+    pub term: u64,
+    /// The number of this copy. `None` from a standby, because only the primary numbers its copies.
+    pub serial: Option<u64>,
+    /// The source's boot ID.
+    pub boot: String,
+    /// The age of the source's data. It is 0 if the source is the primary.
+    pub age_secs: u64,
+    /// The description of each entry, in the order of `copy`.
+    pub parts: Vec<DataState>,
+    /// Set if the source sends dumps in pieces. Version 0.9 lacks the field. It sends each dump as one file, and accepts no
+    /// other options of rsync than its own.
+    #[serde(default)]
+    pub has_pieces: bool,
+}
