@@ -1,7 +1,7 @@
 //! The fence rule: a server that answers with errors refuses its visitors, so that their browsers try another one.
 //!
 //! A browser keeps using an address that gives errors, but moves on if the connection is refused. That helps only if there
-//! is a substitute to move to. This file finds the substitutes, and `delivery/fence.rs` runs the handler that refuses.
+//! is a substitute to move to. This file finds the substitutes, and `delivery/fence/` runs the handler that refuses.
 
 use super::addresses::Address;
 use super::ranking::Verdict;

@@ -1,4 +1,4 @@
-//! Renews and ends a turn. `rolling/` begins it, and `tools/release/machine.rs` sends the requests.
+//! Renews and ends a turn. `rolling/` begins it, and `tools/release/client.rs` sends the requests.
 //!
 //! During a turn, each app has a maintenance override. `maint run` has a *lease* on the turn, and keeps renewing it. Each
 //! renewal names the *lapse*, which is what shall happen if no further one comes: `Cancel` before the command has begun,

@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 /// The wait before the first trial. After a provider's outage, the routes return within this time.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(100);
-/// The time between two trials. It is longer than `LOOKOUT_REST` in `delivery/job/resync.rs`, so that a promoted standby
+/// The time between two trials. It is longer than `WATCH_REST` in `delivery/job/dns_watch.rs`, so that a promoted standby
 /// reacts to each trial.
 const TRIALS_APART: Duration = Duration::from_secs(15 * 60);
 /// How long no unheard server must have had the name before the wait ends. A promoted standby notices within 30 s that it

@@ -3,7 +3,7 @@
 //! Each line of standard input is a *question* of the daemon: a handler, its published set, and the addresses that picored
 //! knows. The child prints a *finding* for each question that the name servers have answered. It names any difference, and
 //! any *unmanaged* address: one that the handler does not update, such as an AAAA record while `DNS_TYPES` has only A. The
-//! daemon's Audit rule (`delivery/job/audit.rs`) decides what follows.
+//! daemon's Audit rule (`delivery/job/audit/`) decides what follows.
 
 use core::time::Duration;
 use std::io;

@@ -1,7 +1,7 @@
 //! Decides the marks of all apps in each pass, and has a child write them when they have changed.
 //!
 //! The marks tell the web server whether to hand a site's visitors over, to which servers, and whether to refuse writes.
-//! The rules are in `safety/hand_over.rs`. Some changes that are found here also make a test of the hand-over due.
+//! The rules are in `safety/hand_over/`. Some changes that are found here also make a test of the hand-over due.
 
 use super::HandOver;
 use crate::agent::OwnApp;

@@ -47,7 +47,7 @@ impl View<'_> {
     }
 
     /// The remark on whether this node refuses visitors at one of its addresses while the app is down, and if not, why.
-    /// A handler with a `door` makes it refuse by closing that door (`delivery/fence.rs`).
+    /// A handler with a `door` makes it refuse by closing that door (`delivery/fence/`).
     pub(super) fn refusal_remark(&self, own: &OwnApp, app: &AppDecision, entry: &Address) -> &'static str {
         let handlers =
             || self.handlers.iter().filter(|job| job.door.is_some() && job.config.has_app(&app.name));
