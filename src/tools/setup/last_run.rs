@@ -1,5 +1,7 @@
-//! `picored __last-run FILE`: lets the set-up run a handler of the earlier file once more, for the names that no
-//! daemon updates any longer. The request is on standard input.
+//! `picored __last-run FILE`: runs a DNS handler of the old configuration FILE one last time.
+//!
+//! When a DNS name is removed from the configuration, no daemon updates it any longer. The set-up uses this command to
+//! take the addresses of removed servers out of such a name. The request is on standard input.
 
 use core::net::IpAddr;
 use std::io;
@@ -18,6 +20,7 @@ use crate::safety::addresses::{self, Address};
 
 pub const LAST_RUN: &str = "__last-run";
 
+/// The JSON on standard input. `handler` and `app` name the job to run.
 #[derive(Deserialize)]
 struct LastRunRequest {
     handler: String,
@@ -39,6 +42,7 @@ pub fn run(path: &Path) -> Result<String, String> {
         return Err("there is no address to publish".into());
     }
 
+    // Find the handler, and restrict it to the requested names.
     let mut config = files::load(path).map_err(|error| error.text(""))?.agent;
     let handler = config.handlers.iter_mut().find(|handler| *handler.name == request.handler);
     let handler =
@@ -47,6 +51,7 @@ pub fn run(path: &Path) -> Result<String, String> {
         *names = request.names.into();
     }
 
+    // Run it as the daemon would, and hide its secrets in the output.
     let own = &config.membership;
     let mut run = test_run::real_without_daemon(handler, &own.node, &own.cluster, &request.app, &set);
     let (exit, output) = blocking::run(ChildCommand::run(&mut run), handler.timeout)

@@ -1,11 +1,14 @@
-//! Sets a server up. `init` writes the file, and `check-config` and `doctor` test it. Four phases put it into effect:
+//! Sets a server up. `init` writes the configuration, and `check-config` and `doctor` test it. Four phases put it into
+//! effect:
 //!
-//! 1. `survey` finds the facts about a server.
-//! 2. `plan` turns the file and the facts into steps or a refusal, and judges the tests. It does no I/O.
+//! 1. `survey` finds the facts about a server: what is installed and running there.
+//! 2. `plan` turns the configuration and the facts into steps or a refusal. It also decides which failed tests of
+//!    `doctor` stop the set-up. It does no I/O.
 //! 3. `apply` makes the changes, together with the shell functions of `scripts/lib`.
-//! 4. `verify` says what is left to do.
+//! 4. `verify` tests whether the server works in its cluster, and whether DNS is up to date.
 //!
-//! `install` runs the phases on its own server. `scripts/deploy` runs them on all servers, through `phases`.
+//! `install` runs the phases on its own server. `scripts/deploy` runs them on all servers, through the internal command
+//! in `phases.rs`.
 
 mod advice;
 mod apply;

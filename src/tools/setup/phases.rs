@@ -18,7 +18,7 @@ use crate::tools::host::file::Files;
 use crate::tools::web::{HandOverReport, WebSurvey, WebUpdate};
 
 pub const SETUP: &str = "__setup";
-/// It changes with each release in which a step or its JSON changes.
+/// The version of the steps and their JSON. It changes with each release that changes either.
 const PROTOCOL: &str = "2\n";
 
 objects! {
@@ -44,19 +44,23 @@ struct PlannedWebFiles {
     update: WebUpdate,
 }
 
+/// Runs one step with the request on standard input, and returns the text to print.
 pub fn run(step: &str) -> Result<String, String> {
     match step {
         "" => Ok(PROTOCOL.into()),
+        // Survey: what is installed, which home pages the servers show, and which checks fail.
         "survey" => serve(|SurveyRequest { lines, files }| Ok(survey::take(&lines, &files))),
         "visit" => serve(|apps| visits::make(&apps)),
         "check-results" => serve(|_: IgnoredAny| Ok(CheckResults::of(daemon::status().as_ref()))),
 
+        // Plan: which servers leave, what to do on each server, and which failed tests stop the set-up.
         "former" => serve(|request| members::former(&request)),
         "plan" => serve(|request| plan::make(&request)),
         "broken" => serve(|servers: Vec<ServerBefore>| Ok(broken::find(&servers))),
         "excuse" => serve(|examination| Ok(excuses::excuse(examination))),
         "judge" => serve(|trial| Ok(admission::judge(trial))),
 
+        // Apply: the changes that the shell functions do not make themselves.
         "note" => serve(|work| apply::note(&work)),
         "number-release" => serve(|work| {
             apply::number_release(&work);
@@ -71,10 +75,12 @@ pub fn run(step: &str) -> Result<String, String> {
         }),
         "test-alerts" => serve(|work| apply::test_alerts(&work)),
 
+        // Verify: whether the change has taken effect.
         "verify-membership" => serve(|expected| Ok(verify::membership(&expected))),
         "verify-handlers" => serve(|expected| Ok(verify::handlers(&expected))),
         "verify-dns" => serve(|expected| Ok(verify::dns(&expected))),
 
+        // The web server's files for the hand-over and the relay.
         "web-plan" => serve(|WantedWebFiles { files, sites, token }| {
             let update = WebUpdate::plan(&files, sites.as_ref(), &token);
             Ok(PlannedWebFiles { step: update.step_for_deploy(), update })
@@ -87,6 +93,7 @@ pub fn run(step: &str) -> Result<String, String> {
     }
 }
 
+/// Reads the request from standard input, calls `step` with it, and returns the reply as a line of JSON.
 fn serve<T: DeserializeOwned, R: Serialize>(step: fn(T) -> Result<R, String>) -> Result<String, String> {
     let input = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
     let input = json::read(&input).map_err(|error| format!("the request is invalid: {error}"))?;

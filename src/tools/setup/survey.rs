@@ -1,4 +1,5 @@
-//! The first phase: finds the facts about this server, and changes nothing.
+//! The first phase of a set-up: finds the *facts*, which say what is installed and running on this server. It changes
+//! nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,8 +17,8 @@ use crate::limits::CONFIG_FILE_MAX;
 use crate::tools::host::file::Files;
 use crate::tools::lookup::{self, DnsClient};
 
-/// Collects the facts. `lines` is the output of the shell function `facts` in deploy-here. `wanted` has the new files,
-/// as far as they are known.
+/// Collects the facts. `lines` is the output of the shell function `facts` in `scripts/lib/deploy-here`, with one
+/// `NAME=VALUE` on each line. `wanted` has the new configuration and secrets, as far as they are known.
 pub fn take(lines: &str, wanted: &Files) -> Facts {
     let fact = |name: &str| {
         let value = lines.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
@@ -38,6 +39,7 @@ pub fn take(lines: &str, wanted: &Files) -> Facts {
         members: daemon::members(),
         status: daemon::status(),
         answers: BTreeMap::new(),
+        // The work that an interrupted set-up has left: handler runs for removed DNS names, and test alerts.
         last_runs: read_note(LAST_RUNS),
         untested_alerts: read_note(UNTESTED_ALERTS),
     };
@@ -47,6 +49,7 @@ pub fn take(lines: &str, wanted: &Files) -> Facts {
     facts
 }
 
+/// Reads a configuration file or a file of secrets. The error names the path.
 pub fn read_text(path: &Path) -> Result<String, String> {
     let read = files::read_bounded(path, CONFIG_FILE_MAX).map(|(text, _)| text);
     read.map_err(|error| format!("{}: {}", path.display(), files::reason(&error)))
@@ -69,7 +72,8 @@ fn is_new_program(installed: &str) -> bool {
 fn installed_files(wanted: &Files) -> Files {
     let mut paths = Vec::from_iter(wanted.keys().cloned().chain([CONFIG.into()]));
     for text in read_text(CONFIG.as_ref()).iter().chain(wanted.get(CONFIG)) {
-        // The text is parsed only to learn the paths of its secrets.
+        // The text is parsed only to learn the paths of its secrets, so the node's name and their content do not
+        // matter. `Ok(())` allows keys in the text itself.
         let _ = Config::parse(text, "host", Ok(()), &mut |secret| {
             paths.push(secret.into());
             Ok(String::new())
@@ -78,6 +82,7 @@ fn installed_files(wanted: &Files) -> Files {
     paths.into_iter().filter_map(|path| Some((path.clone(), read_text(path.as_ref()).ok()?))).collect()
 }
 
+/// Asks DNS for each name that the `old` configuration manages and the `new` one does not.
 fn answers_for_leaving_names(old: &Config, new: &Config) -> BTreeMap<String, DnsAnswer> {
     let staying = names::managed(new);
     let mut client = DnsClient::default();

@@ -1,5 +1,5 @@
-//! Warnings about keys that have no effect because of other settings. `config` itself reports the keys that a mode or a
-//! kind of check does not have.
+//! Warns about valid keys in the configuration that have no effect because of other settings, such as `log.max_size`
+//! without `log.file`. A key that is invalid in its place is reported by the parser, in the module `config`.
 
 use std::path::Path;
 
@@ -9,15 +9,18 @@ use crate::config::{Problem, fold};
 use crate::driver::disk::files;
 use crate::encoding::json::{self, members};
 
+/// The keys of an app that only affect its checks.
 const CHECK_TIMING: [&str; 9] =
     ["interval", "fastinter", "timeout", "rise", "fall", "grace", "flaky", "overload", "untested_names"];
-/// The keys of `safety` that need both the quorum and a witness.
+/// The keys of `safety` that have an effect only if the quorum is on and there is a witness.
 const OF_QUORUM: [&str; 2] = ["half_delay", "minority_delay"];
 
+/// The warnings for the configuration file at `path`.
 pub fn notes(path: &Path) -> Vec<Problem> {
     let text = files::read_config(path).map(|(text, _)| text).unwrap_or_default();
     let mut notes = Notes::default();
     notes.of_file(&json::read(&text).unwrap_or_default());
+    // Merge the warnings that many sites or nodes share.
     fold(&mut notes.0);
     notes.0
 }
@@ -45,6 +48,8 @@ impl Notes {
         }
     }
 
+    /// Warns about *templates* without sites, and about sites without templates. A template is an app or a handler with
+    /// `{site}` in its name, which is repeated for each entry of `sites`.
     fn of_sites(&mut self, file: &Value) {
         let templates = |part: &str| {
             Vec::from_iter(members(&file[part]).map(|(name, _)| name).filter(|name| name.contains("{site}")))
@@ -62,7 +67,8 @@ impl Notes {
         }
     }
 
-    /// Adds a warning for each of the `keys` that `object` has.
+    /// Adds a warning for each of the `keys` that `object` has. `path` is the object's place in the file, and `why`
+    /// ends the sentence "has no effect …".
     fn add(&mut self, path: &str, object: &Value, keys: &[&str], why: &str) {
         for key in keys.iter().filter(|key| !object[**key].is_null()) {
             self.0.push(Problem::unplaced(&format!("{path}{key}"), format!("has no effect {why}")));

@@ -16,6 +16,7 @@ use crate::tools::standby::awaits_first_copy;
 use crate::tools::visit::{Grade, HomePage, OTHERS_MAX, Website};
 
 objects! {
+    /// The apps that this set-up adds to a server.
     pub struct Apps {
         /// The apps that are new on any server.
         pub all: Vec<String>,
@@ -37,6 +38,7 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
 
         visit.awaits_copy = awaits_first_copy(&config, &visit.app);
 
+        // Only a server that is new to the app needs the live servers' pages. `live` is `None` if it is in DNS already.
         if apps.own.contains(&visit.app) {
             let live = live_servers(&config, &visit.app, &mut client);
             visit.is_published = live.is_none();
@@ -56,8 +58,8 @@ pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
     Ok(visits)
 }
 
-/// The other servers that DNS has for the app, or `None` if DNS has this server. If DNS shows none of the servers, as
-/// behind a proxy, it returns those whose picored answers.
+/// The other servers that DNS has for the app, at most [`OTHERS_MAX`]. Returns `None` if DNS has this server itself. If
+/// DNS shows none of the servers, as behind a proxy, it returns those whose picored answers.
 fn live_servers<'a>(config: &'a Config, app: &str, client: &mut DnsClient) -> Option<Vec<&'a Server>> {
     let managed = lookup::managed(config).into_iter().find(|managed| managed.handler.has_app(app));
     let answer = managed.and_then(|managed| client.look_up(&managed)).unwrap_or_default();

@@ -19,23 +19,26 @@ objects! {
     }
 }
 
-/// Whether the site fails, and its web server is known to wait for the files. `install` writes them only then, because
-/// otherwise it promises that a failed test changes nothing.
+/// Whether `install` writes the files ahead. It does so only if the site fails and its web server is known to wait for
+/// them. In all other cases, it keeps its promise that a failed test changes nothing.
 pub fn is_due(update: &WebUpdate, findings: &[DoctorFinding]) -> bool {
     update.is_awaited && has_failed_site(findings)
 }
 
-/// The updates that deploy writes ahead, by server. A failed check on one new server is reason enough for all new ones,
-/// because the operator cannot bring the site's configuration there while the files that it includes are missing.
+/// The updates that deploy writes ahead, by server. If the site fails on one new server, all new servers get the files.
+/// The operator must copy the site's web server configuration to each of them, and that configuration includes these
+/// files.
 pub fn for_deploy(servers: &[PendingUpdate]) -> BTreeMap<String, WebUpdate> {
     let new = Vec::from_iter(servers.iter().filter(|server| server.update.is_first));
     if !new.iter().any(|one| is_due(&one.update, &one.findings) || has_failed(&one.findings, Test::Check)) {
         return BTreeMap::new();
     }
+    // `files_only` writes picored's own files, and reloads no web server.
     new.iter().map(|server| (server.name.clone(), server.update.files_only())).collect()
 }
 
-/// Whether one of the tests has failed that need a working web server.
+/// Whether a test that needs a working web server has failed: the health check, or the request for one of the site's
+/// other DNS names.
 pub fn has_failed_site(findings: &[DoctorFinding]) -> bool {
     has_failed(findings, Test::Check) || has_failed(findings, Test::Name)
 }

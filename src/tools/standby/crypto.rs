@@ -1,4 +1,4 @@
-//! The few functions that the copy needs from ring, which a build without TLS lacks.
+//! The cryptographic functions that the copy needs. They come from the crate `ring`, which a build without TLS lacks.
 
 #[cfg(feature = "https")]
 pub use with_ring::*;
@@ -12,7 +12,8 @@ pub fn digest(bytes: impl AsRef<[u8]>) -> String {
     digest.text()
 }
 
-/// A word that no data has, to separate the answers of a database's client.
+/// A random word of 32 hex digits. It will not occur in any data, so it can separate the answers of a database's
+/// client.
 pub fn random_word() -> Result<String, String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| error.to_string())?;

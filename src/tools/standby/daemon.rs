@@ -14,6 +14,7 @@ pub struct DaemonClient<'a> {
 }
 
 impl DaemonClient<'_> {
+    /// Asks for the app's roles: which server is the primary, and what this server is.
     pub fn role(self) -> Result<Role, String> {
         self.send(CopyStep::Ask)?.parse().map_err(|failure| failure.text)
     }
@@ -23,7 +24,8 @@ impl DaemonClient<'_> {
         reply.map(|reply| reply.members).map_err(|failure| failure.text)
     }
 
-    /// Has the daemon number a new copy for a standby whose data has this term and serial.
+    /// Asks the primary's daemon for the term and serial of a new copy. `term` and `serial` are those of the data that
+    /// the `standby` has now.
     pub fn export(self, standby: &str, term: u64, serial: u64) -> Result<Exported, String> {
         let message = self.message(CopyStep::Export { standby, term, serial })?;
         Exported::from_message(&message).ok_or(NOT_SAVED.into())
@@ -31,6 +33,7 @@ impl DaemonClient<'_> {
 
     /// Reports a step, and fails unless the daemon has saved it in the state file.
     pub fn report_durably(self, step: CopyStep<'_>) -> Result<(), String> {
+        // The reply has a message only if the daemon could not save the step.
         if self.message(step)?.is_empty() { Ok(()) } else { Err(NOT_SAVED.into()) }
     }
 
@@ -39,11 +42,12 @@ impl DaemonClient<'_> {
         self.message(step).map(drop)
     }
 
-    /// Reports a complete copy with the age of its data, and the first thing that this server would still lack as the primary.
+    /// Reports a complete copy, with the age of its data. `lacks` lists what this server would still be missing if it
+    /// became the primary. Only the first entry is reported.
     pub fn report_copy(self, age_secs: u64, lacks: &[String]) -> Result<(), String> {
         match lacks {
             [] => self.report_durably(CopyStep::Done { age_secs, fault: None }),
-            // The daemon of version 0.9 knows only failures.
+            // The daemon of version 0.9 rejects the step `Lacks`. It is then told the same text as a fault of the copy.
             [lack, ..] => self
                 .report(CopyStep::Lacks { age_secs, lack })
                 .or_else(|_| self.report(CopyStep::Done { age_secs, fault: Some(lack) })),

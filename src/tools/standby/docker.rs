@@ -1,6 +1,7 @@
 //! Asks Docker or Podman about containers, and runs a database's client in one.
 //!
-//! The engine starts that client, so it has the container's own user, capabilities, seccomp profile and limits.
+//! The *engine*, which is Docker or Podman, starts that client, so it has the container's own user, capabilities,
+//! seccomp profile and limits.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +11,8 @@ use serde::Deserialize;
 use crate::encoding::json;
 use crate::tools::host::program;
 
-/// Defines the shell function `value NAME`. The official images take each secret from `NAME`, or from the file in `NAME_FILE`.
+/// Defines the shell function `value NAME`, which prints a secret of the container. As in the official images, the
+/// secret is in the file that the variable `NAME_FILE` names, or else in the variable `NAME`.
 const VALUE_FUNCTION: &str = r#"value() { eval "file=\${$1_FILE:-} text=\${$1:-}"; if [ -n "$file" ]; then cat "$file"; else printf %s "$text"; fi; }"#;
 /// Where the engines keep named volumes.
 const VOLUME_FOLDERS: [&str; 2] = ["/var/lib/docker/volumes", "/var/lib/containers/storage/volumes"];
@@ -30,11 +32,13 @@ struct ContainerConfig {
     env: Option<Vec<String>>,
 }
 
+/// A volume or a folder of the host that a container has mounted.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Mount {
     /// The path on the host. It is empty for a tmpfs.
     pub source: PathBuf,
+    /// The path in the container.
     pub destination: PathBuf,
     #[serde(rename = "RW")]
     is_writable: bool,
@@ -45,7 +49,7 @@ impl Container {
         inspect(&[name])?.pop().ok_or(format!("there is no container {name}"))
     }
 
-    /// The running containers. There are none without an engine.
+    /// The running containers. The list is empty if no engine is installed.
     pub fn running() -> Vec<Self> {
         let ids = program::run(engine().args(["ps", "--quiet"])).unwrap_or_default();
         let ids = Vec::from_iter(ids.lines());
@@ -56,6 +60,7 @@ impl Container {
         self.name.trim_start_matches('/')
     }
 
+    /// The value of one of the container's environment variables.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.config.env.iter().flatten().find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     }
@@ -66,12 +71,14 @@ impl Container {
             .mounts
             .iter()
             .filter(|mount| mount.source.is_absolute() && path.starts_with(&mount.destination));
+        // Mounts can be nested, and the innermost one counts.
         let mount = mounts.max_by_key(|mount| &mount.destination)?;
         Some(mount.source.join(path.strip_prefix(&mount.destination).ok()?).components().collect())
     }
 }
 
-/// A folder of the host on the same disk as this folder of a container.
+/// A folder of the host on the same disk as this folder of a container. If the folder is on no volume, the result is
+/// Docker's own folder for volumes.
 pub fn disk_of(container: &str, folder: &Path) -> Result<PathBuf, String> {
     Ok(Container::named(container)?.on_host(folder).unwrap_or(VOLUME_FOLDERS[0].into()))
 }
@@ -79,6 +86,7 @@ pub fn disk_of(container: &str, folder: &Path) -> Result<PathBuf, String> {
 /// Whether a container can write at this path of the host, or below it.
 pub fn is_shared(path: &Path) -> bool {
     let shares = |mount: &Mount| {
+        // This is false for a tmpfs, which has no source, and for a mount of the host's whole `/`.
         let is_part_of_the_host = mount.source.parent().is_some();
         mount.is_writable
             && is_part_of_the_host
@@ -92,6 +100,7 @@ pub fn is_shared(path: &Path) -> bool {
 /// `value` (see [`VALUE_FUNCTION`]), so that no password leaves the container.
 pub fn script(container: &str, text: &str) -> Command {
     let mut command = engine();
+    // The last `sh` becomes the script's `$0`, so the caller's arguments begin at `$1`.
     command.args([
         "exec",
         "--interactive",

@@ -1,8 +1,12 @@
 //! One round of a standby's work for one app. The daemon's child does it every minute, and so do `picored copy` and `install`.
 //!
-//! Usually that is one copy from the primary. If the operator copies the data with other tools, picored only asks a program how
-//! old it is. And if the operator has changed `prefer` to name this server first, which is `role.is_called`, this server is
-//! promoted instead. `role.has_writes` means that the primary takes writes.
+//! Usually that is one copy from the primary. There are two exceptions:
+//!
+//! - If the operator copies the data with other tools, picored only asks the operator's program how old the data is.
+//! - The app's setting `prefer` lists the servers, and its first is meant to be the primary. If the operator has
+//!   changed it to name this server first, this server is promoted. The daemon reports that as `role.is_called`.
+//!
+//! `role.has_writes` means that the primary takes writes.
 
 use core::time::Duration;
 
@@ -52,12 +56,15 @@ pub fn follow_primary(
     if was_refused && !role.is_called {
         CopyRecord { refusal: None, ..record }.write(site)?;
     }
-    // Each attempt stops the site's writes, so the daemon does not repeat a promotion that was refused.
+    // Each attempt at a promotion stops the site's writes for a while. So after a refusal, the daemon does not try
+    // again as long as the primary takes writes. Only the operator can.
     let waits_for_operator = was_refused && caller == CopyCaller::Daemon && role.has_writes;
+    // The `false` means without `--force`.
     if role.is_called && !waits_for_operator {
         return promotion::run(site, false, say).map(|()| Vec::new());
     }
 
+    // The setting `copy` names only a program that tells the data's age.
     if let [(_, Data::Age(program))] = site.parts()[..] {
         return report_age(site, program, say).map(|()| Vec::new());
     }
@@ -65,9 +72,10 @@ pub fn follow_primary(
     let result = copy(site, &role, caller, say);
     if let Err(why) = &result {
         let _ = site.daemon().report(CopyStep::Fail { why });
+        // Even without a copy, delete the expired saves of data that earlier copies have replaced.
         SaveStore::of(site).review(site);
-        // No new copy will come soon, and this server may be serving the readers. If a database here has lost half of its
-        // rows, load the last dump again.
+        // The primary takes no writes, so it is probably down. No new copy will come soon, and this server may be
+        // serving the readers. If a database here has lost half of its rows, load the last dump again.
         if !role.has_writes {
             let _ = repair::run(site, Threshold::HalfLost);
         }
@@ -98,9 +106,11 @@ fn report_age(site: &StandbyApp<'_>, program: &str, say: Say<'_>) -> Result<(), 
     Ok(())
 }
 
+/// Runs the operator's program for at most 30 s. It must print the data's age in seconds.
 fn read_age(program: &str) -> Result<Duration, String> {
     files::check_program(program.as_ref())?;
     let said = program::run(program::command("timeout").args(["30", program]));
+    // The error begins with the name of the command, `timeout`. Put the operator's program in its place.
     let said = said.map_err(|why| format!("{program}{}", why.trim_start_matches("timeout")))?;
 
     let whole = said.trim().split('.').next().unwrap_or_default();

@@ -1,6 +1,7 @@
 //! The SSH key of the copy. It is derived from the gossip key, so all servers have it without any exchange.
 //!
-//! root's `authorized_keys` lets it run `serve/`, and nothing else.
+//! This file also maintains the key's line in root's `authorized_keys`. That line lets the key run only
+//! `picored __copy serve`, whose code is in `serve/`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,14 +19,17 @@ const COMMENT: &str = "picored-copy";
 const KIND: &str = "ssh-ed25519";
 /// The options of the key in `authorized_keys`. Older versions of dropbear know these, but not `restrict`.
 const RESTRICTIONS: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty";
+/// The length of a line of Base64 in a private key's file, as OpenSSH writes it.
 const PEM_WIDTH: usize = 70;
 
 pub struct SshKey {
+    /// The 32 secret bytes from which the Ed25519 key pair is computed.
     seed: Vec<u8>,
 }
 
 impl SshKey {
-    /// Derives one SSH key from each gossip key. The first is in use, and the others are accepted while the key is changed.
+    /// Derives one SSH key from each gossip key. The first is used to log in. The others are only accepted, which keeps
+    /// the copy working while the operator replaces the gossip key.
     pub fn all(config: &Config) -> Result<Vec<Self>, String> {
         crypto::require()?;
         let keys = &config.agent.membership.keys.keys;
@@ -49,6 +53,7 @@ impl SshKey {
         Ok(path)
     }
 
+    /// The public key in SSH's binary format.
     fn public_blob(&self) -> Vec<u8> {
         ssh_strings(&[KIND.as_bytes(), &crypto::public_key(&self.seed)])
     }
@@ -81,7 +86,8 @@ fn ssh_strings(all: &[&[u8]]) -> Vec<u8> {
         .collect()
 }
 
-/// Replaces picored's lines in root's `authorized_keys` with one for each of `keys`. Returns whether the file has changed.
+/// Replaces picored's lines in root's `authorized_keys` with one for each of `keys`. `program` and `config` are the
+/// paths of picored and of its configuration. Returns whether the file has changed.
 pub fn authorize(keys: &[SshKey], program: &str, config: &str) -> Result<bool, String> {
     if [program, config].iter().any(|path| path.contains(['\'', '"', '\\', '\n'])) {
         return Err(format!("{program} has a character in its path that sshd cannot take"));

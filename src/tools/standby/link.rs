@@ -23,13 +23,15 @@ use crate::text::shortened;
 use crate::tools::host::program;
 use crate::wire::base64;
 
+/// The pause between two looks at whether the login has succeeded.
 const POLL: Duration = Duration::from_millis(20);
 /// The most polls while waiting for the login, which make a minute. ssh's own timeout does not cover a login that hangs.
 const LOGIN_POLLS_MAX: u32 = 3_000;
 /// ssh's options for the master connection.
 ///
-/// `SshLink::open` knows the server by its proof instead of its host key, which changes when a server is reinstalled. A man in
-/// the middle cannot get that proof, because a login's signature is valid for one session.
+/// Host keys are not checked, because they change when a server is reinstalled. `SshLink::open` checks the server's
+/// proof instead. A man in the middle cannot fetch that proof from the real server: he would have to log in there, and
+/// our login's signature is valid only for our own session.
 const LOGIN: &str = "-F /dev/null -M -N -l root -o BatchMode=yes -o IdentitiesOnly=yes -o LogLevel=ERROR \
     -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null -o Compression=yes \
     -o ConnectTimeout=10 -o ServerAliveInterval=10 -o KexAlgorithms=^curve25519-sha256";
@@ -39,7 +41,9 @@ const SESSION: &str = "-F /dev/null -o ProxyCommand=false -o LogLevel=ERROR";
 
 /// An open SSH connection to a server that has proven that it has the cluster's key.
 pub struct SshLink<'a> {
+    /// The app whose data is copied.
     pub site: &'a StandbyApp<'a>,
+    /// The name of the other server.
     pub server: String,
     /// The ssh process that keeps the connection open.
     master: Child,
@@ -48,6 +52,7 @@ pub struct SshLink<'a> {
 }
 
 impl<'a> SshLink<'a> {
+    /// Logs in to the member `server`, and checks its proof.
     pub fn open(site: &'a StandbyApp<'a>, server: &str) -> Result<Self, String> {
         let members = site.daemon().members()?;
         let member = members.iter().find(|member| member.name == server);
@@ -78,6 +83,7 @@ impl<'a> SshLink<'a> {
         Ok(())
     }
 
+    /// Waits until the master has created its socket, which it does once it has logged in.
     fn wait_for_login(&mut self) -> Result<(), String> {
         for _ in 0..LOGIN_POLLS_MAX {
             if self.scratch.0.join("socket").exists() {
@@ -86,6 +92,7 @@ impl<'a> SshLink<'a> {
             if !matches!(self.master.try_wait(), Ok(None)) {
                 let mut said = Vec::new();
                 let _ = self.master.stderr.take().map(|mut stderr| stderr.read_to_end(&mut said));
+                // The master has exited. Quote the start of its message.
                 let (server, cause) = (&self.server, program::cause(&said).unwrap_or_default());
                 return Err(format!(
                     "no SSH login at {server}; run `picored doctor` there ({})",
@@ -97,7 +104,7 @@ impl<'a> SshLink<'a> {
         Err(format!("the SSH login at {} hangs", self.server))
     }
 
-    /// Sends one question, and reads the answer. `T` is the type that the step's description names.
+    /// Sends one question, and reads the answer. The documentation of each [`Step`] says which type `T` must be.
     pub fn ask<T: DeserializeOwned>(&self, step: Step) -> Result<T, String> {
         let question = Question { app: self.site.app.into(), node: self.site.node().into(), step };
         let mut ssh = self.command("ssh");
@@ -115,8 +122,8 @@ impl<'a> SshLink<'a> {
         }
     }
 
-    /// Builds an rsync command whose source is the entry of `copy` at this position. The caller adds the options and the
-    /// destination.
+    /// Builds an rsync command that fetches one folder or dump. `position` is its index in the app's setting `copy`.
+    /// The caller adds the options and the destination.
     pub fn rsync(&self, position: usize) -> Command {
         let mut rsync = self.command("rsync");
         let node = base64::encode(self.site.node().as_bytes());
@@ -127,7 +134,7 @@ impl<'a> SshLink<'a> {
         rsync
     }
 
-    /// A folder for files that end with this connection.
+    /// A folder for temporary files. It is removed when the connection is dropped.
     pub fn scratch(&self) -> &PathBuf {
         &self.scratch.0
     }

@@ -1,4 +1,4 @@
-//! On the primary: whether it still has the data that it has given to its standbys.
+//! On the primary: finds out whether it still has the data that it has given to its standbys.
 //!
 //! A primary that boots without its volume often creates an empty database, and passes its checks. To notice that, it notes
 //! two facts about each *entry* (a folder or database in the app's setting `copy`) whenever it gives a copy: the number of
@@ -20,6 +20,7 @@ use crate::config::data::Data;
 use crate::control::copy::CopyStep;
 use crate::encoding::json;
 
+/// The file in the app's folder that stores [`Served`].
 const FILE: &str = "served.json";
 
 /// The data that this server had at the last copy that it gave.
@@ -56,7 +57,8 @@ impl Served {
 
 /// Records which data this server has given in a copy. `states` are in the order of `copy`.
 pub fn note(site: &StandbyApp<'_>, version: DataVersion, states: &[DataState]) -> Result<(), String> {
-    // Two standbys may copy at once.
+    // Two standbys may copy at once, so take a lock. The folder `out`, which has the dumps for them, serves as its
+    // file.
     let lock_path = site.folder().join("out");
     let lock = fs::create_dir_all(&lock_path)
         .and_then(|()| File::open(&lock_path))
@@ -78,9 +80,11 @@ pub fn note(site: &StandbyApp<'_>, version: DataVersion, states: &[DataState]) -
     disk::replace(&site.folder().join(FILE), &json::text(&served))
 }
 
-/// Notes the data of a server that has just been promoted, and may give no copy for a long time.
+/// Records the data of a server that has just been promoted. It may give no copy for a long time, and a loss must be
+/// noticed even so.
 pub fn note_own_data(site: &StandbyApp<'_>) -> Result<(), String> {
     let states = Vec::from_iter(site.parts().into_iter().map(|(_, data)| measure(site, data)));
+    // The serial is 0, because no copy of this term has been given yet.
     note(site, DataVersion { term: site.daemon().role()?.term, serial: 0 }, &states)
 }
 
@@ -100,23 +104,22 @@ pub fn inspect(site: &StandbyApp<'_>) -> Result<(), String> {
     site.daemon().report(step)
 }
 
-/// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged by its
-/// folders.
-///
-/// Data that merely shrinks is not lost, and neither is one entry of several. In those cases the primary keeps its role, and
-/// each standby protects itself: it refuses to follow an entry that has shrunk by half.
+/// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged
+/// by its folders. `term` is this server's current term.
 pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
     let served = Served::read(site);
     // Notes from another term say nothing about the data of this one.
     if served.term != term {
         return Ok(false);
     }
+    // Judge by the databases alone, if there are any.
     let mut parts = site.parts();
     let is_folder = |data: &Data<'_>| matches!(data, Data::Folder(_));
     if !parts.iter().all(|(_, data)| is_folder(data)) {
         parts.retain(|(_, data)| !is_folder(data));
     }
 
+    // Every entry that had data must be lost, and there must be at least one.
     let mut has_lost_one = false;
     for (entry, data) in parts {
         let Some(before) = served.parts.get(entry).filter(|before| before.item_count > 0) else { continue };
@@ -125,6 +128,7 @@ pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
             return Ok(false);
         }
         let item_count = if births.is_empty() { 0 } else { count(site, data)? };
+        // The 0 means that there is no margin for small data.
         if !rules::has_shrunk(before.item_count, item_count, 0) {
             return Ok(false);
         }

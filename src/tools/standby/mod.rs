@@ -4,8 +4,12 @@
 //! | --- | --- |
 //! | entry, part | One folder or database in the app's setting `copy`. |
 //! | source | The server that gives a copy. It is the primary, or another standby if the primary is dead. |
-//! | save | A folder in the store with the data that one copy has replaced. |
-//! | lack | Something that a standby would miss as the primary, such as a user, worded with its remedy. |
+//! | save | A folder on a standby with the data that one copy has replaced. |
+//! | store | The folder with all saves of an app. |
+//! | lack | Something that a standby would miss as the primary, such as a user. Its text includes the remedy. |
+//!
+//! This file has the entry points of the commands. `site.copying()` says who copies an app's data: picored (`Made`), or
+//! the operator, whose copy has a known age (`Watched`) or not (`Unknown`).
 
 mod crypto;
 mod daemon;
@@ -76,7 +80,7 @@ pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
     print_or_fail(result, exit::REFUSED)
 }
 
-/// `picored copy`.
+/// Runs `picored copy` for one app or all, with the configuration at `path`. Returns the exit code.
 pub fn copy(path: &Path, app: Option<&str>, is_forced: bool) -> u8 {
     let result = load(path).and_then(|config| {
         let mut sites = named_sites(&config, path, app)?;
@@ -91,13 +95,15 @@ pub fn copy(path: &Path, app: Option<&str>, is_forced: bool) -> u8 {
     print_or_fail(result, exit::REFUSED)
 }
 
-/// `picored promote`.
+/// Runs `picored promote`, which makes this server the app's primary. Returns the exit code.
 pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
     let result = load(path).and_then(|config| {
         let site = named_sites(&config, path, Some(app))?.remove(0);
         let _lock = record::lock(&site)?;
         with_app(&site, promotion::run(&site, is_forced, &|line| say(&site, line)))?;
 
+        // The configuration names the primary as the first server in the setting `prefer`. Remind the operator to
+        // update it.
         let (me, named) = (site.node(), site.policy.named_primary().unwrap_or_default());
         Ok(if me == named {
             String::new()
@@ -133,7 +139,7 @@ fn named_sites<'a>(
 /// Makes the routine copy of each app. It prints nothing, because failures are reported through the control socket. An app is
 /// left out while the operator copies or promotes it, or while a release pauses its copy.
 fn copy_all(config: &Config, path: &Path) -> String {
-    // The daemon then ends this process together with its children.
+    // Start a process group of our own, so that the daemon can end this process together with its children.
     let _ = rustix::process::setsid();
     let _ = rustix::process::setpriority_process(None, NICE);
 
@@ -156,7 +162,8 @@ fn catch_up(site: &StandbyApp<'_>, is_forced: bool) -> Result<(), String> {
     if lacks.is_empty() { Ok(()) } else { Err(lacks.join("; also, ")) }
 }
 
-/// For the apps whose primary this server is: reports whether their data is there, and lets what it saved as a standby expire.
+/// Looks after each app whose primary this server is. It reports to the daemon whether the data is still there. It also
+/// cleans up after this server's time as a standby: it deletes the last dumps, and the saves that have expired.
 fn inspect_all(config: &Config, path: &Path) -> String {
     for site in StandbyApp::all(config, path).filter(|site| site.copying() == Copying::Made) {
         if site.daemon().role().is_ok_and(|role| role.primary.as_deref() == Some(site.node())) {

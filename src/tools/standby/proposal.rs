@@ -1,4 +1,7 @@
-//! Finds the data in this server's containers, for the question of `install`.
+//! Searches this server's containers for databases and for WordPress's uploads.
+//!
+//! `install` asks the operator what the standbys should copy, and proposes what is found here. Each folder or database
+//! is one *entry* of the app's setting `copy`, such as `mariadb:shop@db` for the database shop in the container db.
 
 use std::path::Path;
 
@@ -6,7 +9,8 @@ use super::database;
 use super::docker::Container;
 use crate::config::data::Data;
 
-/// For each kind of entry, the variables in which the official images take the database's name. The first that is set counts.
+/// For each kind of database, the environment variables from which its official image takes the database's name. The
+/// first variable that is set counts.
 const NAME_VARIABLES: [(&str, [&str; 2]); 2] =
     [("mariadb", ["MARIADB_DATABASE", "MYSQL_DATABASE"]), ("postgresql", ["POSTGRES_DB", "POSTGRES_USER"])];
 /// Where the official image of WordPress has its uploads, plugins and themes.
@@ -19,6 +23,7 @@ pub struct Proposal {
     pub databases: Vec<String>,
 }
 
+/// Looks through all running containers.
 pub fn find() -> Proposal {
     let mut proposal = Proposal::default();
     for container in Container::running() {
@@ -26,7 +31,7 @@ pub fn find() -> Proposal {
         proposal.folders.extend(content.map(|folder| folder.display().to_string()));
         proposal.databases.extend(database_in(&container));
     }
-    // The web server's container may have the same volume.
+    // A folder may have been found twice, because the web server's container may mount the same volume.
     proposal.folders.sort();
     proposal.folders.dedup();
     proposal
@@ -38,6 +43,7 @@ pub fn find() -> Proposal {
 fn database_in(container: &Container) -> Option<String> {
     for (kind, variables) in NAME_VARIABLES {
         let mut name = variables.into_iter().find_map(|variable| container.variable(variable));
+        // PostgreSQL's image always sets `PGDATA`. Without the other variables, its database is called `postgres`.
         if name.is_none() && kind == "postgresql" && container.variable("PGDATA").is_some() {
             name = Some("postgres");
         }
@@ -54,5 +60,6 @@ fn database_in(container: &Container) -> Option<String> {
 /// Whether the database that this entry of `copy` names answers a query.
 fn is_reachable(entry: &str) -> bool {
     let database = Data::parse(entry).and_then(|data| database::open(data).ok());
+    // Any query would do. `births`, which lists the oldest tables, is a quick one.
     database.is_some_and(|database| database.births().is_ok())
 }

@@ -29,6 +29,7 @@ pub enum Step {
     Prove { challenge: String },
     /// Makes the dumps. The answer is a [`Manifest`]. `term` and `serial` say which data the asking standby has.
     Export {
+        /// The standby's setting `copy`. The source refuses unless its own is the same.
         entries: Vec<Box<str>>,
         term: u64,
         serial: u64,
@@ -39,11 +40,13 @@ pub enum Step {
         #[serde(default)]
         takes_pieces: bool,
     },
-    /// Asks a promoted server what it had copied last. The answer is an [`Inheritance`](super::record::Inheritance).
+    /// Asks a newly promoted primary what it had copied last before its promotion. The former primary finds its lost
+    /// writes with that. The answer is an [`Inheritance`](super::record::Inheritance).
     Inheritance,
-    /// Removes the dumps.
+    /// Removes the dumps that `Export` has made. The answer is a `bool`, which says whether that has worked.
     End,
-    /// Waits until the primary's writes have ended. The answer is the number of that freeze.
+    /// Waits until the primary refuses writes and the earlier requests have ended. The primary numbers its freezes, and
+    /// the answer is the number of the current one.
     Drain,
     /// Like `Drain`, but goes on even if a write may still arrive. The answer is a `drain::Drained`. Version 0.9 does not
     /// know this step.
@@ -55,17 +58,18 @@ pub enum Step {
 /// The source's description of one copy.
 #[derive(Serialize, Deserialize)]
 pub struct Manifest {
+    /// The term of the source's data.
     pub term: u64,
     /// The number of this copy. `None` from a standby, because only the primary numbers its copies.
     pub serial: Option<u64>,
-    /// The source's boot ID.
+    /// The boot ID of the source's kernel, which shows whether it has rebooted since the last copy.
     pub boot: String,
     /// The age of the source's data. It is 0 if the source is the primary.
     pub age_secs: u64,
     /// The description of each entry, in the order of `copy`.
     pub parts: Vec<DataState>,
-    /// Set if the source sends dumps in pieces. Version 0.9 lacks the field. It sends each dump as one file, and accepts no
-    /// other options of rsync than its own.
+    /// Set if the source sends dumps in pieces. A source with picored 0.9 lacks the field. It sends each dump as one
+    /// file, and does not support the options of rsync that were added since.
     #[serde(default)]
     pub has_pieces: bool,
 }

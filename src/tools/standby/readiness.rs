@@ -18,21 +18,26 @@ use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
 use crate::tools::host::program;
 
+/// One result of the tests, with its text. Only `Fail` stops a set-up.
 pub enum CopyFinding {
     Ok(String),
     Note(String),
     Fail(String),
 }
 
-/// Whether the app's data has yet to come from another server. Its checks and its home page say nothing until then.
+/// Whether this server is a standby that has yet to get the app's data. Until then, failed checks and a wrong home page
+/// are expected.
 pub fn awaits_first_copy(config: &Config, app: &str) -> bool {
+    // The path of the configuration file is not needed here, so it is empty.
     let Some(site) = StandbyApp::all(config, Path::new(""))
         .find(|site| site.app == app && site.copying() == Copying::Made)
     else {
         return false;
     };
     match site.daemon().role() {
+        // The data has no age before the first copy.
         Ok(role) => role.age_secs.is_none() && role.primary.as_deref() != Some(site.node()),
+        // No daemon runs yet, so every server but the configured primary has yet to get the data.
         Err(_) => site.policy.named_primary() != Some(site.node()),
     }
 }
@@ -84,6 +89,7 @@ fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>, is_staged: bool) -> Vec
     if !program::is_installed("rsync") {
         found.push("rsync is not installed; install the package rsync".into());
     }
+    // `-Q kex` only lists algorithms. It works with OpenSSH's ssh, and fails with that of Dropbear.
     if program::run(program::command("ssh").args(["-Q", "kex"])).is_err() {
         found.push("OpenSSH's ssh is not installed; install the package openssh-client".into());
     }
@@ -102,12 +108,13 @@ fn test_entry(site: &StandbyApp<'_>, data: Data<'_>, is_source: bool) -> Result<
         _ => {
             program::require("gzip", "gzip")?;
             database::open(data)?.test(is_source)?;
+            // Asking for 0 bytes tests whether the disk is nearly full.
             disk::require_room(&site.folder(), 0)
         }
     }
 }
 
-/// Names each save that does not expire, and says how far the others go back.
+/// The findings about the saves: how far back the ordinary ones go, and a note for each that never expires.
 fn of_store(site: &StandbyApp<'_>) -> Vec<CopyFinding> {
     let (saves, mut found) = (SaveStore::of(site).saves(), Vec::new());
     if let Some(oldest) = saves.first().filter(|save| save.kind == SaveKind::Ordinary) {
@@ -146,8 +153,9 @@ fn of_new_file(site: &StandbyApp<'_>, role: &Role) -> Option<CopyFinding> {
     if new == old {
         return None;
     }
-    // The running daemon's file names this server too, and no promotion is pending (`is_called`). Only a change of `prefer`
-    // starts one, so installing this file would not.
+    // The setting `prefer` names the primary, and only a change of that name starts a promotion. Here the daemon's file
+    // already names the same server (`role.named`), and no promotion is pending (`is_called`). So installing this file
+    // would change nothing.
     if new == role.named && !role.is_called {
         return Some(CopyFinding::Note(format!(
             "the file names {new}, but {old} is the primary; to change that, run `picored promote {app}` on {new}"

@@ -1,4 +1,6 @@
-//! What a standby has loaded. The record is in the app's folder, and version 0.9 can read it too.
+//! The *record* in which a standby notes what it has copied of one app, and the lock that allows one copy at a time.
+//!
+//! The record is a file in the app's folder. picored 0.9 can read it too.
 //!
 //! An *entry* is one folder or database in the app's setting `copy`, and the *source* is the server that gave the copy. A
 //! *save* is a folder in this server's *store*, with the data that a copy has replaced. *Births*, such as times of
@@ -59,8 +61,8 @@ pub struct Loaded {
     pub own_volumes: Option<Vec<Volume>>,
     /// The volumes of a folder on the source. `None` unless the source has reported them.
     pub volumes: Option<Vec<Volume>>,
-    /// Set if the last copy of a folder was incomplete: it was not allowed to delete, has left out a link, or has lacked an
-    /// owner.
+    /// Set if the last copy of a folder has left something out. It may have been forbidden to delete files, have
+    /// skipped a symbolic link, or have met an owner who has no account here.
     pub is_partial: bool,
     /// Set while a volume of a folder is missing on the source.
     pub lacks_volume: bool,
@@ -70,7 +72,8 @@ pub struct Loaded {
     /// The save that gets what is replaced in a folder, until a copy is complete.
     pub saving: Option<PendingSave>,
 
-    /// What the loads have put into a database.
+    /// The notes on which tables and which schema have been loaded into a database, so that the next load can skip
+    /// them.
     pub applied: Applied,
     /// The owner of a SQLite file on the source, in case the file must be created again.
     pub owner: String,
@@ -78,7 +81,7 @@ pub struct Loaded {
     pub mode: u32,
     /// When a dump of a database was last put into the store, in Unix time.
     pub saved_at: Option<u64>,
-    /// The doubtful changes that have caused such a dump within the last day.
+    /// The last day's changes to a database that may have been accidents, and so have each caused an extra save.
     pub doubts: Vec<Doubt>,
 }
 
@@ -109,7 +112,7 @@ pub struct Inherited {
     pub term: u64,
     pub serial: u64,
     pub digest: String,
-    /// The digests of a database's pieces, by their names.
+    /// The digest of each table's rows in the dump, by the table's name.
     pub pieces: BTreeMap<String, String>,
 }
 
@@ -119,14 +122,16 @@ impl Loaded {
         !self.digest.is_empty()
     }
 
-    /// The last dump in this folder. `None` if version 0.9 has made the last copy, because an index there is then out of date.
+    /// Opens the last dump in this folder. Returns `None` if picored 0.9 has made the last copy. That version does not
+    /// update a dump's index, so one that a newer version has left in the folder is out of date.
     pub fn last_dump(&self, folder: &Path) -> Option<Dump> {
         // A finished load of some rows always leaves notes in `applied`, unless version 0.9 has made it.
         let is_from_0_9 = self.is_finished() && self.applied == Applied::default() && self.item_count > 0;
         Dump::open(folder).ok().filter(|_| !is_from_0_9)
     }
 
-    /// Whether data with these births has taken the place of what the last copy has left here.
+    /// Whether the data that the last copy has left here was replaced by other data. `own_births` are the births of the
+    /// data that is here now. Data that is just empty does not count as replaced.
     pub fn is_displaced(&self, own_births: &[String]) -> bool {
         self.is_finished() && !own_births.is_empty() && state::is_recreated(&self.own_births, own_births)
     }
@@ -157,6 +162,7 @@ impl CopyRecord {
         disk::replace(&site.folder().join("record.json"), &json::text(self))
     }
 
+    /// What this server had copied last, for a former primary that asks after this server's promotion.
     pub fn inheritance(self) -> Inheritance {
         let inherited = |Loaded { term, serial, digest, applied, .. }| {
             let pieces = applied.pieces.into_iter().map(|(name, outcome)| (name, outcome.source)).collect();

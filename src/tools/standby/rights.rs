@@ -1,7 +1,8 @@
 //! Finds who uses a folder on the primary, and whether the same users could write there on a standby.
 //!
-//! The *source* is the server that gives the copy. If a container writes to the folder, its owners are only numbers, so no
-//! names are compared.
+//! The *source* is the server that gives the copy. Users and groups are compared by name. A folder that a container
+//! writes to is an exception: the host's names mean nothing there, so its owners are copied as numbers, and not
+//! compared.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
@@ -15,7 +16,7 @@ use crate::tools::host::users;
 /// How many users, and how many groups, are compared.
 const OWNERS_MAX: usize = 16;
 
-/// Describes a folder whose files have these owners.
+/// On the source: describes who uses a folder. `uids` and `gids` are the owners of its files.
 pub fn describe(folder: &Path, uids: &BTreeSet<u32>, gids: &BTreeSet<u32>) -> Rights {
     if docker::is_shared(folder) {
         return Rights { is_in_container: true, ..Rights::default() };
@@ -30,7 +31,7 @@ pub fn describe(folder: &Path, uids: &BTreeSet<u32>, gids: &BTreeSet<u32>) -> Ri
     }
 }
 
-/// What keeps the source's users from using the folder here, each with its remedy.
+/// On a standby: lists what keeps the source's users from using the folder here. Each text includes its remedy.
 pub fn lacks(folder: &Path, source: &Rights) -> Vec<String> {
     let (mut lacks, path) = (Vec::new(), folder.display());
 
@@ -53,7 +54,8 @@ pub fn lacks(folder: &Path, source: &Rights) -> Vec<String> {
     lacks
 }
 
-/// Whether this server has all of the source's users and groups. Until it has, their files get numbers as owners.
+/// Whether this server has all of the source's users and groups. The files of a missing one keep the source's numeric
+/// ID.
 pub fn has_owners(source: &Rights) -> bool {
     source.users.iter().all(|user| users::find(user).is_some())
         && source.groups.iter().all(|group| users::group_id(group).is_some())

@@ -1,4 +1,5 @@
-//! What a change of the data means: whether it has shrunk, gone back in time, or left writes behind. It does no I/O.
+//! Judges a change of the data: whether it has shrunk, whether it has gone back in time, and whether a former primary
+//! has writes that the new one lacks. It does no I/O.
 //!
 //! A standby compares each new dump with the last one, to notice an accident on the primary before it overwrites good data. A
 //! dump's `Index` has three kinds of evidence:
@@ -15,12 +16,14 @@ use super::database::dump::{Counter, Index, Piece};
 use super::record::Inherited;
 use super::state::{self, SHRINK_MARGIN};
 
-/// The margin of [`has_shrunk`] for a database in normal operation. The rows of sessions, for example, come and go.
+/// The margin of [`has_shrunk`] for a database in normal operation, in rows. It allows for rows that come and go, such
+/// as those of sessions.
 pub const ROUTINE_ROWS: u64 = 200;
 
 /// How a new dump relates to the one before it.
 #[derive(Debug, PartialEq)]
 pub enum Direction {
+    /// The database has changed as it does in normal use.
     Forward,
     /// These tables were emptied, dropped or created anew. That is often intended, but may also be the restore of an old
     /// backup.
@@ -36,7 +39,8 @@ pub struct DataVersion {
     pub serial: u64,
 }
 
-/// Whether over half of the files or rows are gone, and more than `margin`. That is more often an accident than the operator's wish.
+/// Whether over half of the files or rows are gone, which is more often an accident than the operator's wish. `margin`
+/// is a number of them that may go in addition, so that small data can vary. It is subtracted from `before`.
 pub fn has_shrunk(before: u64, now: u64, margin: u64) -> bool {
     before > 2 * now + margin
 }
@@ -44,6 +48,7 @@ pub fn has_shrunk(before: u64, now: u64, margin: u64) -> bool {
 /// Judges by the tables and their counters whether the database has gone forward or back between two dumps.
 pub fn direction(old: &Index, new: &Index) -> Direction {
     let is_recreated = state::is_recreated(&old.births, &new.births);
+    // First the tables that were dropped, emptied or created anew. Then the counters.
     let replaced = old.lasting_rows().filter(|piece| is_replaced(piece, old, new, is_recreated));
     let mut doubted = Vec::from_iter(replaced.map(|piece| piece.name.clone()));
 
@@ -52,8 +57,9 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
         if now.is_some_and(|now| !is_below(now, before)) {
             continue;
         }
-        // This counter has fallen or is gone. That is harmless if its table was emptied, but the table then has another first
-        // row. If the first row is the same, or the whole database was created anew, an older state has come back.
+        // This counter has fallen or is gone. That is harmless if its table was emptied and filled again, in which case
+        // the table has a different first row. But if the first row is the same, or the whole database was created
+        // anew, an older state has come back.
         let has_same_start =
             now.is_some_and(|now| now.first_row.is_some() && now.first_row == before.first_row);
         if has_same_start || (is_recreated && now.is_some()) {
@@ -64,6 +70,7 @@ pub fn direction(old: &Index, new: &Index) -> Direction {
         }
     }
 
+    // A database that was created anew with fewer rows is taken for an old backup, even if no counter shows it.
     if is_recreated && new.row_count() < old.row_count() {
         Direction::Back
     } else if doubted.is_empty() {
@@ -83,12 +90,14 @@ fn is_replaced(before: &Piece, old: &Index, new: &Index, is_recreated: bool) -> 
 
 /// Whether a counter has gone down by more than the deletion of a few rows could explain.
 fn is_below(now: &Counter, before: &Counter) -> bool {
+    // With `reuses_numbers`, as for SQLite's row IDs, deleting the newest rows lowers the counter.
     let margin = if now.reuses_numbers { SHRINK_MARGIN } else { 0 };
     now.value.saturating_add(margin) < before.value
 }
 
-/// Whether the new primary has copied a later version than `own`, so that it lacks no write from here. That happens if this
-/// server was restored from a snapshot. `inherited` describes the last copy that the new primary got before its promotion.
+/// Whether the new primary lacks no write from this server, because it has copied a later version than `own`. That
+/// happens if this server was restored from an old snapshot. `inherited` describes the last copy that the new primary
+/// got before its promotion.
 pub fn is_superseded(own: DataVersion, inherited: &Inherited) -> bool {
     own.term == inherited.term && own.serial < inherited.serial
 }

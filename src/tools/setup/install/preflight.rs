@@ -1,4 +1,6 @@
-//! Runs `doctor` with the new program, handlers and files, which all lie beside the ones in use.
+//! Runs the tests of `doctor` before `install` changes anything, and collects their results, the *findings*.
+//!
+//! The tests use the staged program, handlers and configuration, not the installed ones.
 
 use super::server::{INSTALLED, LocalServer};
 use super::terminal::say;
@@ -12,6 +14,8 @@ use crate::tools::setup::plan::excuses::{self, Examination, Examined};
 pub struct Findings(pub Vec<DoctorFinding>);
 
 impl Findings {
+    /// Runs all tests on this server, whose name is `node`. Expected failures, such as the closed ports of a dead peer,
+    /// are left out.
     pub fn of_doctor(server: &mut LocalServer, node: &str) -> Result<Self, String> {
         // Opens the gossip port and closes it again, to find out whether a daemon could use it.
         server.shell.run("listen; stop_listening")?;
@@ -22,19 +26,23 @@ impl Findings {
         let call = Vec::from_iter(["doctor_alone"].into_iter().chain(broken_apps.iter().map(String::as_str)));
         let Self(findings) = Self::read(server.shell.call(&call))?;
 
+        // `excuse` drops the expected findings. It takes and returns a list of servers, which here has only this one.
         let own = Examined { name: node.into(), findings, broken_apps, listen_error: None };
         let dead = daemon::peers().into_iter().filter(|peer| !is_running(peer));
         let examination = Examination { servers: vec![own], absent: dead.map(|peer| peer.name).collect() };
         Ok(Self(excuses::excuse(examination).remove(0).findings))
     }
 
-    /// A dry run, or a test message from a handler for alerts.
+    /// Tests the handler `name`. A handler for DNS makes a dry run, and one for alerts sends a test message.
     pub fn of_handler(server: &mut LocalServer, name: &str) -> Result<Self, String> {
         Self::read(server.shell.call(&["try_handler", name]))
     }
 
+    /// Parses the output of the tests, which has one finding on each line. Fails if the tests have exited with an error
+    /// but reported no failure, because they have then not finished.
     fn read(result: Result<String, String>) -> Result<Self, String> {
         let (Ok(said) | Err(said)) = &result;
+        // The operator should see the paths that the handlers will have once they are installed, not the staged ones.
         let said = said.replace(UNPACKED, INSTALLED);
         let findings = Self(said.lines().filter_map(|line| json::read(line).ok()).collect());
 
@@ -60,7 +68,7 @@ impl Findings {
         }
     }
 
-    /// The other servers whose picored answers.
+    /// The names of the other servers whose gossip port has answered, which shows that picored runs there.
     pub fn running_peers(&self) -> Vec<String> {
         let answered = self
             .0
@@ -69,8 +77,8 @@ impl Findings {
         answered.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()).collect()
     }
 
-    /// Prints the notes and failures. It leaves out the results of dry runs, which have an `app` and are shown with the
-    /// plan.
+    /// Prints the notes and failures. It leaves out the results of the handlers' dry runs, which are the findings whose
+    /// `app` is set. Those are printed later, in the list of what would change.
     pub fn show(&self) {
         for DoctorFinding { verdict, test, name, text, advice, .. } in
             self.0.iter().filter(|one| one.app.is_empty())

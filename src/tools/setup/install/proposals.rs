@@ -1,4 +1,5 @@
-//! What `install` can find out before it asks.
+//! Finds the answers that `install` proposes in its questions. They come from public DNS, from this machine's addresses
+//! and from the web server's configuration.
 
 use core::net::{IpAddr, Ipv6Addr};
 use core::time::Duration;
@@ -24,6 +25,7 @@ const NAME_SERVERS: [(&str, &str); 7] = [
 #[derive(Default)]
 pub struct SiteDns {
     pub addresses: Vec<IpAddr>,
+    /// The TTL of the site's records, in seconds.
     pub ttl: u64,
     /// The provider's name for `--dns`, or empty if it was not recognized.
     pub provider: &'static str,
@@ -32,6 +34,7 @@ pub struct SiteDns {
 }
 
 impl SiteDns {
+    /// Looks the site's `name` up. All fields are empty if no name server answers.
     pub fn of(name: &str) -> Self {
         let Some(answer) =
             DnsClient::for_time(DNS_TIME_MAX).public_records(name, Kinds { a: true, aaaa: true })
@@ -71,19 +74,19 @@ impl SiteDns {
             return String::new();
         }
         let others = self.addresses.iter().filter(|addr| !own.contains(addr));
-        // `first` has the addresses of the same IP family as this server's first one, and `second` those of the other
-        // family.
-        let (first, second): (Vec<&IpAddr>, _) = others.partition(|addr| addr.is_ipv4() == own[0].is_ipv4());
+        let (same_family, other_family): (Vec<&IpAddr>, _) =
+            others.partition(|addr| addr.is_ipv4() == own[0].is_ipv4());
 
         // With one other server, its two addresses are joined by `+`. With more, DNS does not tell which belong together, so
         // only one family is proposed.
-        match (&first[..], &second[..]) {
+        match (&same_family[..], &other_family[..]) {
             ([first], [second]) if own.len() > 1 => format!("{first}+{second}"),
-            _ => Vec::from_iter(first.iter().map(ToString::to_string)).join(", "),
+            _ => Vec::from_iter(same_family.iter().map(ToString::to_string)).join(", "),
         }
     }
 }
 
+/// The address that picored would announce to its peers by default. It may be a private one.
 pub fn own_address() -> Option<IpAddr> {
     advertise::default_advertise((Ipv6Addr::UNSPECIFIED, 0).into()).map(|addr| addr.ip())
 }

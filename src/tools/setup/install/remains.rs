@@ -1,8 +1,11 @@
 //! Says what outlasts picored on this server: its address in DNS, and the web server's trust in the other servers.
 //!
-//! `uninstall` cannot remove picored's line from the web server without consent. While the line stays, the web server keeps
-//! relaying a CA's challenges to the other servers' addresses, so whoever gets one of those can get a certificate for the
-//! site. That is what *trust* means here. A *leftover* is what one web server's configuration still has of picored.
+//! `uninstall` removes picored's line from the web server only if the operator agrees. While the line stays, the web
+//! server *trusts* the other servers' addresses: it keeps relaying a CA's challenges to them. If the operator gives up
+//! such an address, its next owner can get a certificate for the site.
+//!
+//! A *leftover* is what remains of picored in one web server's configuration: the line, or files that picored put
+//! there.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -23,10 +26,11 @@ pub const UNINSTALL: &str = "__uninstall";
 
 const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(8);
 
-/// The configuration and the web server's plan. They are read before the removal, because `--purge` deletes the
-/// configuration.
+/// The input for the notes. It is read before the removal, because `--purge` deletes the configuration.
 pub struct Remains {
+    /// picored's configuration, if it can be read.
     pub config: Option<Config>,
+    /// The stored description of the hand-over, with this server's sites and peers. `None` if there is none.
     pub plan: Option<HandOverPlan>,
 }
 
@@ -38,12 +42,16 @@ enum InDns {
         servers: Vec<String>,
     },
     NotShared,
+    /// No name server has answered, a proxy hides the servers, or the configuration names nothing to look up.
     Unknown,
 }
 
+/// Runs one step of [`UNINSTALL`], and returns its notes, one on each line.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> Result<String, String> {
     let notes = match &*args.next().unwrap_or_default().to_string_lossy() {
+        // The reason why this server must not leave the cluster, if there is one.
         "why-stay" => Vec::from_iter(why_stay()),
+        // What the web server still has of picored.
         "remains" => {
             let remains = Remains::read();
             remains.about_renewals().into_iter().chain(remains.about_files()).collect()
@@ -99,6 +107,7 @@ impl Remains {
 
         let mut notes = Vec::new();
         for leftover in web_servers.leftovers() {
+            // `traces.written` has the files that picored has put among the operator's own.
             our_files.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
             if leftover.has_line() {
                 notes.push(leftover.warning(&self.about_trust(&leftover.web_server)));
@@ -109,6 +118,7 @@ impl Remains {
         }
 
         let our_files = our_files.join(" ");
+        // Any note so far warns that a web server still has picored's line. The files must outlast that line.
         notes.push(if !notes.is_empty() {
             format!("Only after that, delete picored's files: {our_files}")
         } else if web_servers.is_fully_read() {
@@ -127,6 +137,7 @@ impl Remains {
     fn trusted(&self) -> BTreeSet<IpAddr> {
         let mut addrs =
             BTreeSet::from_iter(self.plan.iter().flat_map(|plan| &plan.peers).map(|peer| peer.addr));
+        // Deploy has also stored the addresses from which it saw the other servers connect.
         addrs.extend(WebServers::learned_addresses());
         if let Some(config) = &self.config {
             addrs.extend(config.servers.iter().filter(|server| !is_own(config, server)).flat_map(addresses));
@@ -136,7 +147,8 @@ impl Remains {
     }
 }
 
-/// Asks DNS for each name that a handler manages. A proxy hides the servers, so its answer tells nothing.
+/// Finds out whether this server shares a name with others, by asking DNS for each name that a handler manages. If a
+/// proxy such as Cloudflare's answers for a name, the servers behind it stay unknown.
 fn in_dns(config: &Config) -> InDns {
     let names = lookup::managed(config);
     let mut client = DnsClient::for_time(LOOK_UP_TIME_MAX);
@@ -162,6 +174,7 @@ fn is_own(config: &Config, server: &Server) -> bool {
     *server.name == *config.agent.membership.node
 }
 
+/// All addresses of the server: those for single apps, and its general ones.
 fn addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
     server.apps.iter().flat_map(|(_, addrs)| addrs).chain(&server.addrs).copied()
 }

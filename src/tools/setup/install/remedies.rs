@@ -12,6 +12,7 @@ use crate::wire::base64;
 
 /// The answer with which the operator declines a question.
 pub const NONE: &str = "none";
+/// The header with which a proxy tells an application that the visitor came by HTTPS.
 const FORWARDED: &str = "X-Forwarded-Proto";
 
 /// The settings and headers that have been added to the check so far.
@@ -34,19 +35,23 @@ impl Remedies {
     /// Looks for a remedy for the failed `request`, and returns whether it has added one. Each remedy is added only
     /// once.
     pub fn add(&mut self, request: &HttpTarget, outcome: &Outcome) -> Result<bool, String> {
-        // A failure of TLS names the key that would settle it.
-        let names = |key: &str| outcome.text().contains(&json::text(&key));
+        // The message of a TLS failure quotes the setting that would fix it, such as "ca_file".
+        let suggests = |key: &str| outcome.text().contains(&json::text(&key));
         let tls = request.tls.as_deref();
         let status = Page::fetch(request, TIMEOUT).ok().map(|page| page.status);
 
-        if tls.is_some_and(|tls| tls.ca_file.is_none() && !tls.any_certificate) && names("ca_file") {
+        let trusts_only_system_cas = tls.is_some_and(|tls| tls.ca_file.is_none() && !tls.any_certificate);
+        let lacks_client_cert = tls.is_some_and(|tls| tls.client_cert.is_none());
+        let redirects_plain_http = tls.is_none() && matches!(status, Some(300..400));
+
+        if trusts_only_system_cas && suggests("ca_file") {
             self.trust(outcome)
-        } else if tls.is_some_and(|tls| tls.client_cert.is_none()) && names("client_cert") {
+        } else if lacks_client_cert && suggests("client_cert") {
             say(&format!("  note  {}", outcome.text()));
             self.add_file("client_cert", "Path to a client certificate and its key, or \"none\"")
         } else if status == Some(401) && !self.headers.contains_key("Authorization") {
             self.log_in()
-        } else if tls.is_none() && matches!(status, Some(300..400)) && !self.headers.contains_key(FORWARDED) {
+        } else if redirects_plain_http && !self.headers.contains_key(FORWARDED) {
             Ok(self.pose_as_proxy(request))
         } else {
             Ok(false)
@@ -88,6 +93,8 @@ impl Remedies {
         }
     }
 
+    /// Asks for a login, and adds it as a header for HTTP basic authentication. Returns false if the operator gives
+    /// none.
     fn log_in(&mut self) -> Result<bool, String> {
         say("  note  the page asks for a login");
         let login = ask_secret("Login as USER:PASSWORD, or Enter for none")?;
@@ -105,6 +112,7 @@ impl Remedies {
         request.extras.headers = format!("{}{FORWARDED}: https\r\n", request.extras.headers).into();
 
         let outcome = blocking::attempt(&Target::Http(request.clone().into()), TIMEOUT);
+        // Status 401 is progress too: the redirect is gone, and the next remedy asks for the login.
         let helps = outcome.passed() || Page::fetch(&request, TIMEOUT).is_ok_and(|page| page.status == 401);
         if helps {
             say(&format!(

@@ -17,19 +17,24 @@ use crate::tools::setup::broken::{self, CheckResults, ServerBefore};
 use crate::tools::setup::facts::{CONFIG, Facts, UNPACKED};
 use crate::tools::setup::survey;
 
+/// The folder of the installed handlers and checks.
 pub const INSTALLED: &str = "/etc/picored/";
+/// The folder into which the embedded files are written, before the release is built from them.
 const SOURCES: &str = "/etc/picored/.deploy/sources";
+/// The file that is locked while a run begins.
 const LOCK: &str = "/run/picored-install.lock";
 
 /// The server on which `install` runs, with the shell that changes it.
 pub struct LocalServer {
     pub shell: Shell,
     pub facts: Facts,
-    /// The shipped handlers and checks that the installer will replace. Those that the operator has edited are kept.
+    /// The handlers and checks that come with picored, and that the installer will replace with their new versions. The
+    /// list omits those that the operator has edited, because the installer keeps them.
     replaced: Vec<&'static str>,
 }
 
 impl LocalServer {
+    /// Starts a shell that has the functions of these scripts in `scripts/lib`.
     pub fn start_shell(sources: Sources) -> Result<Shell, String> {
         let functions = sources.script(&["deploy-here", "relay-here", "undo-here"]);
         Shell::start(&functions).map_err(|error| format!("/bin/sh: {}", files::reason(&error)))
@@ -67,15 +72,18 @@ impl LocalServer {
         let mut call = vec!["unpack_own", &program, DNS_PROGRAM];
         call.extend(cfg!(feature = "https").then_some(https::PROGRAM));
 
+        // `unpack_own` gets the program and its further names. It prints the installed files that the operator has
+        // edited.
         let edited = self.shell.call(&call)?;
         self.replaced = sources.programs().filter(|name| edited.lines().all(|kept| kept != *name)).collect();
         Ok(())
     }
 
-    /// The apps that the running daemon finds broken already. They block no change.
+    /// The apps whose checks already fail, according to the running daemon. Their failed tests do not stop the install.
     pub fn broken_apps(&self) -> Vec<String> {
         let checks = CheckResults::of(self.facts.status.as_ref());
         let own = ServerBefore { checks, ..ServerBefore::default() };
+        // `excused` judges one server among all servers of a set-up. `install` knows only its own.
         Vec::from_iter(broken::excused(&own, core::slice::from_ref(&own)))
     }
 
@@ -84,7 +92,8 @@ impl LocalServer {
         files.iter().try_for_each(|(path, text)| self.shell.stage("stage", path, text))
     }
 
-    /// Stages the files with the paths of the unpacked handlers and checks.
+    /// Stages the files, with one change in the configuration: its paths of handlers and checks lead to the newly
+    /// unpacked ones. So the tests run the new versions.
     pub fn stage_for_tests(&mut self, mut files: Files) -> Result<(), String> {
         let text = files.entry(CONFIG.into()).or_default();
         for name in &self.replaced {
@@ -107,11 +116,13 @@ fn begin(shell: &mut Shell) -> Result<String, String> {
     }
 
     let run = format!("install-{}", crate::driver::os::clock::unix_now().as_nanos());
+    // The arguments are the run's ID, its name in messages, and that it fails if another run is under way.
     let begun = shell.call(&["begin", &run, "install", "give-way"]);
     let _ = fs::remove_file(LOCK);
     begun
 }
 
+/// A path by which other processes can read or execute the running program.
 fn own_program() -> String {
     format!("/proc/{}/exe", std::process::id())
 }

@@ -1,4 +1,8 @@
 //! The folder with the operator's answers. The operator copies it to the next server, where `install` finds it.
+//!
+//! It holds copies of the configuration file and its secrets. This file creates the folder, and also a second one,
+//! `picored-current`, with the installed files. It records all those copies, so that `uninstall --purge` can delete
+//! them.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
@@ -16,17 +20,19 @@ use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init;
 use crate::tools::setup::survey::read_text;
 
+/// The name of the setup folder, which is in the working directory.
 pub const FOLDER: &str = "picored-setup";
 /// The folder that is made for the next servers if the installed file did not come from [`FOLDER`]. It gets copies of this
 /// server's configuration and secrets.
 const EXPORT: &str = "picored-current";
 
+/// The path of the configuration file in the setup folder.
 pub fn file() -> PathBuf {
     Path::new(FOLDER).join("picored.json")
 }
 
-/// Whether the working directory has the folder. Fails if it belongs to another user, who may have left it in /tmp,
-/// because the file in it says what root runs.
+/// Whether the working directory has the setup folder. Fails if the folder belongs to another user. Anyone could have
+/// left such a folder in /tmp, and the configuration in it names programs that root would run.
 pub fn exists() -> Result<bool, String> {
     match fs::symlink_metadata(FOLDER) {
         Err(_) => Ok(false),
@@ -37,6 +43,7 @@ pub fn exists() -> Result<bool, String> {
     }
 }
 
+/// Whether any file in the setup folder was modified after the file at the path `installed`.
 pub fn is_newer_than(installed: &str) -> bool {
     let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
     let mut entries = fs::read_dir(FOLDER).into_iter().flatten().flatten();
@@ -69,9 +76,10 @@ pub fn protect() {
     let _ = rustix::fs::chmod(FOLDER, rustix::fs::Mode::RWXU);
 }
 
-/// Makes [`EXPORT`] contain the files that are live here, and returns its name.
+/// Fills [`EXPORT`] with the configuration and the secrets that are in use here, and returns the folder's name.
 pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String> {
     let mut contents = wanted.files.clone();
+    // `wanted.files` lacks the installed secrets that this install has not replaced.
     for path in &wanted.kept_secrets {
         contents.insert(path.clone(), files::read_secret(path)?);
     }
@@ -81,6 +89,7 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
     let is_source = wanted.source.parent().is_some_and(|folder| folder.ends_with(EXPORT));
     if !is_source {
         refuse_to_lose_an_edit(&contents)?;
+        // Delete the earlier copies, and with the last one the folder, because `write_to` creates it anew.
         let earlier = remembered()
             .into_iter()
             .filter(|copy| copy.parent() == std::path::absolute(EXPORT).ok().as_deref());
@@ -96,6 +105,8 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
     Ok(EXPORT)
 }
 
+/// Fails if a file in [`EXPORT`] has a text that differs from its new one and was never installed here. The operator
+/// has then edited that file, and overwriting it would lose the edit.
 fn refuse_to_lose_an_edit(contents: &Files) -> Result<(), String> {
     let history = History::read();
     for (path, new) in contents {
@@ -118,6 +129,7 @@ pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files) {
         let mut all = remembered();
         all.extend(installed.keys().map(|path| copy_of(path, &folder)));
         let lines = Vec::from_iter(all.iter().map(|path| path.to_string_lossy()));
+        // The shell function `mark` stores the list in the file that `remembered` reads.
         let _ = shell.call(&["mark", "copies", &lines.join("\n")]);
     }
 }
@@ -133,6 +145,7 @@ pub fn remembered() -> BTreeSet<PathBuf> {
     all
 }
 
+/// Deletes one copy, and tells the operator. A copy that is already gone is no error.
 pub fn purge(copy: &Path) -> Result<(), String> {
     match remove(copy) {
         Ok(()) => say(&format!("removed {}", copy.display())),
@@ -156,6 +169,7 @@ fn copy_of(installed: &str, folder: &Path) -> PathBuf {
     folder.join(Path::new(installed).file_name().unwrap_or_default())
 }
 
+/// The user or group ID that sudo has put into this environment variable.
 fn sudo_id(variable: &str) -> Option<u32> {
     std::env::var(variable).ok()?.parse().ok()
 }

@@ -21,7 +21,9 @@ use crate::driver::os::console::complain;
 /// The exit code after a signal. A shell reports SIGINT with the same code.
 const INTERRUPTED: i32 = 130;
 
+/// A running `/bin/sh` that reads commands from this process.
 pub struct Shell {
+    /// The shell's process. It is shared with the thread that handles signals.
     process: Arc<Mutex<ShellProcess>>,
     output: BufReader<ChildStdout>,
 }
@@ -33,6 +35,7 @@ struct ShellProcess {
 }
 
 impl Shell {
+    /// Starts the shell, and sends it `functions`, the script that defines its functions.
     pub fn start(functions: &str) -> io::Result<Self> {
         // Another install or deploy recognizes this shell by the argument `picored-deploy`.
         let mut command = Command::new("/bin/sh");
@@ -47,6 +50,7 @@ impl Shell {
         Ok(shell)
     }
 
+    /// Notes that the next steps change the server. From here on, a signal lets the current step finish.
     pub fn begin_changes(&self) {
         locked(&self.process).is_changing = true;
     }
@@ -95,10 +99,12 @@ impl Shell {
             .write_all(text.as_bytes())
     }
 
+    /// Reads the shell's output up to the next NUL.
     fn receive(&mut self) -> io::Result<String> {
         let mut bytes = Vec::new();
         self.output.read_until(0, &mut bytes)?;
-        // After a signal, this waits until the other thread has ended the process.
+        // After a signal, the thread of `end_at_signal` holds this lock until it ends the process. Blocking here keeps
+        // the install from going on in the meantime.
         drop(locked(&self.process));
 
         let bytes = bytes.strip_suffix(&[0]).ok_or(io::ErrorKind::UnexpectedEof)?;
@@ -128,6 +134,7 @@ fn end_at_signal(shared: Arc<Mutex<ShellProcess>>) -> io::Result<()> {
         terminal::show_typing();
         complain("interrupted. Unless the change is complete by now, the server stays as it was");
 
+        // A step that changes nothing can be killed. If the shell's input is closed, it has been waited for already.
         if !shell.is_changing && shell.child.stdin.is_some() {
             let _ = kill_process_group(Pid::from_child(&shell.child), Signal::TERM);
         }
@@ -141,6 +148,7 @@ fn locked(process: &Mutex<ShellProcess>) -> MutexGuard<'_, ShellProcess> {
     process.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Quotes each word for the shell, and joins them into one command.
 pub fn command_line(words: &[&str]) -> String {
     Vec::from_iter(words.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''")))).join(" ")
 }

@@ -22,6 +22,7 @@ impl Sources {
         for name in ["supervisor.sh"].iter().chain(names) {
             let found = self.files().find(|(path, _)| path.strip_prefix("scripts/lib/") == Some(name));
             let (_, text) = found.expect("src/shipped.rs lists the script");
+            // `. FILE` is the shell's command for including a file.
             script.extend(text.split_inclusive('\n').filter(|line| !line.starts_with(". ")));
         }
         script
@@ -33,6 +34,7 @@ impl Sources {
         names.filter(|name| name.starts_with("handlers/") || name.starts_with("checks/"))
     }
 
+    /// Writes all files below `root`, and makes the scripts executable.
     pub(super) fn write(self, root: &Path) -> io::Result<()> {
         for (name, text) in self.files() {
             let path = root.join(name);

@@ -33,6 +33,7 @@ pub fn ask(question: &str, proposal: &str) -> Result<String, String> {
     Ok(if answer.is_empty() { proposal.into() } else { answer })
 }
 
+/// Asks a question with the terminal's echo off.
 pub fn ask_secret(question: &str) -> Result<String, String> {
     IS_HIDING.store(true, Ordering::SeqCst);
     set_echo(false);
@@ -42,6 +43,7 @@ pub fn ask_secret(question: &str) -> Result<String, String> {
     answer
 }
 
+/// Asks a question that takes yes or no. Any answer but yes is an error.
 pub fn confirm(question: &str) -> Result<(), String> {
     match &*read(&format!("{question} [y/N] "))?.to_ascii_lowercase() {
         "y" | "yes" => Ok(()),
@@ -63,6 +65,7 @@ fn set_echo(is_on: bool) {
     }
 }
 
+/// Prints the prompt, and reads one line. Fails at the end of the input.
 fn read(prompt: &str) -> Result<String, String> {
     print(prompt);
     let mut line = Vec::new();

@@ -1,4 +1,4 @@
-//! The operator's file and the secrets beside it, as this server gets them.
+//! Reads what `install` is to install: the operator's configuration file, and the files of secrets beside it.
 
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,7 @@ use crate::tools::setup::check_config;
 use crate::tools::setup::facts::{CONFIG, Facts, settings_in};
 use crate::tools::setup::survey::read_text;
 
+/// The configuration that this server should have after the install.
 pub struct Wanted {
     /// The configuration and the secrets to install, by their paths on the server.
     pub files: Files,
@@ -22,12 +23,17 @@ pub struct Wanted {
     /// The path of the operator's file.
     pub source: PathBuf,
     pub config: Config,
+    /// This server's name in the configuration.
     pub node: String,
 }
 
 impl Wanted {
+    /// Reads the configuration at `path` with its secrets. `chosen` is this server's name, if the operator has given
+    /// one.
     pub fn read(path: &Path, server: &LocalServer, chosen: Option<&str>) -> Result<Self, String> {
         let text = read_text(path)?;
+        // The file is parsed twice, because the secrets depend on this server's name. The first parse uses made-up
+        // secrets, and only serves to find that name among the listed servers.
         let host_name = &server.facts.host_name;
         let listed = parse(path, &text, host_name, &mut |secret| check_config::stand_in(path, secret))?;
         let written: Value = json::read(&text).unwrap_or_default();
@@ -38,6 +44,7 @@ impl Wanted {
             identity::find(&listed, server, chosen, written["node"].as_str())?
         };
 
+        // The second parse reads the real secrets, and collects them.
         let (mut files, mut kept_secrets) = (Files::new(), Vec::new());
         let config = parse(path, &text, &node, &mut |secret| {
             let Some(content) = secret_beside(path, &node, secret)? else {
@@ -51,11 +58,12 @@ impl Wanted {
         Ok(Self { files, kept_secrets, source: path.into(), config, node })
     }
 
+    /// The configuration as JSON.
     pub fn settings(&self) -> Value {
         settings_in(&self.files)
     }
 
-    /// Replaces the files with the copy that the plan has made for this server.
+    /// Replaces the files with `files`, in which the set-up has added settings such as this server's name.
     pub fn adopt(&mut self, files: &Files) -> Result<(), String> {
         let mut read_secret =
             |path: &str| files.get(path).cloned().map_or_else(|| files::read_secret(path), Ok);
@@ -64,6 +72,7 @@ impl Wanted {
         Ok(())
     }
 
+    /// Whether a setting or a secret differs from the installed one, which `facts` has.
     pub fn is_change(&self, facts: &Facts) -> bool {
         let mut secrets = self.files.iter().filter(|(path, _)| *path != CONFIG);
         self.settings() != facts.settings() || secrets.any(|(path, text)| facts.files.get(path) != Some(text))
@@ -75,7 +84,9 @@ pub fn lists(config: &Config, name: &str) -> bool {
     config.servers.is_empty() || config.servers.iter().any(|entry| *entry.name == *name)
 }
 
+/// Parses the configuration `text` for the server `node`. `path` is only used in the error message.
 pub fn parse(path: &Path, text: &str, node: &str, read_secret: ReadSecret<'_>) -> Result<Config, String> {
+    // `Ok(())` allows keys in the text, whatever the file's permissions are. `""` adds nothing to the error message.
     Config::parse(text, node, Ok(()), read_secret)
         .map_err(|problems| LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text(""))
 }

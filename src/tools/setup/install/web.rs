@@ -11,16 +11,19 @@ use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
 use crate::tools::web::{AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebSurvey, WebUpdate};
 
-/// Some web servers finish a reload after the command has returned.
+/// The time to wait after reloading a web server. Some finish the reload only after the command has returned.
 pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 
 /// The web server's files as `install` wants them.
 pub struct WebFiles {
-    /// The survey for the hand-over, or `None` if this server shares no site and has no files from earlier.
+    /// What was found out about this server's sites and web server, for the hand-over. `None` if this server has never
+    /// shared a site with another.
     sites: Option<WebSurvey>,
+    /// What was found out about the certificates that this server renews, for the relay.
     renewals: Renewals,
     /// All files as they should be, including those that do not change.
     wanted: Files,
+    /// The files that change, and the web servers that must be reloaded for them.
     pub update: WebUpdate,
 }
 
@@ -35,6 +38,7 @@ impl WebFiles {
         Ok(Self { sites, renewals, wanted, update })
     }
 
+    /// The plan for the hand-over, which lists the shared sites and the peers.
     pub fn sites(&self) -> Option<&HandOverPlan> {
         self.sites.as_ref().map(|survey| &survey.plan)
     }
@@ -58,6 +62,7 @@ impl WebFiles {
     /// Stages the files, and returns the command that puts them into effect. [`show_applied`] reads its output.
     pub fn stage(&self, shell: &mut Shell) -> Result<String, String> {
         if let Some(WebSurvey { plan, .. }) = &self.sites {
+            // Create the folders for the marks: one on the disk, and perhaps one in memory for when the disk is full.
             let folders =
                 [&plan.marks].into_iter().chain(&plan.marks_in_memory).filter_map(|path| path.to_str());
             shell.call(&Vec::from_iter(["make_marks"].into_iter().chain(folders)))?;
@@ -87,12 +92,14 @@ impl WebFiles {
             std::thread::sleep(RELOAD_TIME);
         }
 
+        // `lines` tell the operator how to add picored's line, and `preparations` what else to change.
         let advice = OperatorAdvice { lines: lines.clone(), preparations: preparations.clone() };
         let report =
             hand_over::test(HandOverTest { node: plan.node.clone(), advice, must_reload: true, awaits_peer });
         for line in report.for_install(plan, awaits_peer) {
             say(&line);
         }
+        // The relay needs picored's line and a peer, so it is tested only if both are there.
         if self.renews()
             && !report.asks_for_line()
             && !awaits_peer
@@ -114,6 +121,7 @@ pub fn show_applied(output: &str) -> Result<(), String> {
     failure.map_or(Ok(()), Err)
 }
 
+/// Shows the drawback that the hand-over has with this web server, and asks whether to use it anyway.
 fn choose_hand_over(caveat: &str) -> bool {
     say(&format!("\n{caveat}"));
     terminal::confirm("Hand visitors over?").is_ok()

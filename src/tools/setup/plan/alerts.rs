@@ -8,8 +8,8 @@ use crate::delivery::{self, Mode};
 use crate::tools::lookup::providers;
 use crate::tools::setup::facts::Facts;
 
-/// The shipped handlers for alerts that need a test: those that the running daemon lacks, that get other settings, or
-/// whose test an earlier run has not finished.
+/// The names of picored's own `mail` and `webhook` handlers that must send a test alert. A handler needs one if the
+/// running daemon lacks it, if its settings change, or if an earlier set-up has not finished its test.
 pub fn untested_handlers(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
     let handlers = new.agent.handlers.iter();
     let handlers =
@@ -18,6 +18,7 @@ pub fn untested_handlers(facts: &Facts, old: Option<&Config>, new: &Config) -> V
 }
 
 fn is_shipped_for_alerts(handler: &delivery::Config) -> bool {
+    // `providers::name` tells which of picored's own programs the handler runs.
     handler.mode == Mode::Event && ["mail", "webhook"].contains(&providers::name(handler))
 }
 

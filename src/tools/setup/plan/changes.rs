@@ -11,15 +11,19 @@ use crate::text::shortened;
 const SECRET_KEYS: [&str; 5] = ["keys", "env", "headers", "run", "exec"];
 /// The variables in `env` that are shown anyway, because they say which DNS records change.
 const PUBLIC_KEYS: [&str; 4] = ["DNS_NAME", "DNS_ZONE", "DNS_TYPES", "DNS_TTL"];
+/// The length to which a long value is shortened in a line.
 const VALUE_WIDTH_MAX: usize = 50;
 
 /// Returns one line for each setting that differs, such as `remove handlers.mail`.
 pub fn between(old: &Value, new: &Value) -> Vec<String> {
     let mut lines = Vec::new();
+    // Start at the top of the file, where the path is empty and nothing is secret.
     compare("", old, new, false, &mut lines);
     lines
 }
 
+/// Adds a line for each difference at or below `path`, such as `apps.web`. `is_secret` is set below a secret key. A
+/// missing value is `Null`.
 fn compare(path: &str, old: &Value, new: &Value, is_secret: bool, lines: &mut Vec<String>) {
     match (old, new) {
         _ if old == new => {}
@@ -50,7 +54,9 @@ fn compare(path: &str, old: &Value, new: &Value, is_secret: bool, lines: &mut Ve
 /// The value as text for the operator. `None` if it may contain a secret, as any URL or object may.
 fn shown(value: &Value, is_secret: bool) -> Option<String> {
     let text = json::text(value);
-    let is_public = !is_secret && !text.contains("://") && !text.contains("\":");
+    let has_url = text.contains("://");
+    let has_object = text.contains("\":");
+    let is_public = !is_secret && !has_url && !has_object;
     is_public.then(|| shortened(&text, VALUE_WIDTH_MAX).into())
 }
 

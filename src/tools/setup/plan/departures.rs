@@ -43,6 +43,7 @@ pub fn find(
         planned_names: Vec::new(),
         lines: Vec::new(),
     };
+    // Start with the runs that an interrupted set-up has left on each server.
     let mut runs = Vec::from_iter(request.surveyed().map(|server| planner.resume_runs(&server.facts)));
 
     // Each name that leaves now is planned on the first server whose old file has it.
@@ -63,9 +64,11 @@ struct Planner<'a> {
     staying_names: Vec<ManagedName>,
     /// The servers' addresses in the new file.
     staying_addresses: BTreeSet<String>,
+    /// The addresses that the cluster had, and that the new file lacks.
     gone_addresses: BTreeSet<String>,
     /// The leaving names that have been dealt with.
     planned_names: Vec<ManagedName>,
+    /// The lines for the operator so far.
     lines: Vec<String>,
 }
 
@@ -75,6 +78,7 @@ impl Planner<'_> {
         let mut runs = facts.last_runs.clone();
         runs.retain(|run| !self.stays(&run.name.to_string()));
         for run in &mut runs {
+            // `kept` has the addresses that the run leaves in the name.
             run.kept.retain(|address, _| !self.gone_addresses.contains(address));
             self.planned_names.push(run.name.clone());
             self.lines.push(run.to_string());
@@ -82,10 +86,12 @@ impl Planner<'_> {
         runs
     }
 
+    /// Whether the new file has this DNS name.
     fn stays(&self, name: &str) -> bool {
         names::find(&self.staying_names, name).is_some()
     }
 
+    /// Whether the name leaves the file, and has not been dealt with yet.
     fn needs_plan(&self, name: &ManagedName) -> bool {
         let name = name.to_string();
         !self.stays(&name) && names::find(&self.planned_names, &name).is_none()
@@ -94,6 +100,7 @@ impl Planner<'_> {
     /// Deals with a name that leaves the file. Returns its last run, if it needs one.
     fn plan_name(&mut self, name: ManagedName, facts: &Facts) -> Result<Option<LastRun>, String> {
         self.planned_names.push(name.clone());
+        // A name that is a CNAME of a name that stays is kept up to date through that one.
         let alias = facts.answers.get(&name.dns).and_then(|answer| answer.alias.as_ref());
         if let Some(alias) = alias.filter(|alias| self.stays(alias)) {
             self.lines.push(format!("{name} leaves the file, but still follows {alias} by its CNAME"));
@@ -112,8 +119,8 @@ impl Planner<'_> {
 
         let run = last_run::plan(name, facts, &self.gone_addresses)?;
         self.lines.push(run.to_string());
-        // A former server that still runs may change the name before it stops, so the run is needed even if it removes
-        // nothing now.
+        // A former server that still runs may change the name's records before it is stopped. So if the name points to
+        // a server that stays, the run is needed even if it has no address to remove now.
         let is_contested =
             !running.is_empty() && run.kept.keys().any(|kept| self.staying_addresses.contains(kept));
         let is_needed = !run.removed.is_empty() || is_contested;
@@ -130,6 +137,7 @@ fn gone_addresses(
     former: &[Former],
 ) -> BTreeSet<String> {
     let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
+    // The former servers' instances, as the running daemons report them.
     let retired =
         apps.flat_map(|app| &app.instances).filter(|one| former.iter().any(|server| server.name == one.node));
 

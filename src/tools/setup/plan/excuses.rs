@@ -37,6 +37,7 @@ pub fn excuse(Examination { mut servers, mut absent }: Examination) -> Vec<Exami
 
     for server in &mut servers {
         server.findings.retain(|finding| !is_excused(finding, &absent, &failing));
+        // A gossip port that could not be opened is this server's failure. It is added only if there is no other.
         if let Some(error) = &server.listen_error
             && server.findings.iter().all(|finding| finding.verdict != DoctorVerdict::Fail)
         {
@@ -46,6 +47,7 @@ pub fn excuse(Examination { mut servers, mut absent }: Examination) -> Vec<Exami
     servers
 }
 
+/// Whether one of the server's apps was broken before the set-up, or fails its health check now.
 fn has_failing_site(server: &Examined) -> bool {
     !server.broken_apps.is_empty()
         || server.findings.iter().any(|one| one.test == Test::Check && one.verdict == DoctorVerdict::Fail)
@@ -57,7 +59,7 @@ fn is_excused(finding: &DoctorFinding, absent: &[String], failing: &[String]) ->
         Some(Test::Port) => absent.contains(&finding.name),
         // A site that fails on its own server says nothing about the network path to it.
         Some(Test::Verify) => absent.contains(&finding.name) || failing.contains(&finding.name),
-        // The plan says which supervisor a server without one gets.
+        // This note says that nothing supervises picored yet. The set-up is about to change that, and says so itself.
         Some(Test::Supervisor) => finding.verdict == DoctorVerdict::Note,
         _ => false,
     }

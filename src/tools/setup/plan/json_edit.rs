@@ -11,17 +11,19 @@ pub fn member<'a>(object: &'a str, key: &str) -> Option<&'a str> {
     members(object).get(key).map(|value| value.get())
 }
 
-/// The keys in the order of the text, without the comments.
+/// The keys in the order of the text. Keys that only serve as comments are left out.
 pub fn keys(object: &str) -> Vec<String> {
     let mut all = Vec::from_iter(members(object));
+    // Each value is a slice of `object`, so its address gives its position in the text.
     all.sort_by_key(|(_, value)| value.get().as_ptr());
     all.into_iter().map(|(key, _)| key).filter(|key| !json::is_comment(key)).collect()
 }
 
-/// Sets a member to the JSON text `value`. A new key goes on the first line, so that the line numbers in messages still
-/// fit.
+/// Sets a member to the JSON text `value`. A new key goes on the line of the opening brace. That adds no line, so the
+/// line numbers in error messages still match the operator's file.
 pub fn with_member(object: &str, key: &str, value: &str) -> String {
     if let Some(old) = member(object, key) {
+        // `old` is a slice of `object`, so the difference of their addresses is its offset.
         let start = old.as_ptr().addr() - object.as_ptr().addr();
         return [&object[..start], value, &object[start + old.len()..]].concat();
     }
@@ -31,6 +33,7 @@ pub fn with_member(object: &str, key: &str, value: &str) -> String {
 
 /// Adds a key at the end of an object that has others.
 pub fn with_last_member(object: &str, key: &str, value: &str) -> String {
+    // The position right after the last member's value.
     let end = object.trim_end().strip_suffix('}').unwrap_or(object).trim_end().len();
     format!("{}, {}: {value}{}", &object[..end], json::text(&key), &object[end..])
 }

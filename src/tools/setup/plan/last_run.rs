@@ -14,11 +14,13 @@ use crate::tools::setup::facts::{CONFIG, Facts, LastRun, ManagedName, listed};
 /// Plans the last run for one name. Fails if all addresses that the name could keep are `gone`.
 pub fn plan(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>) -> Result<LastRun, String> {
     let app = facts.status.iter().flat_map(|status| &status.apps).find(|app| app.name == name.app);
+    // The instance behind each of the app's addresses.
     let mut owners = BTreeMap::new();
     for instance in app.iter().flat_map(|app| &app.instances) {
         owners.extend(instance.addrs.iter().map(|address| (address.clone(), instance)));
     }
 
+    // The addresses that the name points to now. If DNS has not shown them, the daemon's desired set stands in.
     let answered = facts.answers.get(&name.dns).and_then(|answer| answer.addresses.clone());
     let current = BTreeSet::from_iter(answered.or_else(|| app?.publish.clone()).unwrap_or_default());
     let Some(kept) = addresses_to_keep(&current, &owners, gone) else {
@@ -34,6 +36,7 @@ pub fn plan(name: ManagedName, facts: &Facts, gone: &BTreeSet<String>) -> Result
         let server = owners.get(&address).map_or(address.clone(), |owner| owner.node.clone());
         (address, server)
     };
+    // The run needs the old configuration, because the new one may lack the handler.
     let config = facts.files.get(CONFIG).cloned().unwrap_or_default();
     Ok(LastRun { name, kept: kept.into_iter().map(with_server).collect(), removed, config })
 }
@@ -54,13 +57,19 @@ fn addresses_to_keep(
         staying.iter().cloned().partition(|address| is_healthy(owners[address]));
 
     let remaining = current - gone;
-    // In order of preference: the current addresses that stay and do not fail, all healthy ones (such as a backup's), the
-    // current ones that stay, and any that stay. Even a failing server is better than a retired address, which may go to a
-    // stranger.
-    [&remaining - &failing, healthy, remaining, staying].into_iter().find(|choice| !choice.is_empty())
+    // Take the first of these sets that is not empty. Even a failing server is better than a gone address, which may be
+    // given to a stranger.
+    let choices = [
+        &remaining - &failing, // The name's current addresses that stay and do not fail.
+        healthy,               // All healthy addresses that stay, such as a backup server's.
+        remaining,             // The name's current addresses that stay, although they fail.
+        staying,               // Any addresses that stay.
+    ];
+    choices.into_iter().find(|choice| !choice.is_empty())
 }
 
-/// An unknown state counts as healthy, because that is what a server shows that has the new file already.
+/// Whether the instance's server is alive and its app is up. An unknown state counts as healthy too: a server that
+/// already has the new file may no longer have this app, and then reports no state for it.
 fn is_healthy(owner: &Instance) -> bool {
     owner.member == State::Alive && (owner.state == AppState::Up || owner.state == AppState::Unknown)
 }

@@ -14,10 +14,12 @@ use crate::safety::ranking::Verdict;
 /// Fails if a site would lose its only working servers. That is allowed if the site also gets a new server, because
 /// that one is tested before the change.
 pub fn refuse_loss(request: &PlanRequest, new: &Config, former: &[Former]) -> Result<(), String> {
+    // The apps as the running daemons report them, on all servers that this set-up has inspected.
     let apps = request.surveyed().flat_map(|server| &server.facts.status).flat_map(|status| &status.apps);
 
     for app in apps {
         let working = Vec::from_iter(app.instances.iter().filter(|instance| works(instance)));
+        // The name of a working server, for the message.
         let Some(last) = working.first().map(|instance| &instance.node) else { continue };
 
         let site_stays = new.servers.iter().any(|server| serves(new, &server.name, &app.name));
@@ -33,6 +35,7 @@ pub fn refuse_loss(request: &PlanRequest, new: &Config, former: &[Former]) -> Re
     Ok(())
 }
 
+/// Whether the instance's server is alive, its app is up, and observers have not found it unreachable.
 fn works(instance: &Instance) -> bool {
     instance.member == State::Alive
         && instance.state == AppState::Up

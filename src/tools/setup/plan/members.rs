@@ -21,8 +21,9 @@ use crate::tools::setup::facts::{is_running, settings_in};
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub struct Former {
     pub name: String,
+    /// The server's first published address, or else the IP address at which it gossips.
     pub address: String,
-    /// The server's `"ssh"` setting, or empty.
+    /// The value of the server's `"ssh"` setting, or empty.
     pub login: String,
     /// Whether the new file has the same machine or address under another name. There is then nothing to stop or to
     /// keep out.
@@ -42,6 +43,7 @@ pub fn former(request: &PlanRequest) -> Result<Vec<Former>, String> {
     let mut former = Vec::new();
     for (name, server) in known_servers(request, &file) {
         if !nodes[&name].is_null() {
+            // The new file lists this server, so it stays.
             continue;
         }
         let is_address_reused =
@@ -77,12 +79,15 @@ fn known_servers(request: &PlanRequest, file: &Value) -> BTreeMap<String, Former
     known
 }
 
-/// Whether a member that no installed file lists is retired unless the new `file` lists it.
+/// Decides about a member that is in no installed file's `nodes`. Returns true if it counts as a server of the cluster,
+/// so that it is retired if the new `file` lacks it too.
 fn must_be_listed(member: &Member, request: &PlanRequest, file: &Value) -> bool {
     let is_serf_agent = member.version.is_none();
     let has_join = !file["join"].is_null();
     if is_serf_agent || has_join {
-        return false; // No file lists Serf agents, and one with "join" need not list all members.
+        // No file lists Serf agents. And a file with the key "join" finds its peers by gossip, so it need not list
+        // them.
+        return false;
     }
     // A running member may be a new server, whose file has not arrived here yet. So it is retired only if this set-up brings
     // the file to the whole cluster.
@@ -94,7 +99,8 @@ fn without_port(address: &str) -> &str {
     host.trim_matches(['[', ']'])
 }
 
-/// The servers that were retired while their picored could not be stopped. They stay out until they are in `nodes` again.
+/// The new value of `safety.retired`: the servers that were retired while their picored could not be stopped. It keeps
+/// the names that the installed files and the new one have there, except those that are in `nodes` again.
 pub fn kept_out(request: &PlanRequest, former: &[Former]) -> Vec<String> {
     let file = file_of(request);
     let installed = request.servers.iter().map(|server| server.facts.settings());
@@ -110,6 +116,7 @@ pub fn kept_out(request: &PlanRequest, former: &[Former]) -> Vec<String> {
 
 /// Whether picored may keep running on the former server after this run, or may come back there.
 pub fn may_go_on(former: &Former, request: &PlanRequest) -> bool {
+    // `leaving` has the servers on which this set-up stops picored, and `gone` those that no longer have picored.
     let is_stopped = request.leaving.iter().any(|server| server.name == former.name);
     !former.is_replaced && !is_stopped && !request.gone.contains(&former.name)
 }
@@ -117,6 +124,7 @@ pub fn may_go_on(former: &Former, request: &PlanRequest) -> bool {
 /// The operator's new configuration as JSON.
 fn file_of(request: &PlanRequest) -> Value {
     let Some(server) = request.servers.first() else { return Value::Null };
+    // An editor on Windows may have put a byte order mark at the start.
     let files =
         server.files.iter().map(|(path, text)| (path.clone(), text.trim_start_matches('\u{feff}').into()));
     settings_in(&files.collect())

@@ -43,12 +43,14 @@ pub struct Plan {
     pub work: Vec<Work>,
 }
 
+/// Makes the plan for all servers of the request. Fails with the reason if the new file must be refused.
 pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     let former = members::former(request)?;
     let kept_out = members::kept_out(request, &former);
     // The number of the sites' latest release that any member announces. A new server starts with that number.
     let release = request.servers.iter().map(|server| last_release(&server.facts.members)).max().unwrap_or(0);
 
+    // Plan the work on each server: first those of the new file, and then those that leave the cluster.
     let (mut work, mut configs) = (Vec::new(), Vec::new());
     for server in &request.servers {
         let files = files_for(server, &kept_out)?;
@@ -58,6 +60,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     }
     work.extend(request.leaving.iter().map(Work::of_leaving));
 
+    // Refuse a file that removes a site's only working servers, or that makes two apps copy the same data.
     let new = configs.first().ok_or("there is no server to set up")?;
     last_server::refuse_loss(request, new, &former)?;
     let old = Vec::from_iter(request.surveyed().map(|server| server.facts.config()));
@@ -67,6 +70,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
     }
     let mut sites = names::changes(&installed, new);
 
+    // A DNS name that leaves the file may need one last run of its handler, to take removed servers out of it.
     let found = departures::find(request, &old, new, &former)?;
     sites.extend(found.lines);
     for (work, runs) in work.iter_mut().zip(found.runs) {
@@ -80,11 +84,13 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
 fn files_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
     let mut files = server.files.clone();
     for text in files.values_mut() {
+        // An editor on Windows may have put a byte order mark at the start.
         *text = text.trim_start_matches('\u{feff}').into();
     }
     let text = files.entry(CONFIG.into()).or_default();
     *text = second_site::with_templates(text)?;
 
+    // Set `safety.retired` to `kept_out`, unless it has those names already.
     let safety = member(text, "safety").unwrap_or("{}");
     let mut written: Vec<String> = json::read(member(safety, "retired").unwrap_or("[]")).unwrap_or_default();
     written.sort();
@@ -92,6 +98,7 @@ fn files_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
         *text = with_member(text, "safety", &with_member(safety, "retired", &json::text(&kept_out)));
     }
 
+    // Set `node` to this server's name, unless the file or the host name gives that name already.
     let node = member(text, "node").and_then(|node| json::read::<String>(node).ok());
     if *node.as_ref().unwrap_or(&server.facts.host_name) != server.name {
         *text = with_member(text, "node", &json::text(&server.name));

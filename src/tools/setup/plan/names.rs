@@ -1,4 +1,4 @@
-//! The sites and DNS names that come or go with the new file.
+//! Lists the DNS names and addresses of a configuration, and describes which sites and names a new one adds or removes.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,14 @@ use crate::text::alike;
 use crate::tools::lookup;
 use crate::tools::setup::facts::{ManagedName, listed};
 
-/// The names that the shared `sync` handlers write, each once. Names are compared by their displayed text. That is the DNS
-/// name alone if the handler has one, so a name counts as the same after its app is renamed.
+/// The DNS names that the shared `sync` handlers write, each once. Two entries are the same if their `to_string` is.
+/// For a handler with `DNS_NAME`, that text is just the DNS name, so renaming the app does not make it a new name.
 pub fn managed(config: &Config) -> Vec<ManagedName> {
     let mut all: Vec<ManagedName> = Vec::new();
     for handler in config.agent.handlers.iter().filter(|one| one.mode == Mode::Sync && one.place.is_one()) {
         let mut dns_names = Vec::from_iter(lookup::variable(handler, "DNS_NAME").split_ascii_whitespace());
         if dns_names.is_empty() {
+            // A handler without `DNS_NAME` still gets one entry for each app, with an empty name.
             dns_names.push("");
         }
 
@@ -31,11 +32,12 @@ pub fn managed(config: &Config) -> Vec<ManagedName> {
     all
 }
 
+/// Finds the name whose `to_string` is `text`.
 pub fn find<'a>(names: &'a [ManagedName], text: &str) -> Option<&'a ManagedName> {
     names.iter().find(|name| name.to_string() == text)
 }
 
-/// The addresses in `nodes`: all, or those that serve one app.
+/// The addresses of the servers in `config`: all of them, or those that serve one `app`.
 pub fn addresses(config: &Config, app: Option<&str>) -> BTreeSet<String> {
     let served = config.servers.iter().flat_map(|server| &server.apps);
     let of_app = served.filter(|(name, _)| app.is_none_or(|app| **name == *app)).flat_map(|(_, addrs)| addrs);
@@ -66,6 +68,7 @@ pub fn changes(old: &[&Config], new: &Config) -> Vec<String> {
                 "{text} keeps its failover, and moves from the site {} to {}",
                 old.app, name.app
             )),
+            // The description of the servers is the group's `key`. The last argument is a text that is not needed here.
             None => alike::add(&mut coming, &servers_of(new, &name.app), &text, ""),
         }
     }
@@ -82,6 +85,7 @@ fn apps(config: &Config) -> Vec<&str> {
 fn servers_of(config: &Config, app: &str) -> String {
     let found = config.agent.apps.iter().find(|one| *one.check.name == *app);
     let mut text = match found.and_then(|app| app.policy.backup.as_ref()) {
+        // An app with backup servers publishes only a limited number of servers.
         Some(backup) => format!("at most {} of the healthy servers", backup.publish_max),
         None => "the healthy servers".into(),
     };

@@ -15,6 +15,7 @@ use crate::encoding::json::members;
 use crate::membership::State;
 use crate::tools::setup::facts::{is_running, listed};
 
+/// Fails if one of the request's servers belongs to another cluster than the file.
 pub fn refuse(request: &PlanRequest, nodes: &Value) -> Result<(), String> {
     for server in &request.servers {
         refuse_other_members(server, request, nodes)?;
@@ -23,7 +24,8 @@ pub fn refuse(request: &PlanRequest, nodes: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// Fails if the server runs together with members that the file lacks, and apart from another server of the file.
+/// Fails if both of these hold: the server has running peers that the file lacks, and another server of the file runs
+/// in a cluster that shares no member with this server's. The file would then mix two clusters.
 fn refuse_other_members(server: &Surveyed, request: &PlanRequest, nodes: &Value) -> Result<(), String> {
     let running = server.facts.members.iter().filter(|member| is_running(member) && !member.is_self);
     let unlisted = Vec::from_iter(running.map(|member| &member.name).filter(|name| nodes[*name].is_null()));
@@ -53,6 +55,7 @@ fn refuse_other_sites(server: &Surveyed, nodes: &Value) -> Result<(), String> {
     let installed = facts.settings();
     // A member without a version is a Serf agent, which no file lists.
     let peers = facts.members.iter().filter(|member| member.version.is_some() && member.state != State::Left);
+    // The server's peers, from its member list and its installed file, that the new file lacks.
     let mut missing = BTreeSet::from_iter(peers.map(|member| member.name.clone()));
     missing.extend(members(&installed["nodes"]).map(|(name, _)| name.to_owned()));
     missing.retain(|name| nodes[name].is_null() && !facts.is_called(name));
@@ -68,6 +71,7 @@ fn refuse_other_sites(server: &Surveyed, nodes: &Value) -> Result<(), String> {
     }
 }
 
+/// The DNS names that the configuration's handlers write.
 fn dns_names(config: Option<Config>) -> BTreeSet<String> {
     let all = config.iter().flat_map(names::managed).map(|name| name.dns);
     all.filter(|name| !name.is_empty()).collect()

@@ -14,8 +14,10 @@ pub fn prefix(facts: &Facts, options: &PlanOptions) -> String {
     prefix.trim_end_matches('/').into()
 }
 
-/// Whether the installed program is missing, is another build, or has to get another path or user.
+/// Whether picored must be installed: it is missing, the installed build is not the new one, or its path or user
+/// changes.
 pub fn must_change(Surveyed { facts, digest, .. }: &Surveyed, options: &PlanOptions) -> bool {
+    // `has_new_program` says that the installed program equals the new one byte for byte.
     let is_same_build = if digest.is_empty() { facts.has_new_program } else { facts.release == *digest };
     !is_same_build || gets_other_path_or_user(facts, options)
 }
@@ -29,8 +31,8 @@ fn gets_other_path_or_user(facts: &Facts, options: &PlanOptions) -> bool {
 /// The installer's shell function with its arguments. It is empty if nothing needs to be installed.
 pub fn installer_call(server: &Surveyed, options: &PlanOptions, supervisor: &str) -> Vec<String> {
     let Surveyed { facts, digest, .. } = server;
-    // A matching digest covers the program and the shipped handlers. Without a digest only the programs were compared, so the
-    // installer runs anyway.
+    // Deploy's digest covers the program and the handlers that come with it. `install` has compared only the program,
+    // so it always runs the installer, in case a handler has changed. The installer is also what adds cron's line.
     let is_needed = must_change(server, options) || digest.is_empty() || supervisor == "cron";
     if facts.is_package || !is_needed {
         return Vec::new();
@@ -60,6 +62,7 @@ pub fn refuse_second_program(facts: &Facts, options: &PlanOptions) -> Result<(),
 /// The kind of supervisor to set up. It is empty if the server already has one, or if `no_cron` leaves that to the
 /// operator.
 pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
+    // `facts.supervisor` is what runs picored now.
     match &*facts.supervisor {
         "foreground" if !no_cron => {
             return Err(
@@ -67,10 +70,12 @@ pub fn supervisor(facts: &Facts, no_cron: bool) -> Result<String, String> {
                     .into(),
             );
         }
+        // Nothing does, so choose a supervisor below.
         "" => {}
         _ => return Ok(String::new()),
     }
 
+    // `facts.offered` lists the supervisors that run on this server. The first usable one is taken.
     let may_use_cron = !no_cron && !facts.is_package;
     match facts.offered.split_whitespace().find(|kind| may_use_cron || *kind != "cron") {
         Some(kind) => Ok(kind.into()),

@@ -10,12 +10,14 @@ use crate::tools::host::file::Files;
 use crate::tools::setup::facts::Facts;
 
 objects! {
+    /// The input of a plan. A *run* is one `install` or deploy.
     pub struct PlanRequest {
         /// The servers of the file that this run changes.
         pub servers: Vec<Surveyed>,
         /// The former servers on which this run will stop picored.
         pub leaving: Vec<Surveyed>,
-        /// The former servers whose address now leads to a machine without their picored.
+        /// The names of the former servers that no longer exist: their address now leads to a machine without their
+        /// picored.
         pub gone: Vec<String>,
         pub options: PlanOptions,
     }
@@ -26,6 +28,7 @@ objects! {
         pub name: String,
         /// The operator's file and secrets, by their paths on the server.
         pub files: Files,
+        /// What the survey has found installed and running.
         pub facts: Facts,
         /// The digest of the archive that deploy would install on the server. It is empty for `install`.
         pub digest: String,
@@ -38,8 +41,8 @@ objects! {
         pub prefix: String,
         /// The value of `--user`, or empty.
         pub user: String,
-        /// Whether this run brings the file to the whole cluster. If so, no other version of the file can be on its
-        /// way.
+        /// Whether this run brings the file to every server. If not, an unlisted member may be a new server that
+        /// another run has just set up, and it is not removed.
         pub is_for_all: bool,
         /// Whether the questions of `install` have just sent a test alert.
         pub has_tested_alerts: bool,
@@ -47,6 +50,7 @@ objects! {
 }
 
 impl PlanRequest {
+    /// All servers that the survey has read: first `servers`, and then `leaving`.
     pub fn surveyed(&self) -> impl Iterator<Item = &Surveyed> {
         self.servers.iter().chain(&self.leaving)
     }

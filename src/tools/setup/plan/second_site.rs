@@ -1,11 +1,11 @@
-//! Makes `sites` work in a file that began with one site: the further ones are copies of the first.
+//! Lets an operator add further sites to a configuration that was written for one. They are set up like the first.
 //!
 //! `sites` maps the name of each further site to its DNS names. It needs *templates*: an app and a handler with `{site}` in
 //! their names, which the parser repeats for each site. In a template, `{names}` stands for the site's DNS names, and
 //! `{host}` for the first of them. This file makes the templates from the first site's app and handler.
 //!
-//! `second_site.py` does the same for deploy's releases and `--status`, which run without a build of this program. Both are
-//! tested with `tests/servers/deploy/second_sites.json`.
+//! Deploy has the same logic in `second_site.py`, because it makes releases and answers `--status` without running this
+//! program. Both are tested with `tests/servers/deploy/second_sites.json`.
 
 use serde_json::{Value, json};
 
@@ -22,6 +22,7 @@ pub fn with_templates(text: &str) -> Result<String, String> {
         return Ok(text.into());
     }
 
+    // The first site is the one of the first handler that can be copied.
     let name = keys(handlers).into_iter().find(|name| is_of_one_site(&file["handlers"][name])).ok_or(
         "\"sites\" would get no records: no handler has DNS_NAME in its \"env\" and one app in \"apps\", so there is no \
          site to copy. See sites.md",
@@ -65,16 +66,18 @@ fn refuse_taken(file: &Value, first_names: &[String]) -> Result<(), String> {
     Ok(())
 }
 
+/// Makes the template for the further sites' handlers from the first site's `handler`.
 fn handler_template(handler: &Value) -> Value {
     let mut template = handler.clone();
     template["apps"] = json!(["{site}"]);
     template["env"]["DNS_NAME"] = "{names}".into();
-    // These are true of the first site only. Without them, the handler finds each name's zone.
+    // The zone's name and ID belong to the first site. Without them, the handler looks up the zone of each name.
     remove(&mut template["env"], "DNS_ZONE");
     remove(&mut template["env"], "CLOUDFLARE_ZONE_ID");
     template
 }
 
+/// Makes the template for the further sites' apps from the first site's `app`, whose DNS names are `names`.
 fn app_template(apps: &Value, app: &str, names: &[String]) -> Result<Value, String> {
     let mut template: Value = json::read(&with_host(&json::text(&apps[app]), names)).unwrap_or_default();
     let has_host = |value: &Value| json::text(value).contains("{host}");
@@ -86,22 +89,25 @@ fn app_template(apps: &Value, app: &str, names: &[String]) -> Result<Value, Stri
             names[0]
         ));
     }
+    // A `version` setting that does not mention the site's name would report the first site's version.
     if !has_host(&template["version"]) {
         remove(&mut template, "version");
     }
-    // `copy` lists the data that a standby gets. Entries without {host} name the first site's data. Those with it are
-    // removed too, because a list that kept a folder but lost the database would look complete.
+    // `copy` lists the data that a standby gets. An entry without {host} names the first site's data, and must go. The
+    // rest of the list goes with it: a list that kept a folder but lost the database would look complete, and not be.
     remove(&mut template, "copy");
     Ok(template)
 }
 
 /// Puts `{host}` in place of each of the names, unless it is a part of a longer one.
 fn with_host(mut text: &str, names: &[String]) -> String {
+    // Whether the character can be in a label, which is the part of a DNS name between two dots.
     let is_of_label = |letter: char| letter.is_alphanumeric() || "_-".contains(letter);
     let mut result = String::new();
 
     while let Some(letter) = text.chars().next() {
         let is_start = !result.ends_with(is_of_label) && !result.ends_with('.');
+        // The text after `name`, if the text begins with that whole name.
         let rest_after = |name: &String| {
             let (head, rest) = text.split_at_checked(name.len())?;
             (is_start && head.eq_ignore_ascii_case(name) && !rest.starts_with(is_of_label)).then_some(rest)

@@ -14,8 +14,10 @@ use crate::tools::host::file::Files;
 use crate::tools::setup::facts::{CONFIG, Facts, LastRun, predates, settings_in};
 
 objects! {
+    /// What a set-up has to do on one server.
     #[derive(Serialize)]
     pub struct Work {
+        /// The server's name.
         pub name: String,
         /// Why this server cannot be set up.
         pub obstacle: Option<String>,
@@ -23,6 +25,7 @@ objects! {
         pub lines: Vec<String>,
         /// The settings that change, for the operator.
         pub settings: Vec<String>,
+        /// The configuration and the secrets to install, by their paths on the server.
         pub files: Files,
         /// The folder whose `bin` has, or will have, the program.
         pub prefix: String,
@@ -32,6 +35,7 @@ objects! {
         pub supervisor: String,
         /// The folder of the status page, or empty.
         pub page_folder: String,
+        /// The path of the daemon's state file.
         pub state_file: String,
         /// The apps that the server would serve for the first time.
         pub new_apps: Vec<String>,
@@ -46,7 +50,8 @@ objects! {
         pub release: Option<u64>,
         /// The shipped handlers for alerts that have yet to send a real message.
         pub untested_alerts: Vec<String>,
-        /// The handler runs that take retired addresses out of the DNS names that the new file no longer has.
+        /// The handler runs for the DNS names that the new file no longer has. No daemon updates such a name any
+        /// longer, so one last run takes the addresses of removed servers out of it.
         pub last_runs: Vec<LastRun>,
     }
 }
@@ -58,7 +63,8 @@ impl Work {
         let (facts, settings) = (&server.facts, settings_in(&files));
         let old = facts.config();
         let supervisor = program::supervisor(facts, options.no_cron);
-        // Version 0.4 has not counted releases.
+        // A server has no release number if it is new, or if it runs a version before 0.5, which did not count
+        // releases.
         let has_no_number = !facts.files.contains_key(CONFIG)
             || facts.status.as_ref().is_some_and(|status| predates(status, 5));
 
@@ -95,6 +101,7 @@ impl Work {
         }
     }
 
+    /// The path of the installed program.
     pub fn program(&self) -> String {
         format!("{}/bin/picored", self.prefix)
     }
@@ -127,14 +134,15 @@ impl Work {
     }
 }
 
+/// Whether any app has `"outside": "off"`, which switches off the probes from other servers.
 fn has_outside_off(settings: &Value) -> bool {
     let is_off =
         |app: &Value| app["outside"].as_str().is_some_and(|word| word.trim().eq_ignore_ascii_case("off"));
     members(&settings["apps"]).any(|(_, app)| is_off(app))
 }
 
-/// The apps that the server does not serve yet. A running daemon is believed rather than the installed file, which may
-/// have been edited in place.
+/// The apps that the server does not serve yet. What it serves now is taken from the running daemon if there is one,
+/// because the operator may have edited the installed file since the daemon read it.
 fn new_apps(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
     let known = match &facts.status {
         Some(status) => {

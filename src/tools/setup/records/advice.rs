@@ -1,4 +1,4 @@
-//! Words the warnings about DNS records that will spoil a failover although picored works.
+//! Warns about DNS records that would spoil a failover, even if picored itself works.
 //!
 //! For example, picored updates www.example.com, but example.com points to the same servers and has no handler. `install` and
 //! deploy show the warnings with their plan. Each `warn_of_*` method returns a text in which `{name}` and `{handler}` are still
@@ -12,6 +12,7 @@ use crate::tools::lookup::others::Others;
 /// The longest TTL in seconds that gets no warning. It is the default of the DNS handlers, and many providers allow no
 /// less.
 pub const TTL_GOOD: u64 = 60;
+/// The advice on how to give a name failover.
 const HOW_TO_ADD: &str = "Add it to DNS_NAME in the handler {handler} or to its line in \"sites\", after a space, or \
     give it to picored init as a further name.";
 
@@ -21,6 +22,7 @@ pub struct Record {
     pub name: String,
     /// Whether a handler writes this name. It is false for a related bare domain, `www` name or wildcard.
     pub managed: bool,
+    /// The handler that writes this name, or else the one that writes the related name.
     pub handler: String,
     /// The handler's `DNS_TYPES`, or empty.
     pub types: String,
@@ -30,6 +32,8 @@ pub struct Record {
     pub patience_secs: u64,
     /// The name's addresses, or `None` if no name server has answered.
     pub answer: Option<NameAnswer>,
+    /// The name's other records: the addresses of the IP family that the handler leaves alone, the address hints of its
+    /// HTTPS record, its mail servers and its SPF record.
     #[serde(flatten)]
     pub others: Others,
     /// The addresses that the file's servers publish.
@@ -73,6 +77,7 @@ impl Record {
     /// The warnings about this name, with `{name}` and `{handler}` left to fill in. `written_names` has the names whose
     /// addresses the handlers write.
     fn warnings(&self, written_names: &[&str]) -> Vec<String> {
+        // Behind a proxy such as Cloudflare's, DNS shows the proxy's records, so their TTL and family do not matter.
         let is_proxied = self.answer.as_ref().is_some_and(|answer| answer.is_proxied);
         let mut found = Vec::new();
 
@@ -98,6 +103,7 @@ impl Record {
         found
     }
 
+    /// Warns if no name server answers for the name, or if its current TTL is long.
     fn warn_of_answer(&self) -> Option<String> {
         let Some(NameAnswer { ttl, .. }) = self.answer else {
             return Some(
@@ -113,6 +119,7 @@ impl Record {
         })
     }
 
+    /// Warns if the handler is configured to set a long TTL.
     fn warn_of_new_ttl(&self) -> Option<String> {
         let ttl: u64 = self.new_ttl.parse().ok().filter(|ttl| *ttl > TTL_GOOD)?;
         Some(format!("DNS_TTL gives {{name}} a TTL of {ttl} s, which slows a failover by that much."))
@@ -129,6 +136,7 @@ impl Record {
         if self.name.starts_with('*') { None } else { Some(format!("{text} {HOW_TO_ADD}")) }
     }
 
+    /// Warns if the name has addresses of the IP family that the handler does not update.
     fn warn_of_other_family(&self) -> Option<String> {
         let addresses = &self.others.other_family;
         let (kind, family) = if addresses.first()?.contains(':') { ("AAAA", "IPv6") } else { ("A", "IPv4") };
@@ -139,6 +147,7 @@ impl Record {
         ))
     }
 
+    /// Warns if the name's mail server `host` is a name that fails over, or if it runs on one of the servers.
     fn warn_of_mail_server(
         &self,
         host: &str,
@@ -182,6 +191,7 @@ impl Record {
 
 /// Parses a network of an SPF record. Unlike in our own file, the address may have bits beyond the prefix.
 fn spf_network(text: &str) -> Option<Cidr> {
+    // A bare address stands for itself alone, so it gets the longest prefix.
     let (addr, prefix) = text.split_once('/').unwrap_or((text, "128"));
     Some(Cidr { addr: addr.parse().ok()?, prefix: prefix.parse().ok()? })
 }

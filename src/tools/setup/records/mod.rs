@@ -12,13 +12,14 @@ pub use advice::{Record, TTL_GOOD};
 
 pub const RECORDS: &str = "__records";
 
-/// Returns a line of JSON for each record.
+/// Looks up the names of the configuration at `path`, and returns a line of JSON for each.
 pub fn list(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     Ok(look_up(&config).iter().map(|record| json::text(record) + "\n").collect())
 }
 
-/// Asks for each managed name, and for the names that visitors would try instead.
+/// Asks DNS for each *managed* name, which is one that a handler writes, and for the related names that visitors may
+/// try instead. Each record comes with the warnings about it.
 pub fn look_up(config: &Config) -> Vec<Record> {
     let managed = lookup::managed(config);
     let related = related_names(&managed);
@@ -55,6 +56,7 @@ fn related_names<'a>(managed: &[Managed<'a>]) -> Vec<Managed<'a>> {
             }
             for name in [domain.into(), format!("www.{domain}"), format!("*.{domain}")] {
                 if managed.iter().chain(&related).all(|known| known.name != name) {
+                    // The related name is looked up with the handler and settings of the managed one.
                     related.push(own.renamed(&name));
                 }
             }

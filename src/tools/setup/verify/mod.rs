@@ -1,8 +1,9 @@
 //! The last phase of a set-up: tests whether this server works in its cluster and DNS follows it.
 //!
 //! There are three tests: [`membership`], [`handlers`] and [`dns`]. Each asks once, and returns what is still missing.
-//! `install` and deploy repeat a test until nothing is. `status_faults` reads the daemon's status, and `name_servers` compares
-//! DNS with it.
+//! `install` and deploy repeat a test until nothing is missing.
+//!
+//! `status_faults` reads the daemon's status, and `name_servers` compares DNS with it.
 
 mod name_servers;
 mod status_faults;
@@ -25,12 +26,13 @@ const NO_ANSWER: &str = "picored does not answer";
 objects! {
     /// The state that the change should lead to.
     pub struct Expected {
+        /// The name that this server's daemon must have.
         pub node: String,
         /// The servers that must be alive.
         pub members: Vec<String>,
         /// The apps that were down before the change, and may stay so.
         pub broken: Vec<String>,
-        /// The addresses that have left the file.
+        /// The addresses that the configuration no longer has. They must leave DNS.
         pub retired: Vec<String>,
     }
 }
@@ -55,7 +57,8 @@ pub fn membership(expected: &Expected) -> Outlook {
     Outlook { faults, ..Outlook::default() }
 }
 
-/// Tests the same as [`membership`], and also that this server has nothing left to publish and could take over.
+/// Tests the same as [`membership`]. It also tests that the handlers have published everything, and that this server
+/// could become their runner.
 pub fn handlers(expected: &Expected) -> Outlook {
     let Some(status) = daemon::status() else { return membership(expected) };
     let mut faults = membership_faults(&status, expected);
@@ -78,7 +81,7 @@ pub fn dns(expected: &Expected) -> Outlook {
     name_servers::compare(&config, &status, &expected.retired)
 }
 
-/// Whether the site is down and has no published set to keep. Its handlers do not run then.
+/// Whether the site is down and has no desired set, because no server has served it yet. Its handlers do not run then.
 fn was_never_served(app: &App) -> bool {
     app.site == SiteState::Down && app.publish.is_none()
 }

@@ -11,8 +11,11 @@ use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient, Managed, NameAnswer, providers};
 use crate::tools::setup::facts::listed;
 
+/// Looks up all managed names. The result has a fault for each wrong answer, and lines about the answers for the
+/// operator.
 pub fn compare(config: &Config, status: &Status, retired: &[String]) -> Outlook {
     let mut outlook = Outlook::default();
+    // An app's `publish` is its desired set.
     let published = status.apps.iter().flat_map(|app| app.publish.iter().flatten());
     for address in published.filter(|address| retired.contains(address)) {
         outlook.faults.push(format!("{address} is retired, but stays published"));
@@ -26,7 +29,9 @@ pub fn compare(config: &Config, status: &Status, retired: &[String]) -> Outlook 
         if let Some(answer) = &answer {
             outlook.faults.extend(answer_fault(&name, answer, status, retired));
         }
+        // The caller must wait as long as the slowest provider may need to show a change.
         outlook.patience_secs = outlook.patience_secs.max(providers::patience(name.handler).as_secs());
+        // The sentence about the answer is the group's `key`. The last argument is a text that is not needed here.
         alike::add(&mut groups, &describe(answer.as_ref()), &name.name, "");
     }
 
@@ -50,12 +55,16 @@ pub fn answer_fault(
     let answered = BTreeSet::from_iter(&answer.addresses);
 
     let instances = status.apps.iter().flat_map(|app| &app.instances);
+    // Whether the answer has the address of any of our servers, present or retired.
     let has_ours =
         instances.flat_map(|one| &one.addrs).chain(retired).any(|address| answered.contains(address));
     // Cloudflare's proxy answers with its own addresses, so an answer without any of ours is no fault there.
     let may_be_proxied = providers::name(name.handler) == "cloudflare" && !answered.is_empty() && !has_ours;
 
-    if sets.contains(&answered) || may_be_proxied || apps.iter().all(|app| was_never_served(app)) {
+    let is_desired = sets.contains(&answered);
+    let has_nothing_to_publish = apps.iter().all(|app| was_never_served(app));
+
+    if is_desired || may_be_proxied || has_nothing_to_publish {
         return None;
     }
     Some(format!(

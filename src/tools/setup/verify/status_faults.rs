@@ -12,7 +12,8 @@ use crate::safety::copies::CopyState;
 use crate::safety::ranking::site::SiteState;
 use crate::tools::setup::facts::predates;
 
-/// Lists why this server is not a working member: it has another name, misses a server, may not act, or has an app down.
+/// Lists why this server is not a working member. It may run under the wrong name, fail to see an expected server, be
+/// barred from acting by the safety rules, or have an app that is down.
 pub fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
     if status.node != expected.node {
         return vec![format!("picored runs as {}", status.node)];
@@ -26,7 +27,9 @@ pub fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
     for app in status.apps.iter().filter(|app| app.state == AppState::Down || app.state == AppState::Unknown)
     {
         let has_old_copy = app.copy == Some(CopyState::KeptOut.into());
-        if !app.forced && !has_old_copy && !expected.broken.contains(&app.name) {
+        let is_overridden = app.forced;
+        let was_down_before = expected.broken.contains(&app.name);
+        if !is_overridden && !has_old_copy && !was_down_before {
             faults.push(format!("{} is {}: {}", app.name, &*app.state, app.summary));
         }
     }
@@ -36,16 +39,20 @@ pub fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
 /// Lists the handlers that are not done, and says if this server could not take over as the runner.
 pub fn handler_faults(status: &Status) -> Vec<String> {
     let mut faults = Vec::new();
+    // `code` is the exit code of `picored status`: 0 for healthy, 1 for degraded, and 2 for critical.
     let is_critical = status.code > 1;
     if is_critical && !is_critical_anyway(status) {
         faults.push(status.summary.clone());
     }
 
     for handler in &status.handlers {
+        // A handler has nothing to publish for a site that no server has served yet.
         let is_needless =
             status.apps.iter().any(|app| handler.app.as_ref() == Some(&app.name) && was_never_served(app));
         let is_busy = handler.mode.known().is_some_and(Mode::publishes) && handler.phase != Phase::Idle;
-        if (is_busy && !is_needless) || handler.failing || handler.gave_up {
+        let has_work_left = is_busy && !is_needless;
+        if has_work_left || handler.failing || handler.gave_up {
+            // Prefer the reason why the handler waits. Otherwise quote its last message.
             let reason =
                 handler.waits.as_deref().or(handler.said.as_deref()).unwrap_or("see `picored status`");
             faults.push(format!("the handler {} is not done: {reason}", handler.name));
@@ -60,8 +67,9 @@ pub fn handler_faults(status: &Status) -> Vec<String> {
     faults
 }
 
-/// Whether a critical status has a cause other than the handlers: an override, that all of this server's apps are down, or
-/// that a whole site is. [`membership_faults`] reports the apps that should not be down.
+/// Whether a critical status has a cause other than the handlers. There are three such causes: an override is in
+/// effect, all apps are down on this server, or a whole site is down. [`membership_faults`] reports the apps that
+/// should not be down.
 fn is_critical_anyway(status: &Status) -> bool {
     let mut served = status.apps.iter().filter(|app| app.state != control::NOT_SERVED).peekable();
     let are_all_down_here = served.peek().is_some() && served.all(|app| app.state == AppState::Down);
@@ -69,8 +77,9 @@ fn is_critical_anyway(status: &Status) -> bool {
     !status.overrides.is_empty() || are_all_down_here || is_site_down
 }
 
-/// Lists this server's addresses that are not published, although their app is up here. An address may be missing for a good
-/// reason: it was withdrawn, it is a backup that is not needed, or observers cannot reach it.
+/// Lists this server's addresses that are not published, although their app is up here. There are three good reasons
+/// for that, which are no faults: an operator has put the instance into maintenance from another node, it is a backup
+/// that is not needed, or observers cannot reach it. `why` is the daemon's reply to `picored why`.
 pub fn address_faults(status: &Status, why: &Why) -> Vec<String> {
     let mut faults = Vec::new();
     for app in status.apps.iter().filter(|app| app.state == AppState::Up) {

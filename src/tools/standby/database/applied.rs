@@ -4,8 +4,8 @@
 //! the rows of each table. For each table we note two values: the digest of the piece that was loaded, and a *fingerprint* of
 //! the table here just after that. The first changes when the source writes, and the second when anything here does.
 //!
-//! So the notes cannot mislead after a load was killed. A table that it has changed no longer has the noted fingerprint, and
-//! is loaded again.
+//! The fingerprint also keeps the notes safe if a load is killed before it updates them. Each table that the killed
+//! load has changed no longer has the noted fingerprint, and so is loaded again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +17,7 @@ use crate::tools::standby::crypto;
 /// For each piece's name, a short text that changes whenever the rows of that table change on this server.
 pub type Fingerprints = BTreeMap<String, String>;
 
+/// The notes about one database, which the standby stores between two copies.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Applied {
@@ -24,8 +25,8 @@ pub struct Applied {
     pub pieces: BTreeMap<String, LoadedDigests>,
     /// The last schema that was applied completely.
     pub schema: Option<LoadedDigests>,
-    /// A map from the digest of a definition as this server words it to the digest of the source's wording. A database server
-    /// may word a definition differently after it has loaded it.
+    /// The definitions whose SQL this server prints differently than the source, as another version of the database
+    /// server may. It maps the digest of our text to the digest of the source's, so that the two count as the same.
     rewordings: BTreeMap<String, String>,
     /// For each right that the source has granted, the statement that takes it back.
     revocations: BTreeSet<String>,
@@ -44,6 +45,7 @@ pub struct LoadedDigests {
 pub trait Definition {
     /// The object's kind and name.
     fn key(&self) -> String;
+    /// The SQL that creates the object.
     fn sql(&self) -> &str;
 
     fn digest(&self) -> String {
@@ -52,14 +54,14 @@ pub trait Definition {
 }
 
 impl Applied {
-    /// Whether the table here has exactly the rows of this piece.
+    /// Whether the table here has exactly the rows of this piece. `own` has the tables' current fingerprints.
     pub fn has(&self, piece: &Piece, own: &Fingerprints) -> bool {
         let Some(outcome) = self.pieces.get(&piece.name) else { return false };
         outcome.source == piece.digest && own.get(&piece.name) == Some(&outcome.own)
     }
 
-    /// Notes that the tables with these fingerprints have the rows of the dump. The other tables of the dump keep their
-    /// notes, and those that it no longer has lose theirs.
+    /// Notes that the tables in `fingerprints` have just been loaded from the dump. The dump's other tables keep their
+    /// notes. The notes of tables that are no longer in the dump are deleted.
     pub fn note_rows(&mut self, dump: &Dump, mut fingerprints: Fingerprints) {
         let mut earlier = core::mem::take(&mut self.pieces);
         for piece in dump.index.data() {
@@ -78,7 +80,8 @@ impl Applied {
         self.schema == Some(LoadedDigests { source: digest_of_all(source), own: digest_of_all(own) })
     }
 
-    /// Notes that applying the definitions `source` has resulted in `own`.
+    /// Notes that the source's definitions have been applied. `own` are the definitions that this server has as a
+    /// result.
     pub fn note_schema<D: Definition>(&mut self, source: &[D], own: &[D]) {
         let by_key =
             BTreeMap::from_iter(source.iter().map(|definition| (definition.key(), definition.digest())));
@@ -93,7 +96,8 @@ impl Applied {
         self.schema = Some(LoadedDigests { source: digest_of_all(source), own: digest_of_all(own) });
     }
 
-    /// For each of our `own` definitions, the position of the same one in `source`.
+    /// For each of our `own` definitions, the position of the same one in `source`, or `None` if the source has no such
+    /// one.
     pub fn matches<D: Definition>(&self, source: &[D], own: &[D]) -> Vec<Option<usize>> {
         let positions = BTreeMap::from_iter(source.iter().map(D::digest).zip(0..));
         let position = |digest: String| {

@@ -15,7 +15,8 @@ pub trait Database: Sync {
     /// Fails unless this server could give the data (if `is_source` is set) or take it (if not).
     fn test(&self, is_source: bool) -> Result<(), String>;
 
-    /// The fields of [`DataState`] that a dump does not tell: the version and the rights.
+    /// What a standby must know about the database beyond its dump: the server's version, and for a file its owner and
+    /// rights. The other fields of the result stay empty.
     fn describe(&self) -> Result<DataState, String>;
 
     /// The database's *births*, such as the times of creation of its oldest tables. They show whether it was created anew.
@@ -28,16 +29,18 @@ pub trait Database: Sync {
     /// Dumps the database as it is at one moment.
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String>;
 
-    /// Makes a dump from the single file that version 0.9 sends, which is in the dump's folder.
+    /// Makes a dump with pieces from a source that runs picored 0.9. That version sends the whole database as one file,
+    /// which is in the dump's folder already.
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String>;
 
-    /// Writes a dump as one file, for this reader.
+    /// Writes a dump as one file. `reader` says who will load it.
     fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()>;
 
-    /// The shell commands that load a compressed file from [`Self::write_whole`] into a separate database, named [`RESCUE`].
+    /// The shell commands with which an operator can look at saved data. They load `file`, a compressed output of
+    /// [`Self::write_whole`], into a separate database named [`RESCUE`].
     fn rescue_commands(&self, file: &str) -> String;
 
-    /// For each table here, a short text that changes whenever its rows do.
+    /// The *fingerprint* of each table here: a short text that changes whenever its rows do.
     fn fingerprints(&self) -> Result<Fingerprints, String>;
 
     /// Makes the database equal to the dump. Visitors see either the old data or the new.
@@ -60,13 +63,16 @@ pub struct Load<'a> {
     pub source: &'a DataState,
     /// What earlier loads have put into the database. The load updates it.
     pub applied: &'a mut Applied,
+    /// Makes sure that the disk of a path has room for a number of bytes, or fails.
     pub make_room: MakeRoom<'a>,
 }
 
+/// The result of [`Database::load`].
 #[derive(Default)]
 pub struct LoadReport {
+    /// Whether the load has changed the database.
     pub has_changed: bool,
-    /// What this server would lack as the primary, each with its remedy.
+    /// What this server would be missing if it became the primary, such as an account. Each text includes its remedy.
     pub lacks: Vec<String>,
 }
 

@@ -1,4 +1,7 @@
-//! The kinds of databases. Each is sent as a [`Dump`], and a load changes only what differs from that.
+//! The databases that a standby can copy: SQLite, MariaDB or MySQL, and PostgreSQL.
+//!
+//! The primary exports a database as a [`Dump`], a folder with an index and data files. The standby loads the dump, and
+//! changes only what differs from it. In all functions, `make_room` makes sure that the disk has room for more bytes.
 
 mod applied;
 pub mod dump;
@@ -19,7 +22,7 @@ use dump::{Dump, DumpWriter, WHOLE};
 pub use interface::{Database, Load, WholeReader};
 pub use sqlite::ENDINGS as SQLITE_ENDINGS;
 
-/// Connects to the database of an entry.
+/// Connects to the database that one entry of the setting `copy` names.
 pub fn open(data: Data<'_>) -> Result<Box<dyn Database>, String> {
     Ok(match data {
         Data::Sqlite(path) => Box::new(sqlite::Sqlite::open(path)?),
@@ -37,7 +40,7 @@ pub fn export(database: &dyn Database, folder: &Path, make_room: MakeRoom<'_>) -
     writer.finish()
 }
 
-/// Makes a dump in a folder that has only the single file which version 0.9 sends.
+/// Makes a dump from a primary that runs picored 0.9. That version sends a database as one file, which is in `folder`.
 pub fn convert(database: &dyn Database, folder: &Path, make_room: MakeRoom<'_>) -> Result<Dump, String> {
     let mut writer = DumpWriter::new(folder, make_room);
     database.convert(&mut writer)?;
@@ -68,6 +71,7 @@ pub fn join_for_0_9(database: &dyn Database, dump: &Dump, make_room: MakeRoom<'_
         write().map_err(disk::error(&path))?;
     }
 
+    // Such a standby fetches only the single file, so the rest of the dump can go.
     for other in disk::children(&dump.folder).iter().filter(|other| **other != path) {
         let _ = fs::remove_file(other);
     }

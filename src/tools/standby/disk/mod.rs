@@ -18,12 +18,12 @@ use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use crate::driver::disk::files;
 use crate::tools::host::file::{Access, Replacement};
 
-/// Returns a function that words an I/O error at this path, for `map_err`.
+/// Returns a function for `map_err` that turns an I/O error into a message with this path.
 pub fn error(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {}", path.display(), files::reason(&error))
 }
 
-/// Replaces a private file, and creates its folder if that is missing.
+/// Replaces a file in one step, and creates its folder if that is missing. Only the file's owner can read it.
 pub fn replace(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), String> {
     fs::create_dir_all(path.parent().unwrap_or(path)).map_err(error(path))?;
     Replacement::of(path, Access::Private).beside_other_writers().write(content.as_ref()).map_err(error(path))
@@ -47,11 +47,12 @@ impl Drop for Scratch {
     }
 }
 
-/// The *birth* of a file or a folder: its time of creation and its inode. That tells it from a later one of the same name, and
-/// survives a reboot.
+/// The *birth* of a file or a folder: a text with its time of creation and its inode. It distinguishes the file from a
+/// later one of the same name, and survives a reboot. Births sort by age.
 pub fn birth(path: &Path) -> Option<String> {
     let inode = path.symlink_metadata().ok()?.ino();
     let facts = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).ok();
+    // Not every file system records the time of creation. It then counts as 0.
     let created = facts.filter(|facts| facts.stx_mask & StatxFlags::BTIME.bits() != 0);
     let (secs, nanos) = created.map_or((0, 0), |facts| (facts.stx_btime.tv_sec, facts.stx_btime.tv_nsec));
     Some(format!("{secs:011}.{nanos:09}/{inode}"))
@@ -75,7 +76,8 @@ pub fn children(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Visits a folder and all that is in it, in a fixed order and without following links. What vanishes meanwhile is left out.
+/// Visits a folder and all that is in it except the `excluded` paths, in a fixed order and without following links. A
+/// file that is deleted during the walk is skipped.
 pub fn walk(
     root: &Path,
     excluded: &[PathBuf],

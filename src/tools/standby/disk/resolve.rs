@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use super::error;
 use crate::tools::host::users;
 
-/// The paths that no copied folder may contain, because the copy would bring another server's identity along.
+/// The paths that no copied folder may contain. Copying them would replace this server's programs, keys or state with
+/// those of another server.
 const SYSTEM_PATHS: [&str; 5] =
     ["/etc/picored", "/etc/ssh", "/usr/bin", "/var/lib/picored", "/var/lib/picored-copy"];
 
-/// Resolves the links of a path, whose end need not exist. It fails if the path includes one of the system's own folders.
+/// Resolves the symbolic links in a path, which need not exist yet. It fails if one of the [`SYSTEM_PATHS`] or root's
+/// `.ssh` lies at or below the result.
 ///
 /// The site's user may own a folder on the way, and could put a link there to make root copy any file. So a link is followed
 /// only if it belongs to root, or to the owner of its target.

@@ -10,6 +10,7 @@ const RESERVE: u64 = 32 << 20;
 
 /// The file system that a path is on, or would be on.
 pub struct Space {
+    /// The ID of the file system's device.
     pub device: u64,
     pub free_bytes: u64,
     pub used_bytes: u64,
@@ -53,7 +54,7 @@ pub fn require_room(path: &Path, bytes: u64) -> Result<(), String> {
     Err(format!("too little disk space at {}: {needed} needed, {free} free", path.display()))
 }
 
-/// Words a size for a message, such as `12 MB`.
+/// Formats a size for a message, such as `12 MB`.
 pub fn size(bytes: u64) -> String {
     match bytes {
         ..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),

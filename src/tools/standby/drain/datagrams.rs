@@ -1,4 +1,7 @@
-//! Sees the UDP datagrams that arrive at some ports of a network. Raw sockets get copies, so the web server misses none.
+//! Watches the UDP datagrams that arrive at some ports in a *network*, which is a network namespace.
+//!
+//! A promotion uses this to see whether HTTP/3 connections are still in use. It reads from raw sockets, which get
+//! copies of the datagrams, so the web server still receives all of them.
 
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
@@ -16,17 +19,18 @@ use crate::tools::host::place::network::Network;
 /// The size of a raw socket's receive buffer. The kernel doubles it, which gives room for about 3,500 full datagrams between
 /// two reads.
 const QUEUE_BYTES: usize = 4 << 20;
-/// The limit for one read, which a flood must not keep going for ever.
+/// The most datagrams that one read takes from a socket. Without a limit, a flood would never let the read end.
 const DATAGRAMS_PER_READ_MAX: usize = 50_000;
 /// Room for the longest IPv4 header, the UDP header, and the start of the payload.
 const PACKET_BYTES_MAX: usize = 128;
 const UDP_HEADER_SIZE: usize = 8;
 
+/// The raw sockets in one network, for IPv4 and IPv6.
 pub struct Capture {
     network: Network,
     ports: BTreeSet<u16>,
     sockets: Vec<OwnedFd>,
-    /// The number of datagrams that the kernel had dropped at the last read.
+    /// The number of datagrams that the kernel had dropped by the last read, because a socket's queue was full.
     drops: u64,
 }
 
@@ -77,6 +81,7 @@ impl Capture {
         false
     }
 
+    /// Asks the kernel how many datagrams it has dropped at our sockets so far.
     fn count_drops(&self) -> io::Result<u64> {
         let (table, mut drops) = (self.network.sockets("raw")?, 0);
         for socket in &self.sockets {
@@ -91,7 +96,8 @@ fn open_raw(family: AddressFamily) -> Result<OwnedFd, Errno> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(family, SocketType::RAW, flags, Some(ipproto::UDP))?;
 
-    // The root of a user namespace may not exceed the system's limit.
+    // Try to exceed the system's limit for the buffer. Root in a user namespace may not, and gets what the limit
+    // allows.
     sockopt::set_socket_recv_buffer_size_force(&socket, QUEUE_BYTES)
         .or_else(|_| sockopt::set_socket_recv_buffer_size(&socket, QUEUE_BYTES))?;
     Ok(socket)
@@ -107,9 +113,11 @@ struct Datagram<'a> {
 impl<'a> Datagram<'a> {
     /// Reads a packet from a raw socket. An IPv4 socket gets the IP header too, and an IPv6 socket does not; see raw(7).
     fn parse(sender: SocketAddr, packet: &'a [u8]) -> Option<Self> {
+        // The low four bits of an IPv4 header's first byte are its length, in units of four bytes.
         let ip_header_size = if sender.is_ipv4() { usize::from(packet.first()? & 0x0f) * 4 } else { 0 };
         let (header, payload) = packet.get(ip_header_size..)?.split_first_chunk::<UDP_HEADER_SIZE>()?;
 
+        // A UDP header begins with the source port and the destination port.
         Some(Self {
             client: SocketAddr::new(sender.ip(), u16::from_be_bytes([header[0], header[1]])),
             port: u16::from_be_bytes([header[2], header[3]]),

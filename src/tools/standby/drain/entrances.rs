@@ -21,7 +21,9 @@ const HTTP: u16 = 80;
 
 /// Where a site is served, according to the configuration.
 pub struct Ports {
+    /// The site's address on this server.
     addr: IpAddr,
+    /// The ports to which visitors connect.
     public: BTreeSet<u16>,
     /// The port for HTTPS inside the web server's container, if it has one.
     in_container: Option<u16>,
@@ -33,6 +35,7 @@ pub struct Entrance {
     pub ports: BTreeSet<u16>,
 }
 
+/// The result of the search.
 #[derive(Default)]
 pub struct Entrances {
     pub found: Vec<Entrance>,
@@ -41,6 +44,8 @@ pub struct Entrances {
 }
 
 impl Ports {
+    /// Collects the ports of one app. `plan` is the stored description of this server's web server, and `web_site` is
+    /// the app's part of it.
     pub fn of(site: &StandbyApp<'_>, web_site: &SharedSite, plan: &HandOverPlan) -> Self {
         // Besides the usual ports, take that of each HTTP check which goes to the site's public address.
         let mut public = BTreeSet::from([HTTPS, HTTP]);
@@ -61,6 +66,7 @@ impl Ports {
 }
 
 impl Entrances {
+    /// Finds the entrances for all public ports.
     pub fn find(ports: &Ports) -> Self {
         let mut entrances = Self::default();
         for &port in &ports.public {
@@ -71,8 +77,10 @@ impl Entrances {
         entrances
     }
 
+    /// Adds the places at which the connections to one public port end. Fails if their process cannot be found.
     fn add_public_port(&mut self, ports: &Ports, port: u16) -> Result<(), DrainObstacle> {
-        // Even in front of a container, a proxy on the host may take some of the connections.
+        // Always watch the host too. Even if the web server is in a container, a proxy on the host may take some
+        // connections.
         self.add(Network::own()?, port);
 
         match (find_front(ports.addr, port), ports.in_container) {
@@ -84,8 +92,9 @@ impl Entrances {
         Ok(())
     }
 
-    /// Adds this port in every network but our own, for a container that does not answer. A container that is stopping or
-    /// overloaded takes no connection, but still finishes its requests.
+    /// Adds this port in every network but our own. This is for a web server's container that does not answer, so that
+    /// we cannot tell which network is its own. It may be stopping or overloaded, and still be finishing earlier
+    /// requests.
     fn add_all_networks(&mut self, port: u16) {
         let own = Network::own().ok();
         for process in Process::all() {

@@ -26,6 +26,7 @@ use entrances::Ports;
 use obstacle::DrainObstacle;
 use watch::ConnectionWatch;
 
+/// The pause between two attempts of [`retry`].
 const POLL: Duration = Duration::from_millis(200);
 /// The longest wait until the web server refuses writes. The freeze must first arrive by gossip, and the marks must be
 /// written.
@@ -41,7 +42,8 @@ const LACKS_LINE: &str = "its web server does not refuse writes; add picored's l
 /// The result of a drain, which the primary sends to the standby.
 #[derive(Serialize, Deserialize)]
 pub struct Drained {
-    /// The number of the freeze. The primary counts its freezes, so another number means that it has taken writes in between.
+    /// The number of the freeze in which the drain took place. The primary counts its freezes, so if it has another
+    /// number later, it has taken writes in between.
     pub freeze: u64,
     /// Why a write may still arrive. Only a forced drain ends with such a risk.
     pub risk: Option<String>,
@@ -50,6 +52,7 @@ pub struct Drained {
 /// Waits until the web server refuses writes and the earlier requests have ended, and closes their connections. With
 /// `is_forced`, an obstacle is returned as a risk instead of an error.
 pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
+    // The plan describes picored's files in the web server, which also make it refuse writes.
     let plan = HandOverPlan::read(site.path)?.ok_or(LACKS_LINE)?;
     let web_site = plan.sites.iter().find(|web_site| web_site.app == site.app).ok_or(LACKS_LINE)?;
     let freeze = retry(REFUSAL_MAX, || require_refusal(site, web_site))?;
@@ -64,8 +67,8 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
         Err(obstacle) => return Err(obstacle.with_advice()),
     };
 
-    // A TCP request that outlasts the wait is cut off below. Closing does not help against any other obstacle, so that
-    // refuses the promotion here, before any visitor is cut off.
+    // Wait for the requests under way. A TCP request that outlasts the wait is cut off below. Any other obstacle would
+    // remain after that, so it refuses the promotion right here, before any visitor is cut off.
     let waited = wait(&mut watch, deadline);
     if let Err(obstacle) = waited
         && !obstacle.ends_by_closing()
@@ -90,6 +93,7 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool) -> Result<Drained, String> {
     Ok(Drained { freeze, risk })
 }
 
+/// Waits until no earlier request is under way. At the deadline, it fails with the most serious obstacle.
 fn wait(watch: &mut ConnectionWatch, deadline: Instant) -> Result<(), DrainObstacle> {
     retry(deadline.saturating_duration_since(Instant::now()), || watch.require_quiet())
 }
@@ -111,6 +115,7 @@ fn require_refusal(site: &StandbyApp<'_>, web_site: &SharedSite) -> Result<u64, 
     if web_site.takes_test_write() { Err(LACKS_LINE.into()) } else { Ok(freeze) }
 }
 
+/// Asks the daemon for the number of the current freeze. Fails if this server is not frozen.
 fn current_freeze(site: &StandbyApp<'_>) -> Result<u64, String> {
     let role = site.daemon().role()?;
     if role.stage == Stage::Frozen { Ok(role.freezes) } else { Err("it has not stopped its writes".into()) }

@@ -1,4 +1,7 @@
-//! Why a write may still arrive, and what the operator can do about it.
+//! The reasons why a write may still reach the old primary during a promotion, and what the operator can do about each.
+//!
+//! After the freeze, the primary waits for the requests that began earlier, which is called the *drain*. These
+//! obstacles keep the drain from ending safely.
 
 use core::fmt;
 use core::net::IpAddr;
@@ -30,6 +33,7 @@ impl DrainObstacle {
         matches!(self, Self::Request(_))
     }
 
+    /// The obstacle as a message for the operator, with what to do next.
     pub fn with_advice(&self) -> String {
         let advice = match self {
             Self::Request(_) | Self::Unclosed(_) | Self::MissedDatagrams | Self::Http3(_) => {

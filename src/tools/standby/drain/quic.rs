@@ -14,13 +14,14 @@ use super::obstacle::DrainObstacle;
 const IDLE_TIME: Duration = Duration::from_secs(30);
 /// The most flows that are remembered, which takes about 4 MB. Any further flow counts as one from before the freeze.
 const FLOWS_MAX: usize = 50_000;
-/// RFC 8999, 5.1: this bit of the first byte marks a long header, which only a handshake uses.
+/// The bit of a QUIC packet's first byte that marks a long header, which only a handshake uses (RFC 8999, 5.1).
 const LONG_HEADER: u8 = 0x80;
 
-/// The HTTP/3 traffic of one network. A flow is the datagrams from one address and port.
+/// The HTTP/3 traffic in one network namespace. A *flow* is the datagrams from one address and port.
 pub struct Flows {
     by_client: BTreeMap<SocketAddr, FlowOrigin>,
-    /// The last sign that a request may be open. At first, that is the time before we began to watch.
+    /// The last sign that an earlier request may be open. It starts as the moment at which we began to watch, because
+    /// we have missed all datagrams before that.
     last_sign: ActivitySign,
 }
 
@@ -31,9 +32,10 @@ struct ActivitySign {
     obstacle: DrainObstacle,
 }
 
+/// Whether a flow's connection began before or after the freeze.
 #[derive(Clone, Copy, PartialEq)]
 enum FlowOrigin {
-    /// We have not seen the flow's handshake. That is also true of a client whose address has changed.
+    /// We have not seen the flow's handshake. A newer client whose address has changed also looks like this.
     BeforeFreeze,
     AfterFreeze,
 }
@@ -67,6 +69,7 @@ impl Flows {
         self.last_sign = ActivitySign { at: now, obstacle: DrainObstacle::MissedDatagrams };
     }
 
+    /// Why a write may still arrive. `None` once there has been no sign of an earlier request for [`IDLE_TIME`].
     pub fn obstacle(&self, now: Instant) -> Option<DrainObstacle> {
         let ActivitySign { at, obstacle } = &self.last_sign;
         if now < *at + IDLE_TIME { Some(obstacle.clone()) } else { None }

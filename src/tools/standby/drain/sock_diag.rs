@@ -1,4 +1,4 @@
-//! Lists and closes the TCP connections of one network, through sock_diag(7).
+//! Lists and closes the TCP connections of one network namespace, through the netlink interface sock_diag(7).
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -36,19 +36,24 @@ const OPEN_STATES: u32 = 1 << 1 | 1 << 8;
 /// The size of the largest part of an answer that the kernel sends.
 const PART_MAX: usize = 32 << 10;
 
+/// A netlink socket for sock_diag.
 pub struct SockDiag(OwnedFd);
 
-/// The kernel's name for a connection. It has a cookie, so a later connection between the same ports has another.
+/// The kernel's ID of a connection. It includes a unique number, the *cookie*, so a later connection between the same
+/// ports has another ID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SocketId {
     family: u8,
+    /// An `inet_diag_sockid`. It has the local port at offset 0, and the client's address at offset 20.
     sockid: [u8; SOCKID_SIZE],
 }
 
-/// What a connection has carried, as the server sees it. Only data counts, and no bare acknowledgement.
+/// What a connection has carried, as the server sees it. Only data counts, not bare acknowledgements.
 #[derive(Clone, Copy)]
 pub struct Traffic {
+    /// The time since the client last sent data.
     pub since_received: Duration,
+    /// The time since the server last sent data.
     pub since_sent: Duration,
     pub bytes_received: u64,
     pub bytes_sent: u64,
@@ -153,6 +158,7 @@ impl Traffic {
 
 /// Returns the type and the body of the first message, and moves past it.
 fn take_message<'a>(rest: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
+    // The header has the length at offset 0, and the type at offset 4. Each message is padded to a multiple of 4 bytes.
     let length = u32::from_ne_bytes(field(rest, 0)?) as usize;
     let message = (u16::from_ne_bytes(field(rest, 4)?), rest.get(HEADER_SIZE..length)?);
     *rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
@@ -181,6 +187,7 @@ fn attribute(mut rest: &[u8], wanted: u16) -> Option<&[u8]> {
     }
 }
 
+/// The `N` bytes at this offset, or `None` if there are too few.
 fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..)?.first_chunk().copied()
 }

@@ -17,13 +17,15 @@ const IDLE_TIME: Duration = Duration::from_secs(30);
 const WINDOW: Duration = Duration::from_secs(5);
 /// The fewest bytes in one window that count as an upload. Pings and most polling stay below that.
 const UPLOAD_BYTES_MIN: u64 = 4096;
-/// The time for an answer to reach the client, before its connection may be closed.
+/// The time that an answer is given to reach the client, before its connection may be closed.
 const DELIVERY: Duration = Duration::from_secs(1);
 
-/// The TCP connections that one network had at the freeze.
+/// The TCP connections that one network namespace had when the freeze began.
 pub struct Connections {
+    /// The socket through which the kernel lists and closes connections.
     kernel: SockDiag,
     ports: BTreeSet<u16>,
+    /// The connections from before the freeze, each with what we know about its request.
     earlier: BTreeMap<SocketId, EarlierRequest>,
     /// Set once we have tried to close the connections.
     has_closed: bool,
@@ -32,6 +34,7 @@ pub struct Connections {
 /// The request that a connection may have had under way at the freeze.
 struct EarlierRequest {
     phase: RequestPhase,
+    /// When the current [`WINDOW`] of measuring began.
     window_began: Instant,
     /// The connection's traffic when the window began.
     before: Traffic,
@@ -41,8 +44,8 @@ struct EarlierRequest {
 enum RequestPhase {
     /// The client has just sent data. The first window shows whether that is an upload.
     Unclear,
-    /// The client is uploading. With HTTP/2, the server also sends during and after an upload, so we cannot recognise its
-    /// answer, and wait for the client to be idle instead.
+    /// The client is uploading. With HTTP/2, the server also sends during and after an upload, so we cannot recognise
+    /// its answer. We wait for the client to be idle instead, which it will be at `until` if it sends nothing more.
     Uploading { until: Instant },
     /// The request is open for as long as the client has sent data more recently than the server.
     AwaitingAnswer,
@@ -81,6 +84,7 @@ impl Connections {
         result
     }
 
+    /// Asks the kernel to reset all connections from before the freeze.
     pub fn close(&mut self) {
         for id in self.earlier.keys() {
             // Most have ended by themselves. The next listing shows any that the kernel has left open.
@@ -100,6 +104,7 @@ impl EarlierRequest {
         Self { phase, window_began: now, before: traffic }
     }
 
+    /// Advances the phase, given the connection's current counters.
     fn handle_traffic(&mut self, now: Instant, traffic: Traffic) {
         if now >= self.window_began + WINDOW {
             self.end_window(now, traffic);
@@ -117,10 +122,13 @@ impl EarlierRequest {
         }
     }
 
+    /// Decides from the traffic of the window that has just ended whether the client is uploading, and begins a new
+    /// window.
     fn end_window(&mut self, now: Instant, traffic: Traffic) {
         let received = traffic.bytes_received.saturating_sub(self.before.bytes_received);
         let sent = traffic.bytes_sent.saturating_sub(self.before.bytes_sent);
-        // A client that only browses, or a proxy in front of many, gets more than it sends.
+        // The counts are the server's. A client that only browses, or a proxy for many clients, downloads more than it
+        // uploads.
         let is_upload = received >= UPLOAD_BYTES_MIN && received > sent;
 
         self.phase = match self.phase {

@@ -13,10 +13,13 @@ use super::quic::Flows;
 use super::sock_diag::SockDiag;
 use super::tcp::Connections;
 
+/// The connections from before the freeze, in all entrances of one site.
 pub struct ConnectionWatch {
+    /// The TCP connections of each entrance.
     tcp: Vec<Connections>,
+    /// For each entrance with HTTP/3: the sockets that see its datagrams, and what those have shown about its clients.
     http3: Vec<(Capture, Flows)>,
-    /// Why some connections may be missing here.
+    /// The reason why some connections cannot be watched, if there is one.
     blind_spot: Option<DrainObstacle>,
 }
 
@@ -37,6 +40,7 @@ impl ConnectionWatch {
     }
 
     fn add_tcp(&mut self, entrance: &Entrance) -> io::Result<()> {
+        // The socket that lists connections must be opened inside the entrance's namespace.
         let kernel = entrance.network.enter(SockDiag::open)?;
         self.tcp.push(Connections::note(kernel, entrance.ports.clone())?);
         Ok(())
@@ -60,6 +64,7 @@ impl ConnectionWatch {
 
     /// Looks at all connections once. The error is the most serious obstacle.
     pub fn require_quiet(&mut self) -> Result<(), DrainObstacle> {
+        // Obstacles are ordered by how serious they are, and `None` is below all of them.
         let mut greatest = self.blind_spot.clone();
 
         for connections in &mut self.tcp {

@@ -33,7 +33,7 @@ pub struct Context<'a> {
     pub manifest: &'a Manifest,
     pub occasion: CopyOccasion,
     pub store: &'a SaveStore,
-    /// The version of the data that this server gave last as the primary.
+    /// If this server has been the primary: the term and serial of the last copy that it gave. Otherwise both are 0.
     pub served: DataVersion,
     /// Set if some of the data here is from another primary.
     pub has_new_primary: bool,
@@ -59,7 +59,8 @@ pub struct PartReport {
     pub lacks: Vec<String>,
 }
 
-/// How to save this server's data when the source's data does not descend from it, as after a change of primary.
+/// How to save this server's data of an entry when that is no earlier copy of the source's data, as after a change of
+/// primary.
 pub struct Turnover {
     /// The kind of the save that gets the data.
     pub kind: SaveKind,
@@ -69,7 +70,7 @@ pub struct Turnover {
 }
 
 impl<'a> Context<'a> {
-    /// What this server has of an entry, if that is from the source's term.
+    /// The record of this server's last copy of an entry, if that copy is from the source's current term.
     pub fn loaded(&self, entry: &str) -> Option<&Loaded> {
         self.record.parts.get(entry).filter(|loaded| loaded.term == self.manifest.term)
     }
@@ -82,14 +83,17 @@ impl<'a> Context<'a> {
             .parts
             .get(entry)
             .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
-        // In two cases nobody can tell what the source lacks, so the save must not expire. A source of version 0.9 cannot
-        // say what it had copied. And no primary has ever seen the data that was here before the first copy.
+        // In two cases we cannot tell which of our writes the source lacks, so the save must never expire. One is a
+        // source with picored 0.9, which cannot say what it had copied. The other is the first copy, because the data
+        // that was here before has never been on any primary.
         let is_first_copy = loaded.is_none() && !self.has_new_primary;
         if self.is_source_0_9() || is_first_copy {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }
 
-        // This server's data is the copy that it has loaded, unless it has been the primary itself since then.
+        // Find the version of the data here. It is that of the last copy that this server has loaded, unless it has
+        // been the primary since then. Then ask the source what it had copied before its promotion. If that is a later
+        // version, the source lacks none of our writes.
         let own = loaded.filter(|loaded| loaded.term > self.served.term).unwrap_or(self.served);
         let inherited = self.link.ask::<Inheritance>(Step::Inheritance)?.remove(entry).unwrap_or_default();
         Ok(Turnover {
@@ -98,7 +102,8 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// The kind of save for an entry whose data goes on from the last copy. `None` for an ordinary copy.
+    /// The kind of save for an entry whose data here is an earlier copy from the same primary. A forced copy, or one
+    /// from another standby, needs a special save. `None` for a routine copy.
     pub fn exceptional_save(&self) -> Option<SaveKind> {
         match self.occasion {
             CopyOccasion::Routine => None,
@@ -106,7 +111,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Stores what this server has of an entry now.
+    /// Writes to the record what this server has of an entry now. It adds the source's term and boot ID.
     pub fn note(&mut self, entry: &str, loaded: Loaded) -> Result<(), String> {
         let (term, boot) = (self.manifest.term, self.manifest.boot.clone());
         self.record.parts.insert(entry.into(), Loaded { term, boot, ..loaded });
@@ -123,7 +128,8 @@ impl<'a> Context<'a> {
         !self.manifest.has_pieces
     }
 
-    /// The serial of this copy. Another standby's copy has none, and counts as this server's last.
+    /// The serial to record for this copy. Only the primary numbers copies, so after a copy from another standby the
+    /// entry keeps the serial that it had `before`.
     pub fn serial(&self, before: &Loaded) -> u64 {
         self.manifest.serial.unwrap_or(before.serial)
     }

@@ -1,9 +1,13 @@
 //! Decides whether the copy of a folder may delete files on this standby. `files.rs` asks before each copy.
 //!
-//! A loss on the *source*, the server that gives the copy, must not spread. So deletions are banned if the folder there has
-//! shrunk by half, or by more than this server has room to save, or if its *volumes* (mounted file systems) have changed. New
-//! files still arrive. For example, the primary boots without the volume of its uploads: the standby keeps all of them, and
-//! tells the operator why. `picored copy --force` lifts the ban.
+//! A loss on the *source*, the server that gives the copy, must not spread. So deletions are banned in three cases:
+//!
+//! - The folder there has lost over half of its files.
+//! - It has lost more than this server has room to keep. A standby keeps each deleted file for a while.
+//! - Its *volumes*, the mounted file systems that it is on or contains, have changed.
+//!
+//! New files still arrive. For example, the primary boots without the volume of its uploads: the standby keeps all of
+//! them, and tells the operator why. `picored copy --force` lifts the ban.
 
 use std::path::Path;
 
@@ -77,9 +81,10 @@ fn ban_for_volumes(context: &Context<'_>, before: &[Volume], now: &[Volume]) -> 
     None
 }
 
-/// Whether the source's folder has lost over half of its files. They are not lost if most of them may have moved to a folder
-/// that was just added to `copy`, such as the target of a new link.
+/// Whether the source's folder has lost over half of its files. The files do not count as lost if they may just have
+/// moved. We assume that if folders were just added to `copy`, and those have over half as many files as are missing.
 fn has_lost_half(context: &Context<'_>, files_before: u64, files_now: u64) -> bool {
+    // The margin lets a very small folder lose most of its files.
     if !rules::has_shrunk(files_before, files_now, SHRINK_MARGIN) {
         return false;
     }
@@ -98,9 +103,11 @@ fn files_in_new_folders(context: &Context<'_>) -> u64 {
     count
 }
 
+/// How many bytes the copy would delete here, judging by the sizes of the two folders.
 fn estimate_deleted_bytes(loaded: &Loaded, own: &DataState, source: &DataState) -> u64 {
     if !loaded.is_finished() {
-        return 0; // After an interrupted copy, a renamed file may be here under both names, and look like a deletion.
+        // After an interrupted copy, a renamed file may be here under both names, which would look like a deletion.
+        return 0;
     }
     own.bytes.saturating_sub(source.bytes)
 }

@@ -13,7 +13,8 @@ use crate::tools::standby::database::dump::{self, Dump, INDEX, WHOLE};
 use crate::tools::standby::database::{self, Database};
 use crate::tools::standby::disk;
 
-/// Fetches the source's dump into the empty `folder`. `basis` is the dump that this server already has.
+/// Fetches one database's dump into the empty `folder`, from the *source*, the server that gives the copy. `part` says
+/// which database it is. `basis` is the dump that this server already has.
 pub fn run(
     context: &Context<'_>,
     part: &CopyPart<'_>,
@@ -21,7 +22,7 @@ pub fn run(
     basis: Option<&Dump>,
     folder: &Path,
 ) -> Result<Dump, String> {
-    // A source of version 0.9 sends one file, which is converted here.
+    // A source with picored 0.9 sends the whole database as one file, named `WHOLE`. It is split into pieces here.
     if context.is_source_0_9() {
         link(&context.site.dump_folder(part.entry).join(WHOLE), folder);
         context.store.make_room(folder, part.source.bytes)?;
@@ -29,7 +30,8 @@ pub fn run(
         return database::convert(database, folder, &context.make_room());
     }
 
-    // rsync replaces a file by renaming, so the basis stays as it is.
+    // Start with hard links to the old dump, and fetch the new index. rsync replaces a file by renaming, so the old
+    // dump is not changed. Then delete the pieces that the new index no longer lists.
     for path in basis.iter().flat_map(|basis| disk::children(&basis.folder)) {
         link(&path, folder);
     }
@@ -38,6 +40,7 @@ pub fn run(
     let dump = Dump::open(folder)?;
     dump.remove_strays();
 
+    // Fetch and verify the pieces that have changed or are missing.
     let known = BTreeMap::from_iter(
         basis.iter().flat_map(|basis| &basis.index.pieces).map(|piece| (&piece.name, &piece.digest)),
     );
@@ -62,6 +65,7 @@ fn link(file: &Path, folder: &Path) {
     let _ = fs::hard_link(file, folder.join(file.file_name().unwrap_or_default()));
 }
 
+/// Fetches the files with these `names` from the source's dump into `folder`.
 fn fetch_files(
     context: &Context<'_>,
     part: &CopyPart<'_>,
@@ -73,6 +77,7 @@ fn fetch_files(
     fs::write(&list_path, list).map_err(disk::error(&list_path))?;
 
     let mut rsync = context.link.rsync(part.position);
+    // Transfer only the listed files, and do so even if their size and time look unchanged.
     rsync.args(["--recursive", "--ignore-times", "--include-from"]).arg(list_path).arg("--exclude=*");
     program::run(rsync.arg("--temp-dir").arg(context.link.scratch()).arg(folder.join(""))).map(drop)
 }

@@ -15,13 +15,15 @@ use crate::tools::standby::rules::{self, Direction};
 use crate::tools::standby::store::SaveKind;
 
 const DAY_SECS: u64 = 86_400;
-/// The most extra saves a day for doubtful changes of one table. Some sites empty a table every minute.
+/// The most extra saves a day for doubtful changes of one table. Without a limit, a site that empties a table every
+/// minute would fill the disk.
 const DOUBTFUL_SAVES_MAX: usize = 3;
-/// How many tables a notice names.
+/// The most tables that are named in the notice that tells the operator about lost writes.
 const NAMED_TABLES_MAX: usize = 20;
 
 /// The decision to save a dump.
 pub struct DueSave {
+    /// The kind of save, which decides how long it is kept.
     kind: SaveKind,
     /// Which writes the primary lacks, as a sentence. `None` if it lacks none.
     lost_writes: Option<String>,
@@ -40,17 +42,19 @@ pub fn for_earlier_copy(
             format!("The database on {server} has gone back in time. This is its last state before that.");
         return Some(DueSave { kind: SaveKind::LastState, lost_writes: Some(text) });
     }
+    // This is so if the copy is forced, or comes from another standby.
     if let Some(kind) = context.exceptional_save() {
         return Some(DueSave { kind, lost_writes: None });
     }
 
     let now = context.store.unix_secs();
     let is_doubtful = record_doubts(&mut loaded.doubts, doubtful_tables(direction), now);
-    // The primary may have come back with an old volume.
+    // After a reboot, the primary may have come back with an old volume. `boot` is the kernel's boot ID.
     let has_rebooted = loaded.boot != context.manifest.boot;
     let is_first_of_day = loaded.saved_at.is_none_or(|saved_at| now / DAY_SECS != saved_at / DAY_SECS);
 
     let is_due = is_first_of_day || is_doubtful || has_rebooted;
+    // The operator can turn ordinary saves off, with a `copy_retention` of 0.
     if is_due && context.store.has_retention() {
         Some(DueSave { kind: SaveKind::Ordinary, lost_writes: None })
     } else {
@@ -67,7 +71,8 @@ fn doubtful_tables(direction: Option<Direction>) -> Vec<String> {
     }
 }
 
-/// Adds the tables to the last day's `doubts`, except those that have reached their daily limit. Returns whether it added any.
+/// Drops the `doubts` that are older than a day, and adds one for each of the `tables`. A table that has had
+/// [`DOUBTFUL_SAVES_MAX`] of them gets no further one. Returns whether any was added.
 fn record_doubts(doubts: &mut Vec<Doubt>, mut tables: Vec<String>, now: u64) -> bool {
     doubts.retain(|doubt| now.abs_diff(doubt.at) < DAY_SECS);
     tables.retain(|table| doubts.iter().filter(|doubt| doubt.table == *table).count() < DOUBTFUL_SAVES_MAX);
@@ -79,8 +84,9 @@ fn record_doubts(doubts: &mut Vec<Doubt>, mut tables: Vec<String>, now: u64) -> 
 
 /// Decides how to save data that is no earlier copy from this primary, and finds the tables with writes that the primary lacks.
 pub fn for_unrelated_data(context: &Context<'_>, entry: &str, own: &Dump) -> Result<DueSave, String> {
+    // `turnover` has the kind of save. Its `inherited` describes the last copy that the new primary got before its
+    // promotion.
     let turnover = context.turnover(entry)?;
-    // `inherited` describes the last copy that the new primary got before its promotion.
     let tables = match &turnover.inherited {
         Some(inherited) => rules::tables_with_later_writes(&own.index, inherited),
         None => Vec::new(),
@@ -99,7 +105,8 @@ pub fn for_unrelated_data(context: &Context<'_>, entry: &str, own: &Dump) -> Res
 }
 
 impl DueSave {
-    /// Puts the dump into the store. If it has writes that the primary lacks, it gets a notice that says how to read them.
+    /// Puts the dump into the store. If the dump has writes that the primary lacks, a notice beside it tells the
+    /// operator how to read them.
     pub fn write(
         &self,
         context: &Context<'_>,

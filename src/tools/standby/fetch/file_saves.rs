@@ -12,7 +12,8 @@ use crate::tools::standby::site::file_name;
 use crate::tools::standby::state::DataState;
 use crate::tools::standby::store::SaveKind;
 
-/// Runs rsync, and saves what it replaces: in `pending` if there is one, or else in an ordinary save if those are turned on.
+/// Runs rsync, and saves the files that it replaces. They go into the `pending` save if there is one. Otherwise they go
+/// into an ordinary save, unless the operator has turned those off with a `copy_retention` of 0.
 pub fn transfer_and_save(
     context: &Context<'_>,
     part: &CopyPart<'_>,
@@ -51,6 +52,7 @@ pub fn for_unrelated_files(
     entry: &str,
     own: &DataState,
 ) -> Result<PendingSave, String> {
+    // `turnover.kind` says how long to keep the save.
     let turnover = context.turnover(entry)?;
     // `inherited` describes the last copy that the new primary got. If the folder here differs, it has writes that the
     // primary lacks.
@@ -58,14 +60,18 @@ pub fn for_unrelated_files(
     Ok(PendingSave { name: context.store.name(turnover.kind), has_lost_writes })
 }
 
-/// Chooses the save for a folder that goes on from its last copy, which `loaded` describes. `None` if an ordinary one will do.
+/// Chooses the save for a folder that is an earlier copy from the same primary. `loaded` is the record of that copy.
+/// Returns `None` if an ordinary save will do.
 pub fn exceptional(context: &Context<'_>, loaded: &Loaded, may_delete: bool) -> Option<PendingSave> {
-    // While a volume was missing on the primary, it wrote uploads into the bare mount point, and we copied them. Once the
-    // volume is back, it hides them, so this copy deletes them here. They are lost writes.
+    // Suppose a volume was not mounted on the primary. New uploads then went into the empty folder below the mount
+    // point, and we copied them. Once the volume is mounted again, it hides those uploads, and this copy deletes them
+    // here. So they are lost writes. `lacks_volume` says that the volume was missing, and `may_delete` that it no
+    // longer is.
     let is_volume_back = loaded.lacks_volume && may_delete && context.occasion == CopyOccasion::Routine;
     if is_volume_back {
         return Some(PendingSave { name: context.store.name(SaveKind::LastState), has_lost_writes: true });
     }
+    // A forced copy, or one from another standby, needs a special save too.
     let kind = context.exceptional_save()?;
     Some(PendingSave { name: context.store.name(kind), has_lost_writes: false })
 }

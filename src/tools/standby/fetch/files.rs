@@ -26,13 +26,14 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         _ => new_record(context, part.entry, &own)?,
     };
 
+    // Decide what rsync may do. A *ban* is a reason why it must not delete any file.
     let ban = deletions::find_ban(context, part, &loaded, &folder.root, &own);
     let may_delete = ban.is_none();
     let transfer = plan_transfer(context, &folder, source, &own, may_delete);
 
     let is_partial = leaves_something_out(&transfer, source);
     let has_new_data = loaded.digest != source.digest || loaded.own_digest != own.digest;
-    // rsync also runs if a reason to leave something out has come or gone.
+    // rsync also runs if the last copy had to leave something out and this one need not, or the other way round.
     let has_changed = has_new_data || is_partial != loaded.is_partial;
     if has_changed {
         run_transfer(context, part, transfer, &own, &mut loaded)?;
@@ -43,8 +44,8 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         loaded.is_partial = is_partial;
     }
 
-    // A ban matters only if it has kept files here that the source lacks. It keeps none if, for example, a volume was
-    // removed after its files had been moved off it.
+    // A ban matters only if files remain here that the source lacks. For example, none remain if the operator has moved
+    // the files off a volume before removing it.
     let has_kept_files = own.item_count > source.item_count || own.bytes > source.bytes;
     let ban = if has_kept_files { ban } else { None };
     match &ban {
@@ -53,11 +54,13 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
         None => accept_source(context, source, &mut loaded),
     }
 
+    // Record the folder as it is now. Its births and volumes will show if it is replaced by another.
     let has_numeric_owners = loaded.has_numeric_owners;
     loaded.own_births = folder.births();
     loaded.own_volumes = Some(own.volumes);
     context.note(part.entry, loaded)?;
 
+    // Report what this server would be missing as the primary. Owners that are only numbers need no accounts here.
     let mut lacks = folder_lacks(context, &folder, source, ban);
     if !has_numeric_owners {
         lacks.extend(rights::lacks(&folder.root, &source.rights));
@@ -66,6 +69,7 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
 }
 
 /// Whether the folder here is still the one that the last copy has written to, and is on the same mounted file systems.
+/// The *births*, which are the creation times of its oldest files, show if it was replaced.
 fn is_same_folder(loaded: &Loaded, folder: &Folder, own: &DataState) -> bool {
     !loaded.is_displaced(&folder.births())
         && loaded.own_volumes.as_ref().is_none_or(|volumes| *volumes == own.volumes)
@@ -73,9 +77,10 @@ fn is_same_folder(loaded: &Loaded, folder: &Folder, own: &DataState) -> bool {
 
 /// Makes a new record for a folder whose files do not come from this source, as after a change of primary.
 fn new_record(context: &Context<'_>, entry: &str, own: &DataState) -> Result<Loaded, String> {
+    // Choose where to keep the files that the first copy will replace.
     let saving = Some(file_saves::for_unrelated_files(context, entry, own)?);
 
-    // What is known about the source is still true if only the files here were replaced.
+    // If only the files here were replaced, what the old record says about the source is still true, and is kept.
     let has_numeric_owners = context.record.parts.get(entry).is_some_and(|loaded| loaded.has_numeric_owners);
     let Loaded { item_count, volumes, .. } = context.loaded(entry).cloned().unwrap_or_default();
     Ok(Loaded { saving, has_numeric_owners, item_count, volumes, ..Loaded::default() })
@@ -89,7 +94,7 @@ fn plan_transfer<'a>(
     own: &DataState,
     deletes: bool,
 ) -> FolderTransfer<'a> {
-    // Real files here stay if the source has replaced them with a link whose target is not copied.
+    // The source may have replaced files with a symbolic link whose target is not copied. We then keep our files.
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
 
@@ -106,7 +111,8 @@ fn plan_transfer<'a>(
     }
 }
 
-/// Whether the folder here will still differ from the source's: in deleted files, in links, or in owners that have no account here.
+/// Whether the folder here will still differ from the source's after the transfer. That is so if deletions are banned,
+/// if a link is left out, or if an owner of the source's files has no account here.
 fn leaves_something_out(transfer: &FolderTransfer<'_>, source: &DataState) -> bool {
     !transfer.deletes || !transfer.untouched.is_empty() || !rights::has_owners(&source.rights)
 }
@@ -122,6 +128,7 @@ fn run_transfer(
     if loaded.saving.is_none() {
         loaded.saving = file_saves::exceptional(context, loaded, transfer.deletes);
     }
+    // Once a container has been seen to use the folder, its owners are always copied as numbers, not by name.
     loaded.has_numeric_owners |= part.source.rights.is_in_container;
     transfer.has_numeric_owners = loaded.has_numeric_owners && !context.is_source_0_9();
     context.note_unfinished(part.entry, loaded.clone())?;

@@ -36,7 +36,7 @@ pub fn update(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Dat
     let follows_earlier_copy = earlier.is_some();
     let EarlierCopy { mut loaded, dump: last_dump } = earlier.unwrap_or_default();
 
-    // Without a last dump, only the database itself can tell what is replaced.
+    // We need the old data as a dump, in case it must be saved. If there is no last dump, we dump our own database.
     let own_folder = Scratch::new(context.link.scratch().join("own"))?;
     let own_dump = match last_dump {
         Some(_) => None,
@@ -48,6 +48,7 @@ pub fn update(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Dat
     let new_folder = Scratch::new(context.link.scratch().join("new"))?;
     let new = download::run(context, part, database, old, &new_folder.0)?;
 
+    // Save the old data for the operator, if that is due. `direction` says whether the database has gone back in time.
     if let Some(old) = old
         && has_other_data(old, &new)
     {
@@ -88,7 +89,8 @@ fn earlier_copy(
 }
 
 impl EarlierCopy {
-    /// Whether the dump is here, and has the data with this digest.
+    /// Whether the dump is here, and has the data with this digest. The record's digest is empty until the dump has
+    /// been loaded, so the dump's own is compared too.
     fn has_dump_with(&self, digest: &str) -> bool {
         let Some(dump) = &self.dump else { return false };
         self.loaded.digest == digest || dump.digest() == digest
@@ -109,7 +111,8 @@ fn refuse_shrunk_data(
     let is_recreated =
         earlier.dump.as_ref().is_some_and(|dump| state::is_recreated(&dump.index.births, &source.births));
     let looks_like_accident = has_rebooted || is_recreated || source.item_count == 0;
-    // The margin is a number of rows that may always go, so that a small database can shrink by half in normal use.
+    // The margin is a number of rows that may always disappear, so that a small database can shrink by half in normal
+    // use. It is much smaller if there are signs of an accident.
     let margin = if looks_like_accident { SHRINK_MARGIN } else { ROUTINE_ROWS };
 
     if rules::has_shrunk(earlier.loaded.item_count, source.item_count, margin) {
@@ -119,8 +122,8 @@ fn refuse_shrunk_data(
     Ok(())
 }
 
-/// Dumps this server's database, unless it is empty. It notes the tables in `applied`, so that those which equal the source's
-/// are not loaded again.
+/// Dumps this server's database, unless it is empty. It also notes the dump's tables in `applied`, as if they had been
+/// loaded. The next load then skips those that already equal the source's.
 fn dump_own_database(
     context: &Context<'_>,
     database: &dyn Database,

@@ -1,12 +1,12 @@
-//! One copy, on the standby.
+//! Makes one copy of an app's data, on the standby.
 //!
 //! The *source*, which is the server that gives the copy, first sends a *manifest* that describes each *entry* (or *part*): a
 //! folder or database in the app's setting `copy`. The entries are then copied one by one, and trouble with one stops
 //! only that one. What they replace goes into *saves*, folders in this server's *store*. The *record* notes what was loaded.
 //!
 //! A *failure* means that an entry was not copied. A *lack* is something that this server would miss as the primary although
-//! the copy has worked, such as a user. Whenever the process is killed, each database has the data of this copy or of the
-//! last.
+//! the copy has worked, such as a user. If the process is killed at any point, each database is left with the
+//! complete data of either this copy or the previous one.
 
 mod context;
 mod deletions;
@@ -47,6 +47,7 @@ struct CopyResults<'a> {
 pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<Vec<String>, String> {
     let (site, began) = (link.site, Instant::now());
     let role = site.daemon().role()?;
+    // The source dumps its databases. `takes_pieces` asks for a file for each table, instead of one for each database.
     let manifest: Manifest = link.ask(Step::Export {
         entries: site.policy.copied().into(),
         term: role.term,
@@ -59,6 +60,7 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
     let mut context = begin(link, &manifest, occasion, &store, role.term)?;
     let CopyResults { changed, failures, lacks } = copy_parts(&mut context);
     let finished = finish(context);
+    // Delete the saves that have expired.
     store.review(site);
 
     if !changed.is_empty() {
@@ -72,6 +74,7 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
     }
     finished?;
 
+    // The data has aged while it was being copied.
     site.daemon().report_copy(manifest.age_secs + began.elapsed().as_secs(), &lacks)?;
     Ok(lacks)
 }
@@ -100,14 +103,14 @@ fn begin<'a>(
     let (mut record, served) = (CopyRecord::read(site), Served::read(site).version());
     record.parts.retain(|entry, _| parts.iter().any(|(listed, _)| listed == entry));
 
-    // Look for an older term in three places: the record, the daemon, and `served`, which is what this server last gave as
-    // the primary. The daemon alone would not do. It takes the new term at the first attempt to copy, even if that fails,
-    // while the files keep the old term until the entry's old data is saved.
+    // The primary is new if any of our data is from another term. Three places may show that: the record, the daemon,
+    // and `served`, which is the last copy that this server gave as the primary. The daemon's term alone is not enough,
+    // because it changes at the first attempt to copy, even if that fails and the old data stays.
     let mut terms = record.parts.values().map(|loaded| loaded.term).chain([own_term, served.term]);
     let has_new_primary = terms.any(|term| term > 0 && term != manifest.term);
 
-    // Before any new data arrives, the daemon must have stored its term and serial. Even a copy that breaks off may leave
-    // data here that an older primary lacks.
+    // Before any new data arrives, the daemon must have stored its term and serial. Even a copy that breaks off may
+    // leave data here that an older primary lacks.
     let has_all_entries = parts.iter().zip(&manifest.parts).all(|((entry, _), state)| {
         record.parts.get(*entry).is_some_and(|loaded| loaded.digest == state.digest)
     });
@@ -165,7 +168,8 @@ fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(),
     // Once every entry is from the source's term, the notes from this server's own time as the primary are obsolete.
     if terms.len() == manifest.parts.len() && terms.all(|term| term == manifest.term) {
         Served::remove(site);
-        // Version 0.9 takes these for the source of all entries.
+        // picored 0.9 stores the term and the boot ID once for all entries. Keep them right, in case it reads this
+        // record.
         record.term = manifest.term;
         record.boot.clone_from(&manifest.boot);
     }

@@ -19,14 +19,15 @@ use crate::tools::standby::store::{SaveKind, SaveStore};
 /// Which databases are loaded again, besides those whose load was killed.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Threshold {
-    /// The databases that have lost half of their rows. While a standby serves, its application may delete a few.
+    /// The databases that have lost over half of their rows. Smaller losses are normal, because the application on a
+    /// standby that serves visitors may delete a few rows.
     HalfLost,
     /// The databases that have lost any row, because the standby is about to be promoted.
     AnyLost,
 }
 
-/// Loads the last dump again into each database that needs it. It fails if the standby still lacks much of what it had
-/// copied.
+/// Loads the last dump again into each database that needs it. It fails if a database cannot be repaired. With
+/// [`Threshold::AnyLost`], it also fails if a folder has lost over half of its files.
 pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
     let (mut record, term) = (CopyRecord::read(site), site.daemon().role()?.term);
     let mut result = Ok(());
@@ -63,8 +64,9 @@ fn reload(
     loaded: &mut Loaded,
     threshold: Threshold,
 ) -> Result<(), String> {
-    // A database without births is missing or has no table, so it cannot be asked for its rows.
+    // `births` lists the oldest tables. If it is empty, the database is missing or has no table, and cannot be queried.
     let rows = if database.births()?.is_empty() { 0 } else { database.count_rows()? };
+    // The 0 means that no number of rows may go without counting.
     let has_lost_rows = match threshold {
         Threshold::HalfLost => rules::has_shrunk(loaded.item_count, rows, 0),
         Threshold::AnyLost => rows < loaded.item_count,
@@ -95,6 +97,7 @@ fn reload(
         store.add_dump(&store.name(SaveKind::LastState), entry, database, &own)?;
     }
 
+    // Of the source's description, a load needs only the owner and the mode of a SQLite file, which the record has.
     let source = DataState { owner: loaded.owner.clone(), mode: loaded.mode, ..DataState::default() };
     database.load(Load {
         dump: &dump,

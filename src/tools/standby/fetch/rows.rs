@@ -9,7 +9,8 @@ use crate::tools::standby::database::{Database, Load};
 use crate::tools::standby::record::Loaded;
 use crate::tools::standby::state::DataState;
 
-/// Makes the database equal to the last dump. That also undoes what this server has written itself.
+/// Makes the database equal to the last dump, and updates the record. That also undoes what this server has written
+/// itself. `part` says which database it is, and has the source's description of it.
 pub fn load(
     context: &mut Context<'_>,
     part: &CopyPart<'_>,
@@ -17,6 +18,7 @@ pub fn load(
 ) -> Result<PartReport, String> {
     let dump = Dump::open(&context.site.dump_folder(part.entry))?;
     let mut loaded = context.loaded(part.entry).cloned().unwrap_or_default();
+    // `applied` has the notes on earlier loads, by which this one skips the tables that have not changed.
     let load = Load {
         dump: &dump,
         source: part.source,
@@ -30,6 +32,8 @@ pub fn load(
         loaded.serial = context.serial(&loaded);
         loaded.digest.clone_from(&part.source.digest);
     }
+    // Record the source's number of rows, and the owner and mode of a SQLite file. The *births* identify the tables
+    // here, so that the next copy notices if the database has been replaced.
     let DataState { item_count, owner, mode, .. } = part.source.clone();
     context.note(part.entry, Loaded { item_count, owner, mode, own_births: database.births()?, ..loaded })?;
     Ok(PartReport { has_changed: is_new || report.has_changed, lacks: report.lacks })

@@ -1,6 +1,9 @@
-//! Links that lead out of a folder. They are never followed, because the site's user could then choose what root reads.
+//! Handles the symbolic links in a copied folder that lead to something that is not copied.
 //!
-//! The operator must list the target in `copy`. Until then, a standby keeps what it has in the link's place.
+//! Such links are never followed, because the site's user could then choose what root reads.
+//!
+//! The operator must add the link's target to the setting `copy`. Until then, a standby keeps its own files at that
+//! path.
 //!
 //! An *entry* is a folder or database in the app's setting `copy`. The *source* is the server that gives the copy. For
 //! example, its `uploads/video` becomes a link to `/mnt/video`. A standby that copied the link would lose its videos and get
@@ -15,7 +18,8 @@ const LINKS_MAX: usize = 200;
 /// The folders with packages and settings, of which each server has its own.
 const SYSTEM_FOLDERS: [&str; 2] = ["/usr", "/etc"];
 
-/// On the source: adds the link at `path` unless an entry of `copy` has its target. `within` is its path in the folder.
+/// On the source: adds the link at `path` to `links`, unless its target is copied too. `within` is the link's path
+/// relative to the folder, and `listed` has the paths of all entries.
 pub fn note(links: &mut Vec<OutwardLink>, path: &Path, within: &Path, listed: &[PathBuf]) {
     let target = path.canonicalize().ok();
     if target.as_ref().is_some_and(|target| listed.iter().any(|entry| target.starts_with(entry))) {
@@ -57,6 +61,7 @@ pub fn lack(link: &OutwardLink, root: &Path) -> Option<String> {
         Some(target) if !Path::new(target).exists() => {
             Some(format!("{path} is a link to {target}, which is missing here; put it there"))
         }
+        // The link's target does not exist on the source, and we have a real folder in its place.
         None if here.is_dir() && !here.is_symlink() => Some(format!(
             "{path} has become a link that leads nowhere, so it stays as it was here; repair or delete the link"
         )),
@@ -64,7 +69,7 @@ pub fn lack(link: &OutwardLink, root: &Path) -> Option<String> {
     }
 }
 
-/// Whether the link leads to a folder that may have the site's data, which is any outside [`SYSTEM_FOLDERS`].
+/// Whether the link leads to a folder that may have the site's data. That is any folder outside [`SYSTEM_FOLDERS`].
 fn leads_to_data(link: &OutwardLink) -> bool {
     let is_system =
         |target: &String| SYSTEM_FOLDERS.iter().any(|folder| Path::new(target).starts_with(folder));

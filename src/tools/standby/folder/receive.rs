@@ -1,7 +1,8 @@
 //! Runs rsync on a standby's folder, to make it equal to that of the *source*, the server that gives the copy.
 //!
 //! What rsync deletes or overwrites is moved into a *save*, a folder from which the operator can get it back. rsync is
-//! stopped before a disk is full. `make_room(path, 0)` tests for that, and may delete old saves first.
+//! stopped before a disk is full. The function `make_room(path, bytes)` fails unless that many bytes can be written,
+//! and may delete old saves first. So `make_room(path, 0)` tests whether the disk is nearly full.
 
 use core::time::Duration;
 use std::fs::{self, File};
@@ -30,7 +31,9 @@ pub struct FolderTransfer<'a> {
     pub untouched: Vec<PathBuf>,
     /// Set if the files that the source lacks are deleted here.
     pub deletes: bool,
+    /// Set if the files' access control lists are copied.
     pub copies_acls: bool,
+    /// Set if the files' extended attributes in the namespace `user` are copied.
     pub copies_attributes: bool,
     /// Set if owners keep their numbers instead of their names, as a container's files need.
     pub has_numeric_owners: bool,
@@ -70,9 +73,9 @@ impl FolderTransfer<'_> {
     }
 
     fn add_options(&self, rsync: &mut Command) {
-        // `-rlptgo` is `--archive` without devices, and `--chmod` clears the set-ID bits of files: the primary must bring
-        // neither. `--modify-window=-1` compares times to the nanosecond, so that two writes within a second do not look like
-        // one.
+        // `-rlptgo` is `--archive` without device files, and `--chmod` clears the set-ID bits. Either could let a
+        // compromised primary gain root here. `--modify-window=-1` compares times to the nanosecond, so that two writes
+        // within a second do not look like one.
         rsync.args(["-rlptgo", "--chmod=Fug-s", "--modify-window=-1"]);
         if self.deletes {
             rsync.arg("--delete-delay");
@@ -94,7 +97,8 @@ impl FolderTransfer<'_> {
     }
 }
 
-/// Runs a program, and ends it as soon as `may_go_on` fails. Nobody knows beforehand how much rsync will write.
+/// Runs a program, calls `may_go_on` every [`ROOM_POLL`], and ends the program as soon as that fails. The free space
+/// must be watched like this, because nobody knows beforehand how much rsync will write.
 fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) -> Result<Output, String> {
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|error| program::not_started(command, &error))?;
@@ -102,6 +106,7 @@ fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) 
     let (sender, ended) = mpsc::channel();
     thread::spawn(move || sender.send(child.wait_with_output()));
 
+    // The last result of `may_go_on`. After a failure, we only wait for the program to end.
     let mut permission = Ok(());
     loop {
         match ended.recv_timeout(ROOM_POLL) {
@@ -121,7 +126,8 @@ fn run_while(command: &mut Command, may_go_on: &dyn Fn() -> Result<(), String>) 
     }
 }
 
-/// Removes the saved files that have only grown or been touched, as a log is every minute, and then the empty folders.
+/// Removes each saved file whose content is still the start of the current file, because nothing of it was lost. A log
+/// that grows every minute is an example. It then removes the save's empty folders.
 fn remove_redundant_files(save: &Path, root: &Path) {
     let mut folders = Vec::new();
     let _ = disk::walk(save, &[], &mut |path, found| {

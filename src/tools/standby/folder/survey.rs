@@ -15,11 +15,12 @@ use crate::tools::standby::site::StandbyApp;
 use crate::tools::standby::state::{BIRTHS_MAX, DataState, Rights, Volume};
 use crate::tools::standby::{disk, rights};
 
+/// The first bytes of every SQLite database.
 const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
 
 /// An entry of `copy` that is a folder.
 pub struct Folder {
-    /// Its path, without links on the way.
+    /// The folder's path, with all symbolic links resolved.
     pub root: PathBuf,
     /// The files of the SQLite databases in it, which are copied as dumps.
     pub excluded: Vec<PathBuf>,
@@ -28,6 +29,7 @@ pub struct Folder {
 }
 
 impl Folder {
+    /// Resolves the entry at `path`, and looks through the app's other entries for SQLite databases inside it.
     pub fn open(site: &StandbyApp<'_>, path: &str) -> Result<Self, String> {
         let mut folder = Self { root: disk::resolve(path)?, excluded: Vec::new(), listed: Vec::new() };
         for (_, data) in site.parts() {
@@ -45,7 +47,7 @@ impl Folder {
         Ok(folder)
     }
 
-    /// Describes the folder for a standby.
+    /// Describes the folder completely, for the server that gives a copy.
     pub fn describe(&self) -> Result<DataState, String> {
         if !self.root.is_dir() {
             return Err(format!("{} is no folder", self.root.display()));
@@ -56,8 +58,8 @@ impl Folder {
         Ok(DataState { digest: digest.text(), rights, births: self.births(), ..state })
     }
 
-    /// Describes the folder without its owners and births. Equal digests spare rsync from sending the list of an
-    /// unchanged folder's files.
+    /// Like [`Self::describe`], but without the owners and births, and the folder need not exist. A standby uses it on
+    /// its own folder.
     pub fn inspect(&self) -> Result<DataState, String> {
         let FolderTotals { state, digest, .. } = self.tally()?;
         Ok(DataState { digest: digest.text(), ..state })
@@ -72,8 +74,8 @@ impl Folder {
         births
     }
 
-    /// Fails if the path is no folder, or if it has an unlisted SQLite database, which rsync could copy in the middle of a
-    /// write.
+    /// Fails if the path is not a folder. It also fails if the folder has a SQLite database that is not an entry of its
+    /// own, because rsync could copy that in the middle of a write.
     pub fn test(&self) -> Result<(), String> {
         let root = self.root.display();
         if self.root.exists() && !self.root.is_dir() {
@@ -89,6 +91,7 @@ impl Folder {
         advice.map_or(Ok(()), Err)
     }
 
+    /// Excludes a SQLite database with its journal and WAL files, if it lies in this folder.
     fn exclude_database(&mut self, file: Option<PathBuf>) {
         if let Some(file) = file.filter(|file| file.starts_with(&self.root)) {
             self.excluded
@@ -96,6 +99,7 @@ impl Folder {
         }
     }
 
+    /// Walks through the folder, and adds up what it finds.
     fn tally(&self) -> Result<FolderTotals, String> {
         let mut totals = FolderTotals::new();
         disk::walk(&self.root, &self.excluded, &mut |path, found| {

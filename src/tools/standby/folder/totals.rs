@@ -16,15 +16,19 @@ use crate::encoding::json;
 use crate::tools::standby::crypto::Digest;
 use crate::tools::standby::state::DataState;
 
-/// The name of the folders whose files are not counted, because they come and go.
+/// The name of cache folders. Their files are left out of the number of files, so that clearing a cache does not look
+/// like a loss of data. They are still copied.
 const CACHE: &str = "cache";
 /// The limit of Linux for the value of an extended attribute, and for the list of their names.
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
 pub struct FolderTotals {
+    /// The size, the number of files and the links so far. Its own `digest` is not filled in here.
     pub state: DataState,
     pub digest: Digest,
+    /// The users who own files there.
     pub uids: BTreeSet<u32>,
+    /// The groups that own files there.
     pub gids: BTreeSet<u32>,
     /// Room for the names of a file's extended attributes, and for one value.
     buffer: Vec<u8>,
@@ -43,6 +47,7 @@ impl FolderTotals {
 
     /// Adds a file, folder or link. `within` is its path below the walk's root, and `listed` has the paths of all that is copied.
     pub fn add(&mut self, path: &Path, within: &Path, found: &Metadata, listed: &[PathBuf]) {
+        // A folder's own size and time are left out. Any change in it shows through its files.
         let size_and_time =
             if found.is_dir() { (0, 0, 0) } else { (found.len(), found.mtime(), found.mtime_nsec()) };
         let facts = format!("\0{size_and_time:?} {} {} {}\0", found.mode(), found.uid(), found.gid());
@@ -56,6 +61,7 @@ impl FolderTotals {
             }
         }
         if found.is_symlink() {
+            // This keeps the link only if its target is not copied.
             links::note(&mut self.state.outward_links, path, within, listed);
         } else {
             self.uids.insert(found.uid());
@@ -64,7 +70,8 @@ impl FolderTotals {
         }
     }
 
-    /// Adds the links that lead out of the folder. A standby that has left one out must copy again once its target is listed.
+    /// Adds the links whose targets are not copied to the digest. If the operator later adds such a target to the copy,
+    /// the digest then changes, and a standby that has left the link out runs rsync again.
     pub fn add_links_to_digest(&mut self) {
         let links = &self.state.outward_links;
         if !links.is_empty() {

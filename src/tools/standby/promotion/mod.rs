@@ -49,6 +49,7 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), S
     }
 
     let members = daemon.members()?;
+    // If the old primary runs and picored copies the data, try the switch that loses nothing.
     let last_copy = match sources::running_primary(site, &role, &members) {
         Some(primary) if site.copying() == Copying::Made => make_last_copy(site, primary, is_forced, say)?,
         _ => LastCopy::NotTried,
@@ -63,13 +64,15 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), S
     daemon.report(CopyStep::Promote)?;
     say(&format!("{me} is the primary now, and takes writes"));
     if site.copying() == Copying::Made {
+        // Forget any earlier refusal. Record the data as it is now, so that a later loss of it is noticed.
         let _ = CopyRecord { refusal: None, ..CopyRecord::read(site) }.write(site);
         let _ = loss::note_own_data(site);
     }
     Ok(())
 }
 
-/// Tries to take over from the running primary. It fails only if that is refused and the promotion is not forced.
+/// Tries to take over from the running primary. A failed copy is no error, but a result. The error is for a take-over
+/// that was refused, for example because writes may still arrive, unless the promotion is forced.
 fn make_last_copy(
     site: &StandbyApp<'_>,
     primary: &str,
@@ -80,6 +83,7 @@ fn make_last_copy(
         Ok(()) => Ok(LastCopy::Made),
         Err(TakeOverError::Refused(why)) if is_forced => Ok(LastCopy::Failed(why)),
         Err(TakeOverError::Refused(why)) => {
+            // The stored refusal keeps the daemon from trying again by itself.
             CopyRecord { refusal: Some(why.clone()), ..CopyRecord::read(site) }.write(site)?;
             Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)))
         }
@@ -90,8 +94,8 @@ fn make_last_copy(
     }
 }
 
-/// Prepares a promotion without a last copy. Unless `is_forced` is set, it fails if there is an [`obstacle`]. `before` is the
-/// role from before the promotion began.
+/// Prepares a promotion without a last copy. Unless `is_forced` is set, it fails if there is an [`obstacle`], which is
+/// a reason why writes could be lost. `before` is the daemon's view from before the promotion began.
 fn go_on_without_primary(
     site: &StandbyApp<'_>,
     before: &Role,
@@ -107,8 +111,8 @@ fn go_on_without_primary(
         }
     }
 
-    // An attempt that has just failed may have frozen the primary, so the daemon may say that it takes no writes. It will
-    // take them again in a moment, so the earlier answer counts too.
+    // A take-over that has just failed may have left the primary frozen, so the daemon may say that it takes no writes.
+    // It will take them again in a moment. So it counts as taking writes if it did so before the promotion began.
     let mut role = site.daemon().role()?;
     role.has_writes |= before.has_writes;
     if !is_forced && let Some(obstacle) = obstacle(site, &role) {

@@ -30,16 +30,20 @@ pub fn obstacle(site: &StandbyApp<'_>, role: &Role) -> Option<String> {
     } else if role.has_writes {
         Some(format!("{primary} still takes writes; run `picored maint on` there, and copy its data"))
     } else if role.is_stale && site.copying() != Copying::Unknown {
+        // The last copy is too old for a promotion without `--force`.
         Some(format!("{}. {force_advice}", describe_age(me, role)))
     } else {
         None
     }
 }
 
+/// The sentence that tells the operator how to force the promotion.
 pub fn how_to_force(site: &StandbyApp<'_>) -> String {
     format!("To promote {} anyway, run `picored promote {} --force` on it", site.node(), site.app)
 }
 
+/// Says how old the data on this server, `me`, is. It also says for how long the primary has taken writes since then,
+/// and why the last copy has failed, if it has.
 pub fn describe_age(me: &str, role: &Role) -> String {
     let Some(age) = role.age_secs else { return format!("it is unknown how old the data on {me} is") };
     let [age, missing] = [age, role.missing_secs].map(|secs| duration(Duration::from_secs(secs)));

@@ -17,8 +17,9 @@ pub fn running_primary<'a>(site: &StandbyApp<'_>, role: &'a Role, members: &[Mem
 
 /// Finds the running server with the newest copy, if that is newer than the one here.
 ///
-/// A standby announces a serial when its copy begins, and the date only when the copy is complete. A higher serial alone may
-/// thus belong to a copy that has broken off, so both must be newer.
+/// A standby announces the new serial when a copy begins, but the new time (`copied_at`) only when the copy is
+/// complete. A higher serial alone may thus belong to a copy that has broken off. So both the serial and the time must
+/// be newer.
 pub fn newer_standby<'a>(site: &StandbyApp<'_>, members: &'a [Member]) -> Option<&'a str> {
     let own = position(site, members.iter().find(|member| member.is_self)?);
     let is_newer = |other: Position<'_>| {
@@ -35,6 +36,7 @@ fn is_source(site: &StandbyApp<'_>, member: &Member) -> bool {
     is_running && !member.is_self && !position(site, member).stage.lacks_data()
 }
 
+/// Reads the member's position for this app from its tags.
 fn position<'a>(site: &StandbyApp<'_>, member: &'a Member) -> Position<'a> {
     Position::parse(member.tags.get(&Name::Position(site.app).to_string()).map_or("", String::as_str))
 }

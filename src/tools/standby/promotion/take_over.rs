@@ -17,9 +17,10 @@ use crate::tools::standby::site::{Say, StandbyApp};
 
 /// Why the primary has not resigned.
 pub enum TakeOverError {
-    /// The primary's writes may not have ended, or this server would lack something. The copy itself works.
+    /// The copy works, but the switch would be unsafe: a write may still reach the primary, or this server would be
+    /// missing something as the primary.
     Refused(String),
-    /// A copy has failed, or a request to the primary or to the daemon.
+    /// A copy has failed, or a request to the primary or to this server's daemon has.
     Copy(String),
 }
 
@@ -34,7 +35,7 @@ impl From<String> for TakeOverError {
 /// The first copy keeps the time without writes short, and shows that the last one can work.
 pub fn run(site: &StandbyApp<'_>, primary: &str, is_forced: bool, say: Say<'_>) -> Result<(), TakeOverError> {
     let link = SshLink::open(site, primary)?;
-    // These say what this server would miss as the primary, such as a user.
+    // The first copy. It returns what this server would be missing as the primary, such as a user.
     let lacks = fetch::run(&link, CopyOccasion::Routine, say)?;
     if !lacks.is_empty() && !is_forced {
         return Err(TakeOverError::Refused(lacks.join("; also, ")));
@@ -50,7 +51,8 @@ pub fn run(site: &StandbyApp<'_>, primary: &str, is_forced: bool, say: Say<'_>) 
 
 /// Waits for the requests on the primary, and returns the number of its freeze.
 fn drain(link: &SshLink<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> {
-    // A primary of version 0.9 knows only the plain step, and never refuses it because of a request.
+    // A forced drain goes on even if a write may still arrive. A primary with picored 0.9 rejects that step, and gets
+    // the plain one below. That is enough, because its plain drain never fails over an unfinished request.
     if is_forced && let Ok(Drained { freeze, risk }) = link.ask(Step::ForcedDrain) {
         if let Some(risk) = risk {
             say(&format!("a write may be lost on {}: {risk}", link.server));
@@ -62,7 +64,7 @@ fn drain(link: &SshLink<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, Strin
 
 /// Runs `work` while the primary is asked to refuse writes. A thread renews that request.
 ///
-/// If this process dies, the lease runs out, and the primary takes writes again.
+/// The request expires after [`PROMOTION_LEASE`]. So if this process dies, the primary soon takes writes again.
 fn while_frozen(
     daemon: DaemonClient<'_>,
     work: impl FnOnce() -> Result<(), TakeOverError>,
@@ -80,6 +82,7 @@ fn while_frozen(
         let _keep_going = keep_going;
         work()
     });
+    // End the freeze, whatever the result.
     let _ = daemon.report(CopyStep::Thaw);
     result
 }

@@ -22,8 +22,8 @@ use crate::wire::base64;
 
 /// Dumps the databases and describes all entries for the standby `node`.
 ///
-/// `standby` says which data that standby has, so that the primary can number the copy. It is `None` if this server is asked
-/// as a fellow standby.
+/// `standby` has the term and serial of that standby's data, which the primary needs to number the copy. It is `None`
+/// if this server is itself a standby, and is asked because the primary is dead.
 pub fn run(
     site: &StandbyApp<'_>,
     node: &str,
@@ -37,6 +37,7 @@ pub fn run(
     let (role, store) = (site.daemon().role()?, SaveStore::of(site));
     remove_dumps_of_former_members(site, &members);
 
+    // Export each entry. One that fails gets a description with only its `trouble`, and does not stop the others.
     let dumps = Scratch::new(dumps_for(site, node))?;
     let mut parts = Vec::new();
     for (position, (_, data)) in site.parts().into_iter().enumerate() {
@@ -47,9 +48,9 @@ pub fn run(
         }));
     }
 
-    // The copy is numbered only after the dumps are made. A snapshot of this server that has the serial then also has all
-    // that is in the dumps. Otherwise a server that is restored from it could seem as new as the standby, and yet lack
-    // writes.
+    // The copy is numbered only after the dumps are made. So any snapshot of this server that has the new serial also
+    // has all the data in the dumps. In the other order, a server that is restored from a snapshot could seem as new as
+    // the standby, and yet lack writes.
     let (term, serial, age_secs) = match standby {
         Some(standby) => {
             let DataVersion { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
@@ -63,7 +64,8 @@ pub fn run(
     }
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().into();
 
-    core::mem::forget(dumps); // `Step::End` removes them.
+    // Dropping `dumps` would delete the folder. It must stay until the standby has fetched it, and sends `Step::End`.
+    core::mem::forget(dumps);
     Ok(Manifest { term, serial, boot, age_secs, parts, has_pieces: takes_pieces })
 }
 
@@ -95,7 +97,8 @@ fn export_part(
     Ok(state)
 }
 
-/// Has the daemon number the copy. It refuses if this server has lost the data that a standby has.
+/// Asks the daemon for the copy's term and serial, and records which data is given. The daemon refuses if this server
+/// has lost the data that a standby has.
 fn number_copy(
     site: &StandbyApp<'_>,
     node: &str,
@@ -104,8 +107,9 @@ fn number_copy(
     parts: &[DataState],
 ) -> Result<DataVersion, String> {
     let daemon = site.daemon();
-    // `Emptied` tells the daemon that the data here was created anew and is mostly gone. If the daemon numbers the copy
-    // anyway, the present data is noted as the one to compare with from now on, and `Intact` takes the report back.
+    // If the data here was created anew and is mostly gone, tell the daemon first (`Emptied`), so that it can refuse.
+    // If it numbers the copy even so, it has accepted the loss. The present data is then recorded as the normal state,
+    // and `Intact` withdraws the report.
     let is_lost = loss::is_lost(site, own_term) == Ok(true);
     if is_lost {
         daemon.report(CopyStep::Emptied)?;

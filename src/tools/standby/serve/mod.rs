@@ -30,7 +30,8 @@ use export::dumps_for;
 /// The size limit of a [`Question`], in bytes.
 const QUESTION_MAX: u64 = 64 << 10;
 
-/// Runs the command that a standby has sent over SSH: answers a question, or starts rsync's sender.
+/// Runs the command that a standby has sent over SSH: answers a question, or starts rsync's sender. `path` is that of
+/// the configuration file.
 pub fn run(config: &Config, path: &Path) -> Result<String, String> {
     let keys = SshKey::all(config)?;
     let command = env::var("SSH_ORIGINAL_COMMAND").unwrap_or_default();
@@ -43,6 +44,7 @@ pub fn run(config: &Config, path: &Path) -> Result<String, String> {
             // The answer gets a line of its own, because a login script may have printed something before it.
             Ok(format!("\n{}\n", json::text(&result)))
         }
+        // The standby's rsync has appended everything from `--server` on. The standby's name is in Base64.
         [SEND, app, node, position, "--server", "--sender", options, ref others @ ..] => {
             let node = String::from_utf8(base64::decode(node).unwrap_or_default()).unwrap_or_default();
             send::run(&find_app(config, path, app)?, &node, position, options, others)
@@ -57,6 +59,7 @@ fn find_app<'a>(config: &'a Config, path: &'a Path, app: &str) -> Result<Standby
     site.ok_or("the file has no \"copy\" for this app; install the same file on all servers".to_owned())
 }
 
+/// Carries out one step for the standby `node`, and returns the answer. [`Step`] explains each step.
 fn answer(
     site: &StandbyApp<'_>,
     keys: &[SshKey],
@@ -69,14 +72,15 @@ fn answer(
             return Err("\"copy\" differs; install the same file on all servers".into());
         }
         Step::Export { term, serial, asks_standby, takes_pieces, .. } => {
-            // `asks_standby` means that the primary is dead, and this server is asked as a fellow standby. The lock keeps its
-            // own copy from changing the data during the dump.
+            // `asks_standby` means that the primary is dead, and this server is asked as a fellow standby. The lock
+            // then keeps this server from loading a copy of its own during the dump.
             let _lock = if asks_standby { Some(record::lock(site)?) } else { None };
             let standby = if asks_standby { None } else { Some(DataVersion { term, serial }) };
             json!(export::run(site, &node, standby, takes_pieces)?)
         }
         Step::Inheritance => json!(CopyRecord::read(site).inheritance()),
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
+        // The flag says whether the drain is forced, and so goes on even if a write may still arrive.
         Step::Drain => json!(drain::run(site, false)?.freeze),
         Step::ForcedDrain => json!(drain::run(site, true)?),
         Step::Resign { freeze } => json!(daemon.report_durably(CopyStep::Resign { freeze })?),

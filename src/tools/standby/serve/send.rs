@@ -12,12 +12,14 @@ use crate::tools::standby::database::dump::{INDEX, WHOLE};
 use crate::tools::standby::disk;
 use crate::tools::standby::site::StandbyApp;
 
-/// The short options of rsync's sender that only say what to compare and to keep.
+/// The short options of rsync's sender that are passed on. They only say what to compare and to preserve: links,
+/// owners, groups, times, permissions, recursion, ignoring times, ACLs and extended attributes.
 const HARMLESS_OPTIONS: &str = "logtprIAX";
 /// The only long option of rsync's sender that a standby may choose.
 const NUMERIC_OWNERS: &str = "--numeric-ids";
 
-/// Replaces this process with rsync's sender for the entry at `position`, and so returns only on failure. `node` is the standby.
+/// Replaces this process with rsync's sender for the entry at `position`, and so returns only on failure. `node` is the
+/// standby's name. `short_options` and `other_arguments` are what its rsync has asked for.
 pub fn run(
     site: &StandbyApp<'_>,
     node: &str,
@@ -31,7 +33,7 @@ pub fn run(
         Data::Folder(path) => disk::resolve(path)?,
         _ => dumps_for(site, node).join(position.to_string()),
     };
-    // A dump without an index is the single file for a standby of version 0.9.
+    // A dump is normally a folder with an index. For a standby with picored 0.9, it is only one file, named `WHOLE`.
     let is_one_file = !matches!(data, Data::Folder(_)) && !folder.join(INDEX).exists();
     let source = if is_one_file { WHOLE } else { "." };
 
@@ -45,8 +47,8 @@ pub fn run(
     Err(program::not_started(&rsync, &error))
 }
 
-/// Filters rsync's short options, which look like `-logtpre.iLsfxC`. What follows the `e` are the client's capabilities, and no
-/// options.
+/// Filters rsync's short options, which look like `-logtpre.iLsfxC`. The letters after the `e` are not options. They
+/// list the client's capabilities, and are kept.
 fn without_harmful(options: &str) -> String {
     let (letters, capabilities) = options.split_once('e').unwrap_or((options, ""));
     let mut kept = String::from("-");

@@ -6,11 +6,13 @@ use crate::tools::setup::install::remedies::NONE;
 use crate::tools::setup::install::terminal::{ask, say};
 
 impl Interview<'_> {
+    /// Asks for a mail address or a chat URL, and sends a test alert there.
     pub fn ask_alerts(&mut self) -> QuestionResult {
         say(
             "\nAlerts go to a mail address, which needs sendmail, or to the URL of a chat such as ntfy, Slack or Discord.",
         );
         let answer = ask(r#"Mail address or chat URL for alerts, or "none""#, "")?;
+        // Forget an earlier answer that was rejected.
         self.options.mail.clear();
         self.options.chat = None;
 

@@ -9,13 +9,17 @@ use crate::tools::setup::records::TTL_GOOD;
 const OWN_SERVER_TTL: u32 = 30;
 
 impl Interview<'_> {
+    /// Asks for the DNS provider, for its server if the operator runs that, and for its secrets. Then it tests them.
     pub fn ask_dns(&mut self) -> QuestionResult {
         say(
             "\nWhere is the site's DNS hosted? Choose cloudflare, desec, digitalocean, gandi, hetzner, powerdns, bind, knot or lexicon:NAME.",
         );
-        // Until this question has been answered once, `options.dns` is only a placeholder.
+        // If the question is repeated, the earlier answer is proposed. Before the first answer, `dns_secrets` is empty
+        // and `options.dns` is only a placeholder.
         let earlier_provider = if self.dns_secrets.is_empty() { None } else { self.options.dns.as_deref() };
+        // `zone` has what public DNS says about the site, such as the provider that its name servers belong to.
         let name = ask("DNS provider", earlier_provider.unwrap_or(self.zone.provider))?.to_ascii_lowercase();
+        // For a rare provider, picored does not know which secrets to ask for.
         let Some(provider) = Provider::named(&name).ok().filter(Provider::has_known_secrets) else {
             return Ok(Answer::Rejected(
                 "name one of those. A rare provider needs a file from `picored init`; see lexicon.md".into(),
@@ -39,7 +43,8 @@ impl Interview<'_> {
     }
 
     /// Offers to lower a long TTL at Cloudflare. The other providers' handlers set the TTL anyway. The question is left
-    /// out if DNS shows none of the servers, as behind the proxy, where the TTL does not matter.
+    /// out if DNS shows none of the servers' addresses. That is the case behind Cloudflare's proxy, where the TTL does
+    /// not matter.
     pub fn ask_ttl(&mut self) -> QuestionResult {
         let mut addrs = self.options.nodes.iter().flat_map(|node| &node.addrs);
         let is_direct = addrs.any(|addr| self.zone.addresses.contains(addr));
@@ -63,6 +68,7 @@ fn ask_secrets(provider: &Provider<'_>) -> Result<String, String> {
     }
 
     let mut lines = String::new();
+    // `provider.secrets` is a template of `dns.env`, with a line `VARIABLE=FORM` for each secret.
     for (variable, form) in provider.secrets.lines().filter_map(|line| line.trim().split_once('=')) {
         lines += &secret_line(variable, form, &ask_secret(variable)?);
     }

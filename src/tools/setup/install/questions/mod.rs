@@ -21,6 +21,7 @@ use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, DNS_SECRETS, nodes};
 
+/// The advice for a server that does not serve the site yet, perhaps because it has no TLS certificate.
 pub const CERTIFICATE_ADVICE: &str = "If a new server has no certificate yet: install first on the one that is \
     in DNS, and make the change to its web server that it prints. Get the certificate on the new server, and then install there.";
 
@@ -43,6 +44,7 @@ impl Answer {
     }
 }
 
+/// The state of the questions. Each question is one of its `ask_*` methods.
 struct Interview<'a> {
     server: &'a mut LocalServer,
     /// The answers so far, with placeholders for the later ones. The first of its `nodes` is this server.
@@ -56,6 +58,7 @@ struct Interview<'a> {
 /// Asks all questions, and writes the setup folder. Returns this server's name in the new file.
 pub fn run(server: &mut LocalServer) -> Result<String, String> {
     say("Press Enter to accept the answer in brackets. Nothing is installed until the last question.");
+    // Each test needs a complete configuration, so the server and the DNS provider start as placeholders.
     let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
     let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
     let options = init::InitOptions { nodes, dns: Some("cloudflare".into()), ..init::InitOptions::default() };
@@ -97,7 +100,7 @@ impl Interview<'_> {
         Ok(files)
     }
 
-    /// Parses those files. The result has one app, with one check.
+    /// Parses the configuration that [`Self::files`] makes. The result has one app, with one check.
     fn config(&self) -> Result<Config, String> {
         let files = self.files()?;
         wanted::parse(CONFIG.as_ref(), &files[CONFIG], &self.options.nodes[0].name, &mut |path| {

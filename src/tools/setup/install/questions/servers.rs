@@ -16,6 +16,7 @@ use crate::tools::visit::{TIMEOUT, health_pages};
 use crate::tools::web::WebServers;
 
 impl Interview<'_> {
+    /// Asks for the addresses of this server and of the others, and tests them.
     pub fn ask_servers(&mut self) -> QuestionResult {
         say(
             "\nGive each server's public address. Write par1=198.51.100.7 to name it, and add +2001:db8::7 for IPv6.",
@@ -38,8 +39,10 @@ impl Interview<'_> {
         Ok(Answer::from_test(self.test_servers()))
     }
 
+    /// Tests that the first server of the list is this machine, and then contacts each of the others.
     fn test_servers(&mut self) -> Result<(), String> {
         let config = self.config()?;
+        // This fails if this machine's addresses contradict the name that the operator gave it.
         identity::find(&config, self.server, Some(&self.options.nodes[0].name), None)
             .map_err(|_| "this server has an address that you gave for another")?;
         for other in &config.servers[1..] {
@@ -101,6 +104,7 @@ fn test_gossip_port(other: &Server) -> Result<(), String> {
 /// once its own check passes.
 fn test_site_at(config: &Config, other: &Server) {
     for (request, &addr) in health_pages(&config.agent.apps[0].check).zip(&other.addrs) {
+        // Send the health check's request to the other server. The two flags would let it go to localhost instead.
         let mut request = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
         request.addr.set_ip(addr);
 

@@ -15,6 +15,7 @@ use crate::tools::setup::install::terminal::{ask, say};
 use crate::tools::visit::{TIMEOUT, health_pages};
 
 impl Interview<'_> {
+    /// Asks for the site's names, and tries its health check. It then looks the site up in DNS for the later questions.
     pub fn ask_site(&mut self) -> QuestionResult {
         say("\nName your site, or give the URL of its health page. Add its other names after a space.");
         let answer = ask("Site", &proposals::site())?;
@@ -24,6 +25,7 @@ impl Interview<'_> {
             return Ok(Answer::Rejected("write a name, such as www.example.com".into()));
         }
 
+        // Repeat the check until it passes, or until no further setting can help.
         let mut remedies = Remedies::default();
         let config = loop {
             self.options.check_settings = remedies.settings();
@@ -49,14 +51,19 @@ impl Interview<'_> {
         };
 
         describe_load(&config);
+        // `managed` lists the DNS names that the configuration's handlers update.
         self.zone = SiteDns::of(&lookup::managed(&config)[0].name);
         Ok(Answer::Accepted)
     }
 
+    /// Asks for a text that the health check must find in the page. The question is left out if there is no page to
+    /// look at.
     pub fn ask_required_text(&mut self) -> QuestionResult {
         self.options.body_contains = None;
         let proposal = match pages::text_to_require(&self.config()?.agent.apps[0].check) {
+            // A tag such as `</html>` shows that the page is complete.
             Some(RequiredText::ClosingTag(tag)) => tag,
+            // picored has no text to propose, so the operator must name one.
             Some(RequiredText::OperatorsChoice) => NONE,
             None => return Ok(Answer::Accepted),
         };

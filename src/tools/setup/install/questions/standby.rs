@@ -11,6 +11,7 @@ use crate::tools::setup::install::terminal::{ask, say};
 use crate::tools::standby::{CopyFinding, copy_findings, find_site_data};
 
 impl Interview<'_> {
+    /// Asks which server is the primary, if any.
     pub fn ask_primary(&mut self) -> QuestionResult {
         let own = &self.options.nodes[0].name;
         say(&format!(
@@ -21,6 +22,7 @@ impl Interview<'_> {
         Ok(Answer::from_test(self.config().map(drop)))
     }
 
+    /// Asks which folders and databases the standbys copy. The question is left out if there is no primary.
     pub fn ask_data(&mut self) -> QuestionResult {
         if self.options.primary.is_none() {
             return Ok(Answer::Accepted);
@@ -49,6 +51,7 @@ impl Interview<'_> {
 /// The proposed answer for the data to copy. It is empty if there are several folders or databases, because nothing
 /// tells which are this site's, and a wrong copy would overwrite another site's data on the standby.
 fn propose_data() -> String {
+    // This searches the containers that run on this server.
     let found = find_site_data();
     let entries = [&found.folders[..], &found.databases].concat().join(" ");
     if found.folders.len() <= 1 && found.databases.len() <= 1 {
@@ -60,6 +63,7 @@ fn propose_data() -> String {
 
 /// Fails with the first reason why the data could not be copied.
 fn test_data(config: &Config) -> Result<(), String> {
+    // These are the tests that `doctor` makes for the copy.
     for (_, finding) in copy_findings(config, CONFIG.as_ref(), true) {
         if let CopyFinding::Fail(why) = finding {
             return Err(why);

@@ -16,22 +16,28 @@ use crate::tools::setup::plan::{self, PlanOptions};
 use crate::tools::setup::verify::Expected;
 
 impl Install<'_> {
-    /// Most parts of this step run even after a failure. The first failure is returned.
+    /// Completes the install. `findings` has the results of the earlier tests. Most parts run even after another has
+    /// failed, and the first failure is returned.
     pub fn finish(&mut self, findings: &Findings) -> Result<(), String> {
+        // Drop the former servers from the member list, let the peers copy this server's data, and join the cluster.
         outcome::forget(&mut self.server, &self.plan.former);
         let authorized = apply::authorize_copy(&self.work).and_then(print_report);
         let joined = outcome::wait_to_join(&findings.running_peers());
         self.forget_former_servers_again()?;
 
+        // A new server takes the number of the sites' last release, so that it does not count as an old copy.
         apply::number_release(&self.work);
         let copied = authorized.and_then(|()| copy_data());
         let has_data = copied.is_ok();
+        // Run the old handlers once more for the DNS names that have left the file.
         let names_finished = apply::finish_names(&self.work).and_then(print_report);
         let alerts_tested = apply::test_alerts(&self.work).and_then(print_report);
 
+        // DNS can be waited for only once all servers have joined.
         let next = self.next_servers();
         let have_all_joined = next.absent.is_empty();
         let published = if have_all_joined { self.wait_until_published(&next, has_data) } else { Ok(()) };
+        // Test the hand-over and the relay. The argument says that a peer is missing, so that failures are expected.
         self.web.report(!have_all_joined);
         if !next.is_empty() {
             self.show_next_servers(&next);
@@ -40,7 +46,8 @@ impl Install<'_> {
         joined.and(copied).and(names_finished).and(alerts_tested).and(published)
     }
 
-    /// A server that still has the old file may have gossiped a former server back into the member list.
+    /// Removes the former servers from the member list once more. A peer that still has the old file may have gossiped
+    /// them back into it.
     fn forget_former_servers_again(&mut self) -> Result<(), String> {
         let request = plan_request(&mut self.server, &self.wanted, PlanOptions::default())?;
         outcome::forget(&mut self.server, &plan::members::former(&request)?);
@@ -53,8 +60,9 @@ impl Install<'_> {
         let absent = peers::absent(config);
         let behind = peers::with_other_file(config);
 
-        // Tags do not show every change, so any running server may lack this one. But a server that differed before, and no
-        // longer does, has had this change first.
+        // `behind` has the peers whose tags show another file. But tags do not show every change, so we are unsure
+        // about the remaining peers. The exception is a peer whose tags differed before this install and match now: it
+        // got the change before this server did.
         let mut unsure =
             if self.changes_running_server { peers::running_servers(config) } else { Vec::new() };
         unsure.retain(|name| !behind.contains(name) && !self.differed_before.contains(name));
@@ -64,6 +72,7 @@ impl Install<'_> {
     /// Waits until a peer has reached this server, if it is new. If all servers have the same file, and this one has its
     /// data, it also waits for DNS.
     fn wait_until_published(&mut self, next: &NextServers, has_data: bool) -> Result<(), String> {
+        // Tell the operator about members that the file does not list.
         peers::note_unlisted(&self.wanted.config);
         let mut result = outcome::wait_for_admission();
         if result.is_ok() && next.behind.is_empty() && has_data {
@@ -74,7 +83,9 @@ impl Install<'_> {
         result
     }
 
+    /// The state that this install should lead to.
     fn expected(&self) -> Expected {
+        // The addresses that must leave DNS. A server that has only been renamed or replaced keeps its address.
         let retired =
             self.plan.former.iter().filter(|former| !former.is_replaced).map(|former| former.address.clone());
         Expected {
@@ -119,6 +130,7 @@ impl Install<'_> {
         };
         match folder {
             Ok(folder) => {
+                // The commands depend on this machine, for example on whether its SSH server is Dropbear.
                 let has_dropbear = self.server.shell.call(&["pidof", "dropbear"]).is_ok();
                 let origin = Origin::find(folder, &self.server.facts.program, has_dropbear);
                 say(&next.commands(&self.wanted, &origin));

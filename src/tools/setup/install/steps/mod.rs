@@ -25,14 +25,17 @@ use crate::tools::setup::plan::work::Work;
 
 #[derive(Debug, PartialEq)]
 pub struct InstallOptions {
+    /// The configuration file or folder on the command line.
     pub file: Option<PathBuf>,
     /// Set by `--yes`.
     pub is_confirmed: bool,
+    /// Set by `--node`: this server's name in the file.
     pub node: Option<String>,
     /// Set by `--any-page`: this server may show a different home page than the servers in DNS.
     pub admits_any_page: bool,
     /// Set by `--go-back`: the file may undo changes that were installed after it.
     pub goes_back: bool,
+    /// Set by `--no-cron`: do not let cron start picored.
     pub no_cron: bool,
 }
 
@@ -77,11 +80,13 @@ struct Install<'a> {
     differed_before: Vec<String>,
 }
 
+/// Runs all five steps. `sources` has the scripts and handlers that are embedded in this program.
 pub fn run(options: &InstallOptions, sources: Sources) -> Result<(), Stop> {
     let mut install = Install::prepare(options, sources)?;
     let findings = install.test()?;
 
     install.show_plan(&findings);
+    // The agreed edits add picored's line to the web server. They are made once the included files exist.
     let edits = install.offer_include_line();
     install.confirm("Go live?")?;
     install.change()?;

@@ -21,12 +21,14 @@ impl<'a> Install<'a> {
     pub fn prepare(options: &'a InstallOptions, sources: Sources) -> Result<Self, String> {
         let mut server = LocalServer::survey(sources)?;
         let mut plan_options = PlanOptions { no_cron: options.no_cron, ..PlanOptions::default() };
-        // The plan would refuse these too, but only after the questions.
+        // Fail if a package has installed another build, or if nothing could supervise the daemon. The plan would find
+        // that too, but only after the operator has answered all questions.
         program::refuse_second_program(&server.facts, &plan_options)?;
         program::supervisor(&server.facts, options.no_cron)?;
         let existing_file = source_file::find(options)?;
         server.unpack(sources)?;
 
+        // Without a file, ask the questions. They write one into the setup folder, and send a test alert.
         let mut node = options.node.clone();
         if existing_file.is_none() {
             node = Some(questions::run(&mut server)?);
@@ -38,10 +40,13 @@ impl<'a> Install<'a> {
 
         let (plan, work) =
             make_plan(&mut server, &wanted, plan_options).map_err(|why| fault_message(&path, &why))?;
+        // The plan may have added settings to the operator's file, such as this server's name.
         wanted.adopt(&work.files)?;
         if !options.goes_back {
             refuse_old_file(&wanted, &server)?;
         }
+        // The last step needs these two values to say which other servers still lack the change. `is_behind` is true if
+        // the operator has edited the installed files in place since the last install.
         let is_running = server.facts.status.is_some();
         let changes_running_server =
             is_running && (wanted.is_change(&server.facts) || History::read().is_behind(&server.facts.files));
@@ -65,6 +70,7 @@ fn make_plan(
     server.facts = request.servers.remove(0).facts;
 
     let mut work = plan.work.remove(0);
+    // An obstacle is a reason why this server cannot be set up.
     if let Some(obstacle) = work.obstacle.take() {
         return Err(obstacle);
     }
@@ -78,11 +84,13 @@ pub fn plan_request(
     options: PlanOptions,
 ) -> Result<PlanRequest, String> {
     let facts = server.survey_for(&wanted.files)?;
+    // `digest` is the checksum of the archive that deploy brings. `install` has no archive.
     let own =
         Surveyed { name: wanted.node.clone(), files: wanted.files.clone(), facts, digest: String::new() };
     Ok(PlanRequest { servers: vec![own], options, ..PlanRequest::default() })
 }
 
+/// Fails if the operator's file is an earlier version of the installed one, and so would undo later changes.
 fn refuse_old_file(wanted: &Wanted, server: &LocalServer) -> Result<(), String> {
     let Some(changes) = History::read().undone_by(&server.facts.settings(), wanted) else { return Ok(()) };
     Err(format!(

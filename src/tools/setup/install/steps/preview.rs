@@ -13,6 +13,7 @@ impl Install<'_> {
         for line in &self.plan.sites {
             say(&format!("  {line}"));
         }
+        // The findings that name an app are the handlers' dry runs, which say what would change in DNS.
         for finding in findings.0.iter().filter(|finding| !finding.app.is_empty()) {
             say(&format!("  {} {}", finding.name, finding.text));
         }
@@ -37,11 +38,14 @@ impl Install<'_> {
         let mut steps = self.work.lines.clone();
         steps.extend(self.work.settings.iter().map(|line| format!("in the file: {line}")));
 
+        // `former` has the servers that the new file no longer lists. One that is only renamed or replaced stays in
+        // DNS.
         let retired = self.plan.former.iter().filter(|former| !former.is_replaced);
         steps.extend(
             retired.map(|former| format!("retire {} from DNS, because it has left \"nodes\"", former.name)),
         );
         steps.extend(self.web.update.steps_for_install());
+        // A standby's first copy overwrites the data that it has now.
         for app in &self.wanted.config.agent.apps {
             if awaits_first_copy(&self.wanted.config, &app.check.name) {
                 let data = app.policy.copied().join(", ");

@@ -27,6 +27,7 @@ pub fn find(options: &InstallOptions) -> Result<Option<PathBuf>, String> {
             "The folder {} has your answers and secrets. Delete it here once all servers are running.",
             setup_folder::FOLDER
         ));
+        // The folder has secrets, so make sure that only its owner can read it.
         setup_folder::protect();
         return Ok(Some(setup_folder::file()));
     }
@@ -39,8 +40,8 @@ pub fn find(options: &InstallOptions) -> Result<Option<PathBuf>, String> {
     Ok(None)
 }
 
-/// Whether the operator wants a setup folder that is newer than the installed file. It may have corrected answers, or have
-/// come from another server.
+/// Whether to install from the setup folder although a file is installed. The operator is asked if the folder is the
+/// newer one, because it may then have corrected answers, or have come from another server.
 fn prefers_setup_folder(options: &InstallOptions) -> bool {
     if !setup_folder::is_newer_than(CONFIG) {
         return false;

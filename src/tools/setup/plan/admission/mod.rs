@@ -1,8 +1,10 @@
 //! Decides whether a new server may be published for the first time, from the results of a set-up's tests, its *findings*.
 //!
-//! Another server must reach the new one's web port (`ports`). Its home page must also be like that of a *live* server, one
-//! that visitors get now (`pages`). If no other server could test the port, the set-up may go on, but the server stays out of
-//! DNS until a running peer has reached it. That is its *admission*.
+//! There are two conditions. Another server must reach the new server's web port (`ports.rs`). And the new server's
+//! home page must resemble that of a *live* server, one that visitors get now (`pages.rs`).
+//!
+//! If no other server could test the port, the set-up may go on. The new server then *awaits admission*: it stays out
+//! of DNS until a running peer has reached the port.
 
 mod pages;
 mod ports;
@@ -31,7 +33,9 @@ objects! {
         pub new_apps: Vec<String>,
         /// Set by [`judge`] if no other server has tested the web port, so that the daemon must wait for that test.
         pub awaits_admission: bool,
+        /// The results of `doctor`'s tests on this server.
         pub findings: Vec<DoctorFinding>,
+        /// The home pages that this server has fetched, one entry for each site.
         pub visits: Vec<Visit>,
     }
 
@@ -50,8 +54,8 @@ objects! {
     }
 }
 
-/// Judges whether each new server may be published. Returns the servers with the results among their findings, with
-/// `awaits_admission` set, and without their visits.
+/// Judges whether each new server may be published. It adds its conclusions to each server's `findings`, and sets
+/// `awaits_admission`. The `visits` are cleared in the result.
 pub fn judge(Trial { mut servers, admits_any_page }: Trial) -> Vec<Tested> {
     let page_findings = Vec::from_iter(servers.iter().map(|server| pages::findings(server, &servers)));
     ports::judge(&mut servers);

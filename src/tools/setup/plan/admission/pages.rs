@@ -18,27 +18,32 @@ struct OtherPage<'a> {
 /// How the new server's page differs from that of another `server`.
 struct Mismatch<'a> {
     server: &'a str,
+    /// What visitors would miss on the new server.
     loss: Loss,
 }
 
 /// The findings about the home pages of the server's new apps. `all` has every server of the set-up.
 pub fn findings(server: &Tested, all: &[Tested]) -> Vec<DoctorFinding> {
+    // A standby that awaits its first copy has no data yet, so its page cannot be judged.
     let visits =
         server.visits.iter().filter(|visit| server.new_apps.contains(&visit.app) && !visit.awaits_copy);
     visits.filter_map(|visit| finding(server, visit, all)).collect()
 }
 
-/// The finding about one home page, or `None` if it is fine.
+/// Judges one `visit`, which has the new server's `own` home page and those of the live servers. Returns `None` if the
+/// page is fine.
 fn finding(server: &Tested, visit: &Visit, all: &[Tested]) -> Option<DoctorFinding> {
     let mut live_pages = Vec::from_iter(visit.live.iter().map(|(server, page)| OtherPage { server, page }));
     let mut all_pages = live_pages.clone();
 
-    // The other servers' visits to their own pages count too, because a firewall may admit only a CDN.
+    // Add the page that each other server has fetched from itself. The new server may have been unable to fetch it,
+    // because a firewall may admit only a CDN.
     for other in all.iter().filter(|other| other.name != server.name) {
         let Some(their_visit) = other.visits.iter().find(|theirs| theirs.app == visit.app) else { continue };
         let page = OtherPage { server: &other.name, page: &their_visit.own };
         all_pages.push(page);
 
+        // A server that is in DNS already need not resemble the live ones. It only must not be worse than any.
         let is_live = their_visit.is_published || !other.new_apps.contains(&visit.app);
         if is_live && !visit.is_published {
             live_pages.push(page);
@@ -51,18 +56,20 @@ fn finding(server: &Tested, visit: &Visit, all: &[Tested]) -> Option<DoctorFindi
     }
 }
 
-/// Compares the visit's page with the best page that has a higher grade.
+/// Finds the page with the highest grade. If that grade is higher than the new server's, returns how the pages differ.
 fn worse_than_best<'a>(visit: &Visit, pages: &[OtherPage<'a>]) -> Option<Mismatch<'a>> {
     let better = pages.iter().filter(|other| other.page.grade > visit.own.grade);
     mismatch(visit, *better.max_by_key(|other| other.page.grade)?)
 }
 
-/// Compares the visit's page with the best of the `live` pages. Returns `None` if it matches any of them.
+/// Compares the new server's page with each of the `live` pages that have the highest grade. Returns `None` if it
+/// matches one of them, and otherwise how it differs from the last.
 fn unlike_all<'a>(visit: &Visit, live: &[OtherPage<'a>]) -> Option<Mismatch<'a>> {
     let best = live.iter().map(|other| other.page.grade).max()?;
 
     let mut last_mismatch = None;
     for &other in live.iter().filter(|other| other.page.grade == best) {
+        // At the first page that matches, `?` returns `None`.
         last_mismatch = Some(mismatch(visit, other)?);
     }
     last_mismatch

@@ -19,6 +19,7 @@ use crate::encoding::json;
 use crate::tools::standby::crypto::{self, Digest};
 use crate::tools::standby::disk;
 
+/// The name of the file with the [`Index`].
 pub const INDEX: &str = "index";
 /// The name of a piece that is the whole database. Version 0.9 sends and expects only this file.
 pub const WHOLE: &str = "dump";
@@ -32,15 +33,17 @@ pub struct Dump {
     pub index: Index,
 }
 
+/// The table of contents of a dump, with the facts by which a standby notices lost data.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Index {
     pub pieces: Vec<Piece>,
     /// The numbers that only grow while the database goes forward in time, such as its sequences, by name.
     pub counters: BTreeMap<String, Counter>,
-    /// Values that change when the database is created anew, such as the times of creation of its oldest tables.
+    /// The database's *births*: values that change when it is created anew, such as the creation times of its oldest
+    /// tables.
     pub births: Vec<String>,
-    /// A value for each table that changes when the table is created anew, by the name of its piece.
+    /// The birth of each table, by the name of its piece. It changes when that table is created anew.
     pub table_births: BTreeMap<String, String>,
 }
 
@@ -48,7 +51,9 @@ pub struct Index {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Piece {
+    /// The piece's name, which is usually the quoted name of its table.
     pub name: String,
+    /// The digest of the file's content.
     pub digest: String,
     pub bytes: u64,
     pub rows: u64,
@@ -60,9 +65,10 @@ pub struct Piece {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Counter {
     pub value: u64,
-    /// A digest of the first row of the table that it numbers. It stays the same unless that table is emptied.
+    /// The digest of the first row of the table whose IDs come from this counter. If a counter falls and this row is
+    /// the same, the table was not just emptied and filled again.
     pub first_row: Option<String>,
-    /// Set if deleting the newest rows lowers it.
+    /// Set if deleting the table's newest rows lowers the counter, as with SQLite's row IDs.
     pub reuses_numbers: bool,
 }
 
@@ -71,11 +77,12 @@ impl Dump {
         Ok(Self { folder: folder.into(), index: read_json(&folder.join(INDEX))? })
     }
 
-    /// A hash of all that the dump has.
+    /// A digest of the whole dump. Hashing the index is enough, because that has the digest of each piece.
     pub fn digest(&self) -> String {
         crypto::digest(json::text(&self.index))
     }
 
+    /// Reads the piece with the schema. Its type depends on the kind of database.
     pub fn schema<T: DeserializeOwned>(&self) -> Result<T, String> {
         read_json(&self.path(SCHEMA))
     }
@@ -114,6 +121,7 @@ impl Index {
         self.pieces.iter().filter(|piece| piece.rows > 0 && !piece.is_volatile)
     }
 
+    /// The number of rows that survive a restart.
     pub fn row_count(&self) -> u64 {
         self.lasting_rows().map(|piece| piece.rows).sum()
     }
@@ -127,10 +135,12 @@ impl Index {
 pub fn file_name(piece: &str) -> String {
     match piece {
         WHOLE | SCHEMA => piece.into(),
+        // 24 characters of Base64 are 144 bits. A slash cannot be in a file's name.
         table => crypto::digest(table)[..24].replace('/', "_"),
     }
 }
 
+/// The digest of a file's content.
 pub fn digest_of(path: &Path) -> Result<String, String> {
     let mut file = File::open(path).map_err(disk::error(path))?;
     let (mut digest, mut buffer) = (Digest::start(), vec![0; 64 << 10]);

@@ -21,6 +21,7 @@ const SPACE_CHECK_BYTES: u64 = 8 << 20;
 /// Writes a dump into a folder that exists.
 pub struct DumpWriter<'a> {
     pub folder: &'a Path,
+    /// Makes sure that the disk of a path has room for a number of bytes, or fails.
     pub make_room: MakeRoom<'a>,
     pub index: Index,
     /// The digests of the tables' first rows, by the names of the pieces.
@@ -45,6 +46,7 @@ impl<'a> DumpWriter<'a> {
         Self { folder, make_room, index: Index::default(), first_rows: BTreeMap::new() }
     }
 
+    /// Creates the file of the piece `name`.
     pub fn begin(&self, name: &str) -> Result<PieceWriter<'a>, String> {
         let path = self.folder.join(file_name(name));
         Ok(PieceWriter {
@@ -68,6 +70,7 @@ impl<'a> DumpWriter<'a> {
         Ok(())
     }
 
+    /// Adds a piece that has this text and no rows.
     pub fn add_text(&mut self, name: &str, text: &str) -> Result<(), String> {
         let mut piece = self.begin(name)?;
         piece.write(text.as_bytes())?;
@@ -78,7 +81,8 @@ impl<'a> DumpWriter<'a> {
         self.add_text(SCHEMA, &json::text(schema))
     }
 
-    /// Adds a counter. The piece of the `table` that it numbers must be complete.
+    /// Adds a *counter*, such as a sequence or an `AUTO_INCREMENT`, to the index. `table` is the table whose IDs it
+    /// supplies. That table's piece must be complete, because the counter is stored with the digest of its first row.
     pub fn add_counter(&mut self, name: &str, value: u64, table: Option<&str>) {
         let first_row = table.and_then(|table| self.first_rows.get(table)).cloned();
         self.index.counters.insert(name.into(), Counter { value, first_row, reuses_numbers: false });
@@ -91,6 +95,7 @@ impl<'a> DumpWriter<'a> {
         }
     }
 
+    /// Writes the index, which completes the dump.
     pub fn finish(self) -> Result<Dump, String> {
         disk::replace(&self.folder.join(INDEX), &json::text(&self.index))?;
         Ok(Dump { folder: self.folder.into(), index: self.index })
@@ -98,6 +103,7 @@ impl<'a> DumpWriter<'a> {
 }
 
 impl PieceWriter<'_> {
+    /// Appends bytes to the current row.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.piece.bytes += bytes.len() as u64;
         if self.piece.bytes > self.checked_until {
@@ -112,6 +118,7 @@ impl PieceWriter<'_> {
         self.file.write_all(bytes).map_err(disk::error(&self.path))
     }
 
+    /// Counts the current row as complete.
     pub fn end_row(&mut self) {
         self.piece.rows += 1;
     }

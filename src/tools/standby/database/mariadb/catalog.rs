@@ -16,8 +16,9 @@ use crate::tools::standby::state::BIRTHS_MAX;
 
 /// The queries that list the database's defaults, tables, columns, views, routines, triggers and events.
 ///
-/// A view that refers to a missing table cannot be created anywhere. It has an error as its comment, but only if the query
-/// makes the server open it, as `create_time` does.
+/// The second query also finds broken views, which refer to a missing table and could not be created on a standby. The
+/// comment of a sound view is `VIEW`, and that of a broken one is an error. The server notices the error only if it
+/// opens the view, and selecting `create_time` makes it do that.
 const LISTS: [&str; 7] = [
     "SELECT default_character_set_name, default_collation_name FROM information_schema.schemata WHERE schema_name = DATABASE()",
     "SELECT table_name, table_type, engine, table_comment = 'VIEW', create_time FROM information_schema.tables
@@ -33,16 +34,18 @@ const LISTS: [&str; 7] = [
 /// The engines whose tables keep their rows in other tables, or on other servers.
 const ENGINES_WITHOUT_ROWS: [&str; 6] = ["MRG_MYISAM", "FEDERATED", "SPIDER", "CONNECT", "OQGRAPH", "SPHINX"];
 
+/// What the database has now.
 #[derive(Default)]
 pub struct Catalog {
     /// The objects of the schema, in an order in which they can be created.
     pub objects: Vec<Object>,
+    /// The tables that store rows of their own.
     pub tables: Vec<Table>,
     /// The next value of each table's `AUTO_INCREMENT`, unless that is 1.
     pub counters: BTreeMap<String, u64>,
     /// When each table was created, by its name.
     pub births: BTreeMap<String, String>,
-    /// The statements that remove the tables of a killed load, and the views that are broken.
+    /// The statements that drop the broken views, and the temporary tables that an interrupted load has left behind.
     pub cleanup: String,
 }
 
@@ -70,8 +73,8 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
 }
 
 impl Catalog {
-    /// Takes the answers to three of the [`LISTS`]. It notes the tables that have rows, and what must be cleaned up. It returns
-    /// the tables, views and sequences whose definitions are needed.
+    /// Fills in `tables`, `births` and `cleanup` from the answers to three of the [`LISTS`]. Returns the tables, views
+    /// and sequences whose definitions are needed.
     fn add_tables(
         &mut self,
         tables: &[Row],
@@ -107,6 +110,8 @@ impl Catalog {
             if kind == Kind::Table && has_own_rows {
                 let columns = columns_of.remove(&**name).unwrap_or_default();
                 let mut table = columns::describe_table(name, table_type, engine, &columns, version);
+                // A load may replace the rows of a plain InnoDB table in place. With triggers it may not, as they would
+                // fire.
                 table.is_plain_innodb &= !has_triggers.contains(&**name);
                 self.tables.push(table);
                 self.births.insert(name.clone(), created.clone());
@@ -139,9 +144,11 @@ fn routine_kind(routine_type: &str) -> Option<Kind> {
         .find(|kind| statements::keyword(*kind) == routine_type)
 }
 
-/// For each view, how many views lie below it. Each row has a view's name and its query, in which all names are qualified.
+/// The depth of each view: 0 if it uses no other view, and otherwise one more than the deepest view that it uses. Each
+/// row has a view's name and its query, in which all names are qualified.
 fn view_depths<'a>(database: &str, views: &'a [Row]) -> BTreeMap<&'a str, usize> {
     let mut depths = BTreeMap::from_iter(views.iter().map(|view| (&*view[0], 0)));
+    // Pairs of a view and another view that its query uses.
     let mut uses = Vec::new();
     for used in views {
         let qualified = format!("{}.{}", identifier(database), identifier(&used[0]));
@@ -158,19 +165,21 @@ fn view_depths<'a>(database: &str, views: &'a [Row]) -> BTreeMap<&'a str, usize>
     depths
 }
 
-/// The checksums of these tables. The server reads all rows for them, but takes no lock that blocks a reader.
+/// The checksums of these tables, by their quoted names. The server reads all rows for them, but takes no lock that
+/// blocks a reader.
 pub fn fingerprints<'a>(
     client: &Client,
     tables: impl Iterator<Item = &'a Table>,
 ) -> Result<Fingerprints, String> {
     let pieces = Vec::from_iter(tables.map(Table::piece));
     let script = String::from_iter(pieces.iter().map(|table| format!("CHECKSUM TABLE {table};\n")));
+    // `DO 0` does nothing. It takes the semicolon that `query` appends.
     let sums = client.query(&format!("{script}DO 0"))?;
     Ok(pieces.into_iter().zip(sums.into_iter().filter_map(|mut row| row.pop())).collect())
 }
 
-/// The time of creation and the name of each of the oldest tables, which show whether the database was created anew. It also
-/// works while the database is missing.
+/// The creation time and the name of each of the oldest tables. These *births* show whether the database was created
+/// anew. The list is empty if the database is missing.
 pub fn births(client: &Client) -> Result<Vec<String>, String> {
     let tables = format!(
         "information_schema.tables WHERE table_schema = {} AND table_type <> 'VIEW'",

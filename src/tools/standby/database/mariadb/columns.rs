@@ -1,11 +1,13 @@
 //! Decides which columns of a table go into a dump, and how their values are written. `catalog.rs` calls it for each table.
 //!
 //! A computed column is left out, because the other server computes it again. A *system-versioned* table of MariaDB also keeps
-//! its old rows, and two computed *period* columns say when each row was valid. Those two are dumped if the history is.
+//! its old rows, and two computed *period* columns say when each row was valid. These two columns are
+//! dumped only if the old rows, the table's *history*, are dumped too.
 
 use super::client::{Row, Version};
 use super::schema::{Column, ColumnKind, Table};
 
+/// The types whose values are bytes, and not text in a character set.
 const BYTE_TYPES: [&str; 17] = [
     "binary",
     "varbinary",
@@ -30,6 +32,7 @@ const BYTE_TYPES: [&str; 17] = [
 struct ListedColumn<'a> {
     name: &'a str,
     data_type: &'a str,
+    /// Further attributes, such as `STORED GENERATED`.
     extra: &'a str,
     /// The expression that computes the column.
     expression: &'a str,
@@ -63,6 +66,7 @@ pub fn describe_table(name: &str, table_type: &str, engine: &str, rows: &[&Row],
         name: name.into(),
         columns: dumped,
         has_history,
+        // A transaction can replace the rows of such a table without side effects.
         is_plain_innodb: engine == "InnoDB" && !is_versioned,
         is_in_memory: engine == "MEMORY",
     }

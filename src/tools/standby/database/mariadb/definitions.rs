@@ -17,14 +17,16 @@ pub struct ListedObject {
     pub table: Option<String>,
 }
 
+/// The result of [`read`].
 #[derive(Default)]
 pub struct Definitions {
-    /// The objects. All triggers of one table count as one, and so do its foreign keys.
+    /// The objects with their SQL. All triggers of a table are one object, and all its foreign keys are another.
     pub objects: Vec<Object>,
     /// The next value of each table's `AUTO_INCREMENT`, unless that is 1.
     pub counters: BTreeMap<String, u64>,
 }
 
+/// Asks for the definitions of the `listed` objects, in one session.
 pub fn read(client: &Client, listed: &[ListedObject]) -> Result<Definitions, String> {
     let answers = client.query_each(&Vec::from_iter(listed.iter().map(show_definition)))?;
     let mut found = Definitions::default();
@@ -70,6 +72,7 @@ pub fn read(client: &Client, listed: &[ListedObject]) -> Result<Definitions, Str
 }
 
 impl Definitions {
+    /// Adds a table from the output of `SHOW CREATE TABLE`. Its foreign keys and its `AUTO_INCREMENT` are split off.
     fn add_table(&mut self, client: &Client, name: &str, creation: &str) {
         let parts = statements::table(&client.database, name, creation, client.server.version);
         self.objects.push(parts.table);

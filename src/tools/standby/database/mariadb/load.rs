@@ -1,8 +1,11 @@
 //! Loads a dump from the primary into this standby's MariaDB, so that a reader sees all tables change at one moment.
 //!
 //! `plan.rs` decides which tables and other objects must change, and `script.rs` writes the SQL for that. This file runs the
-//! SQL, and judges the result. It also keeps the notes in `applied`, from which the next load learns what is unchanged. They have
-//! the digest of each table's *piece*, its file in the dump, and its *fingerprint*, its checksum here after the load.
+//! SQL, and judges the result.
+//!
+//! It also updates the notes in `applied`, from which the next load learns what is unchanged. They hold two values for
+//! each table: the digest of its *piece*, which is its file in the dump, and its *fingerprint*, which is its checksum
+//! here.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,10 +20,11 @@ use crate::tools::standby::database::dump::Dump;
 use crate::tools::standby::database::interface::{Load, LoadReport};
 use crate::tools::standby::docker;
 
+/// The start of the error for a statement that has waited too long for a lock.
 const LOCK_TIMEOUT: &str = "ERROR 1205";
 /// The highest `max_allowed_packet` that the protocol allows.
 const PACKET_BYTES_MAX: u64 = 1 << 30;
-/// Room for the words of an `INSERT` before its row.
+/// The bytes of a statement that are reserved for the words of an `INSERT` before its row.
 const STATEMENT_MARGIN: u64 = 256 << 10;
 
 /// Makes the database's schema, rows and counters equal to the dump.
@@ -29,6 +33,8 @@ pub fn run(
     schema: &Schema,
     Load { dump, applied, make_room, .. }: Load<'_>,
 ) -> Result<LoadReport, String> {
+    // Compare the dump with what this server has. `own.cleanup` has the SQL that drops the remains of an interrupted
+    // load.
     let own = catalog::read(client)?;
     let fingerprints = catalog::fingerprints(client, own.tables.iter())?;
     let pieces = BTreeMap::from_iter(dump.index.data().map(|piece| (&*piece.name, piece)));
@@ -43,14 +49,16 @@ pub fn run(
         return Ok(LoadReport::default());
     }
 
-    // The rows need indexes, and room in the logs.
+    // `refilled` has the tables that get new rows. Reserve twice their size, for the indexes and the server's logs.
     let bytes: u64 =
         plan.refilled.iter().filter_map(|table| pieces.get(&*table.piece())).map(|piece| piece.bytes).sum();
     make_room(&data_folder(client)?, 2 * bytes)?;
+    // Write the rows. If the schema changes, they go into new tables, which the second script swaps in.
     with_room_for_rows(client, &plan, &|| client.run(&|out| script::write_rows(&plan, &own.cleanup, out)))?;
     let errors = if changes_schema { client.run_all(&script::swap(&plan))? } else { Vec::new() };
 
     let own = catalog::read(client)?;
+    // Judge the result, and note what has been loaded.
     fail_if_incomplete(&errors, &own)?;
     applied.note_rows(dump, catalog::fingerprints(client, plan.refilled.iter().copied())?);
     if errors.is_empty() && changes_schema {
@@ -65,7 +73,8 @@ pub fn run(
     Ok(LoadReport { has_changed: true, lacks: Vec::from_iter(warning) })
 }
 
-/// Fails if one of the `errors` is a lock's timeout, or has left temporary tables or broken views behind.
+/// Fails if the swap of the tables may be incomplete. That is so if one of its `errors` is a lock's timeout, or if
+/// there was an error and temporary tables or broken views remain.
 fn fail_if_incomplete(errors: &[String], own: &Catalog) -> Result<(), String> {
     for error in errors {
         if error.starts_with(LOCK_TIMEOUT) {
@@ -78,7 +87,7 @@ fn fail_if_incomplete(errors: &[String], own: &Catalog) -> Result<(), String> {
     Ok(())
 }
 
-/// Lifts the server's limit on the size of a statement during the work, if a row is over it.
+/// Runs `work`. If a row is too large for the server's `max_allowed_packet`, that limit is raised for the duration.
 fn with_room_for_rows(
     client: &Client,
     plan: &LoadPlan<'_>,
@@ -113,7 +122,7 @@ fn set_counters(client: &Client, dump: &Dump, own: &Catalog) -> Result<(), Strin
     if script.is_empty() {
         return Ok(());
     }
-    // It does not wait for a table that is being read. The next copy tries again.
+    // Do not wait for a table that is being read. If that makes a statement fail, the next copy tries again.
     client.run_all(&format!("SET lock_wait_timeout = 0;\n{script}")).map(drop)
 }
 

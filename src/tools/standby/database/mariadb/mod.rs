@@ -27,8 +27,8 @@ use crate::tools::standby::state::DataState;
 use client::{Client, identifier, literal};
 use schema::{Kind, NEW_PREFIX, Schema};
 
-/// The line that divides a dump in one file. Version 0.9 loads what precedes it into another database, and what follows it in
-/// a new session.
+/// In a dump that is one file, this line separates the tables from the views, triggers and routines. A standby with
+/// picored 0.9 loads the first part into a temporary database, and the second part in a new session.
 const END_OF_TABLES: &str = "-- picored: views, triggers and routines\n";
 const BINARY_LOG_ADVICE: &str = "each load would add to the binary log until the disk is full; start the database server with \
     --skip-log-bin, or give its container MYSQL_ROOT_PASSWORD";
@@ -62,9 +62,10 @@ impl MariaDb {
 impl Database for MariaDb {
     fn test(&self, is_source: bool) -> Result<(), String> {
         if is_source {
+            // This fails if the database does not exist.
             self.client.query("DO 0")?;
         }
-        // The primary becomes a standby after a promotion.
+        // The source is tested for this too, because it becomes a standby after a promotion.
         self.refuse_binary_log()
     }
 
@@ -91,17 +92,18 @@ impl Database for MariaDb {
     }
 
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
-        let before = export_tables(&self.client, dump)?;
+        let schema = export_tables(&self.client, dump)?;
         dump.index.births = self.births()?;
         let accounts = if self.client.server.is_admin { Some(accounts::read(&self.client)?) } else { None };
-        dump.add_schema(&Schema { accounts, ..before })
+        dump.add_schema(&Schema { accounts, ..schema })
     }
 
-    /// Loads the file into a temporary database, and dumps that database.
+    /// Loads the single file of picored 0.9 into a temporary database, and dumps that database.
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         let file = &dump.folder.join(WHOLE);
         let scratch = self.client.for_database(&format!("{NEW_PREFIX}{}", self.client.database))?;
         let name = identifier(&scratch.database);
+        // The tables and their indexes may take twice the size of the file.
         (dump.make_room)(&scratch.server.data_folder, 2 * file.metadata().map_or(0, |found| found.len()))?;
         scratch.query_server(&format!("DROP DATABASE IF EXISTS {name}; CREATE DATABASE {name}"))?;
 
@@ -122,6 +124,7 @@ impl Database for MariaDb {
         let settings = schema.version.dump_settings();
         out.write_all(settings.as_bytes())?;
 
+        // The kinds are ordered as they must be created: the character set, sequences and tables come before the rows.
         for object in schema.objects.iter().filter(|object| object.kind <= Kind::Table) {
             match object.kind {
                 Kind::Table => out.write_all(

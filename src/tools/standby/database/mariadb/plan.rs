@@ -17,13 +17,13 @@ use crate::tools::standby::database::dump::Dump;
 /// What a load changes.
 pub struct LoadPlan<'a> {
     pub dump: &'a Dump,
-    /// The tables that get new rows.
+    /// The tables that get new rows, whether in place or by a swap.
     pub refilled: Vec<&'a Table>,
     /// The tables that are built anew and swapped in. If there is any, all of `refilled` are among them.
     pub rebuilt: Vec<&'a Object>,
     /// This server's objects that are removed or replaced.
     pub stale: Vec<&'a Object>,
-    /// The source's objects that are created, without the tables.
+    /// The source's objects that must be created here, except for tables, which are in `rebuilt`.
     pub missing: Vec<&'a Object>,
 }
 
@@ -39,6 +39,7 @@ impl<'a> LoadPlan<'a> {
     ) -> Self {
         // The positions of the source's objects that this server has with the same definition.
         let alike = BTreeSet::from_iter(matches.iter().flatten().copied());
+        // The source's tables that this server lacks, or has with another definition.
         let mut redefined = BTreeSet::new();
         for (position, object) in schema.objects.iter().enumerate() {
             if object.kind == Kind::Table && !alike.contains(&position) {
@@ -51,12 +52,14 @@ impl<'a> LoadPlan<'a> {
 
         let swapped = swapped_tables(redefined, &refilled, own, matches);
 
+        // Our objects go if the source has no equal one, or if the swap affects them.
         let mut plan = Self { dump, refilled, rebuilt: Vec::new(), stale: Vec::new(), missing: Vec::new() };
         for (object, found) in own.objects.iter().zip(matches) {
             if found.is_none() || is_affected_by_swap(object, &swapped) {
                 plan.stale.push(object);
             }
         }
+        // The source's objects are created unless we keep an equal one.
         for (position, object) in schema.objects.iter().enumerate() {
             if alike.contains(&position) && !is_affected_by_swap(object, &swapped) {
                 continue;
@@ -94,6 +97,7 @@ fn swapped_tables<'a>(
             swapped.insert(&*object.name);
         }
     }
+    // A plain InnoDB table has no triggers and keeps no history, so a transaction can replace its rows.
     let can_refill_in_place = refilled
         .iter()
         .all(|table| own.tables.iter().any(|own| own.name == table.name && own.is_plain_innodb));
@@ -107,7 +111,8 @@ fn swapped_tables<'a>(
 
 /// Whether an object must be created again when the tables with these names are swapped.
 ///
-/// Triggers would go away with the old table, and another table's foreign key would follow it.
+/// A table's triggers would be dropped with the old table. A foreign key in another table would keep pointing to the
+/// old table under its new name.
 fn is_affected_by_swap(object: &Object, swapped: &BTreeSet<&str>) -> bool {
     match object.kind {
         Kind::Table | Kind::Triggers => swapped.contains(&*object.name),

@@ -1,7 +1,7 @@
-//! A table's rows on their way: from `SELECT` to a piece, and from there to `INSERT`.
+//! Dumps a table's rows with `SELECT` into a *piece*, its file in the dump, and turns a piece into `INSERT` statements.
 //!
-//! mariadb-dump would round each `FLOAT`, and double the size of each BLOB. A piece has one line for each row, such as
-//! `('1',NULL,_binary'a\0')`, so a new row changes only that line.
+//! We do not use mariadb-dump, because it would round each `FLOAT`, and double the size of each BLOB. A piece has one
+//! line for each row, such as `('1',NULL,_binary'a\0')`, so a new row changes only that line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
@@ -21,10 +21,11 @@ pub fn export(client: &Client, tables: &[Table], dump: &mut DumpWriter<'_>) -> R
         "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT; SAVEPOINT start;\n",
     );
     for table in tables {
-        // Going back to the savepoint lets the site alter that table again.
+        // Rolling back to the savepoint releases the lock on the table's definition, so the site can alter it again.
         script += &format!("{}; ROLLBACK TO SAVEPOINT start; SELECT 'end';\n", select(table));
     }
 
+    // The number of tables that have been read to their end.
     let mut complete = 0;
     client.stream(&|out| out.write_all(script.as_bytes()), &mut |printed| {
         for table in tables {
@@ -44,7 +45,9 @@ pub fn export(client: &Client, tables: &[Table], dump: &mut DumpWriter<'_>) -> R
 
 /// The query for a table's rows.
 ///
-/// The client prints a null and the text `NULL` alike. So the first value has a digit for each column, which is 1 for a null.
+/// The client prints a null and the text `NULL` alike. So the query adds a first value that tells them apart. It is a
+/// `0`, followed by one digit for each column, which is 1 for a null. For example, `001` means that the second of two
+/// is null.
 fn select(table: &Table) -> String {
     let (mut nulls, mut values) = (String::from("CONCAT('0'"), String::new());
     for column in &table.columns {
@@ -56,6 +59,7 @@ fn select(table: &Table) -> String {
             ColumnKind::Text | ColumnKind::Bytes => format!(", {name}"),
         };
     }
+    // A system-versioned table also keeps its old rows, which must be asked for.
     let history = if table.has_history { " FOR SYSTEM_TIME ALL" } else { "" };
     format!("SELECT {nulls}){values} FROM {}{history}", table.piece())
 }

@@ -12,25 +12,28 @@ pub const NEW_PREFIX: &str = "picored_new_";
 /// The start of the temporary names that a load gives the tables which it replaces.
 pub const OLD_PREFIX: &str = "picored_old_";
 
+/// All that a dump has besides the rows.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Schema {
+    /// The version of the database server that made the dump.
     pub version: Version,
     /// The objects of the schema, in an order in which they can be created.
     pub objects: Vec<Object>,
     /// The tables whose rows are in the dump. The name of a table's piece is its quoted name.
     pub tables: Vec<Table>,
-    /// The accounts that the database needs. `None` if the source may not read its accounts.
+    /// The accounts that the database needs. `None` if the server that made the dump was not allowed to read them.
     pub accounts: Option<Vec<Account>>,
 }
 
-/// Something that can be created and removed by itself.
+/// A part of the schema that can be created and removed by itself, such as a table or a view.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Object {
     pub kind: Kind,
     /// The name of the object, or of the table whose constraints or triggers it is.
     pub name: String,
-    /// For a table, all that follows its name in `CREATE TABLE`. For the others, statements that create or replace them.
+    /// For a table, all that follows its name in `CREATE TABLE`. For any other object, the statements that create or
+    /// replace it.
     pub sql: String,
     /// The statements that remove the object. It is empty for a table and for the defaults.
     pub removal: String,
@@ -43,25 +46,28 @@ pub enum Kind {
     Defaults,
     Sequence,
     Table,
-    /// The constraints of a table whose names must be unique in the database, so that a second table cannot have them.
+    /// A table's foreign keys, and in MySQL all its constraints. Their names must be unique in the database. A load
+    /// builds the new table beside the old one, so it can add them only once the old one is gone.
     Constraints,
     Package,
     PackageBody,
     Function,
     Procedure,
     View,
+    /// All triggers of one table.
     Triggers,
     Event,
 }
 
+/// What a load must know about a table with rows.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Table {
     pub name: String,
     /// The columns whose values are stored, and not computed.
     pub columns: Vec<Column>,
-    /// Set if the rows include the history of a system-versioned table.
+    /// Set if the dump includes the old rows that a system-versioned table keeps.
     pub has_history: bool,
-    /// Set if a transaction can replace its rows without any other effect.
+    /// Set for an InnoDB table without triggers or history. A transaction can replace its rows without side effects.
     pub is_plain_innodb: bool,
     /// Set if a restart empties it.
     pub is_in_memory: bool,
@@ -73,12 +79,14 @@ pub struct Column {
     pub kind: ColumnKind,
 }
 
+/// How a column's values are written in the dump.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum ColumnKind {
-    /// Its values travel as text, as numbers and dates do too.
+    /// As text. This includes numbers and dates.
     Text,
+    /// As binary strings.
     Bytes,
-    /// The server prints only six digits of a `FLOAT`.
+    /// A `FLOAT`, which is read as a `DOUBLE`, because the server would print only six of its digits.
     Float,
 }
 
@@ -108,7 +116,7 @@ impl Table {
     }
 }
 
-/// Whether a table has one of the temporary names of a load, and so was left by one that was killed.
+/// Whether a table has one of a load's temporary names. Such a table was left behind by an interrupted load.
 pub fn is_leftover(table: &str) -> bool {
     table.starts_with(NEW_PREFIX) || table.starts_with(OLD_PREFIX)
 }

@@ -4,7 +4,9 @@
 //!    under temporary names instead.
 //! 2. [`swap`] puts those in place with one `RENAME`, and updates the other *objects*, such as views and triggers.
 //!
-//! An object's `sql` creates it, and its `removal` drops it.
+//! An object's `sql` creates it, and its `removal` drops it. In the plan, `refilled` are the tables that get new rows,
+//! and `rebuilt` those that are created anew. `stale` are this server's objects that must go, and `missing` the ones to
+//! create.
 
 use std::io::{self, Write};
 
@@ -44,6 +46,7 @@ fn write_definitions(plan: &LoadPlan<'_>, out: &mut dyn Write) -> io::Result<()>
             out.write_all(object.removal.as_bytes())?;
         }
     }
+    // The kinds before `Table` are the defaults and the sequences.
     for object in plan.missing.iter().filter(|object| object.kind < Kind::Table) {
         out.write_all(object.sql.as_bytes())?;
     }
@@ -59,6 +62,7 @@ pub fn swap(plan: &LoadPlan<'_>) -> String {
     let mut script = String::from(SHORT_WAIT);
     // The removals that must wait until the new tables and views are in place.
     let mut late_removals = String::new();
+    // The parts of the `RENAME`, each as `OLD TO NEW`.
     let mut moves = Vec::new();
 
     for (position, object) in plan.stale.iter().enumerate() {
@@ -81,6 +85,7 @@ pub fn swap(plan: &LoadPlan<'_>) -> String {
         moves.push(format!("{} TO {}", temporary_name(position), identifier(&table.name)));
     }
 
+    // Routines come first, because views may call them. Constraints and triggers come last, once their names are free.
     script += &creations(plan, &[Kind::Package, Kind::PackageBody, Kind::Function, Kind::Procedure]);
     if !moves.is_empty() {
         // The server executes what is in a `/*!50001 … */` comment. If the script breaks off in the middle, the comment

@@ -1,13 +1,18 @@
 //! Turns the answers to `SHOW CREATE` into the objects of a schema. It does no I/O.
+//!
+//! An *object* is one part of a schema, such as a table or a view, with the SQL that creates it and the SQL that
+//! removes it.
 
 use super::client::{DUMP_SETTINGS, Version, identifier, literal};
 use super::schema::{Kind, Object};
 
+/// The table option that has the next ID.
 const COUNTER_OPTION: &str = " AUTO_INCREMENT=";
 
 /// What `SHOW CREATE TABLE` has printed.
 pub struct TableParts {
     pub table: Object,
+    /// The constraints that are split off from the table's definition, if there are any.
     pub constraints: Option<Object>,
     /// The next value of `AUTO_INCREMENT`, which changes with the rows.
     pub counter: Option<u64>,
@@ -21,6 +26,7 @@ pub struct StoredProgram<'a> {
     pub mode: &'a str,
     /// The time zone of an event.
     pub zone: Option<&'a str>,
+    /// The `CREATE` statement that the server has printed.
     pub creation: &'a str,
     pub collation: &'a str,
 }
@@ -41,6 +47,7 @@ pub fn keyword(kind: Kind) -> &'static str {
     }
 }
 
+/// Makes the object for the database's default character set and collation.
 pub fn defaults(character_set: &str, collation: &str) -> Object {
     let sql = format!(
         "ALTER DATABASE CHARACTER SET {} COLLATE {};\n",
@@ -101,13 +108,15 @@ fn constraints_of(table: &str, items: &[&str]) -> Object {
     Object { kind: Kind::Constraints, name: table.into(), sql, removal }
 }
 
-/// Makes the object for a sequence. Its next value is a part of its definition, so that a standby's sequence follows it both
-/// up and down.
+/// Makes the object for a sequence. `next` is its next value, and `round` how often it has wrapped around. Both
+/// are in the object's SQL, so a standby recreates the sequence whenever they differ, even if its own value is higher.
 pub fn sequence(name: &str, creation: &str, next: &str, round: &str) -> Object {
+    // The 0 tells `SETVAL` that the value has not been used yet.
     let sql = format!("{};\nDO SETVAL({}, {next}, 0, {round});\n", or_replace(creation), identifier(name));
     Object { kind: Kind::Sequence, name: name.into(), sql, removal: removal(Kind::Sequence, name) }
 }
 
+/// Makes the object for a view. Its SQL restores the session's settings at its end.
 pub fn view(name: &str, creation: &str, collation: &str) -> Object {
     let sql = format!(
         "SET collation_connection = {};\n{};\n{DUMP_SETTINGS}",
@@ -130,6 +139,7 @@ pub fn program(
     let settings =
         format!("SET collation_connection = {}, sql_mode = {}{zone};", literal(collation), literal(mode));
 
+    // The program's body has semicolons, so the client needs another delimiter that does not occur in it.
     let mut delimiter = String::from(";;");
     while creation.contains(&delimiter) {
         delimiter.push(';');
@@ -150,10 +160,12 @@ pub fn triggers(table: &str, triggers: &[Object]) -> Object {
     }
 }
 
+/// Turns `CREATE …` into `CREATE OR REPLACE …`.
 fn or_replace(creation: &str) -> String {
     format!("CREATE OR REPLACE{}", creation.trim_start_matches("CREATE"))
 }
 
+/// The statements that drop an object. A package can be dropped only in Oracle mode.
 fn removal(kind: Kind, name: &str) -> String {
     let statement = format!("DROP {} IF EXISTS {};\n", keyword(kind), identifier(name));
     match kind {

@@ -15,8 +15,8 @@ use crate::tools::host::program;
 use crate::tools::standby::database::applied::Fingerprints;
 use crate::tools::standby::state::BIRTHS_MAX;
 
-/// The options of each run of pg_dump. Tablespaces belong to one server. So do subscriptions, which would compete with the
-/// primary's for their slots.
+/// The options of each run of pg_dump. Tablespaces are left out, because they are folders of one server. Subscriptions
+/// are left out, because the standby's would compete with the primary's for the same replication slots.
 pub const DUMP_OPTIONS: [&str; 3] = ["--no-password", "--no-tablespaces", "--no-subscriptions"];
 
 /// The tables and materialized views that have rows of their own, each with its name as pg_dump writes it.
@@ -24,10 +24,10 @@ const RELATIONS: &str = "SELECT c.oid::bigint AS oid, format('%I.%I', nspname, r
         relpersistence = 'u' AS is_unlogged, pg_total_relation_size(c.oid) AS bytes
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'm') AND relispopulated AND nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY c.oid";
-/// The SQL expression for a table's fingerprint. Any insertion, update or deletion changes the number of rows, or the sum of
-/// the transactions that have written them.
+/// The SQL expression for a table's fingerprint. Any insertion, update or deletion changes the number of rows, or the
+/// sum of their `xmin`, which is the ID of the transaction that wrote a row.
 const FINGERPRINT: &str = "count(*) || ' ' || COALESCE(sum(xmin::text::bigint), 0)";
-/// The sequences that only count up, each with the table that it numbers.
+/// Lists the sequences that only count up, each with the table whose IDs it supplies.
 const COUNTERS: &str = "SELECT seqrelid::regclass::text AS name, GREATEST(pg_sequence_last_value(seqrelid), 0) AS value,
         (SELECT min(refobjid::regclass::text) FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = seqrelid
             AND refclassid = 'pg_class'::regclass AND deptype IN ('a', 'i')) AS table
@@ -45,7 +45,9 @@ const RESET_DATABASE: &str = "DO $$ DECLARE role text; BEGIN
 END $$;
 ALTER DATABASE :\"DBNAME\" RESET ALL;
 ";
-/// The statements for the database's owner, rights and settings. psql fills in its name, so a saved dump can be loaded into another.
+/// The query that returns the statements which set the database's owner, rights and settings. They call the database
+/// `:"DBNAME"`, which psql fills in, so a saved dump can be loaded into another database. The word `SETTING` is
+/// replaced by the constant [`SETTING`].
 const DATABASE_STATEMENTS: &str = r#"WITH here AS (SELECT oid, datdba, datacl FROM pg_database WHERE datname = current_database())
     SELECT format('ALTER DATABASE :"DBNAME" OWNER TO %s;', datdba::regrole) FROM here
     UNION ALL SELECT format('GRANT %s ON DATABASE :"DBNAME" TO %s%s;', privilege_type,
@@ -55,12 +57,15 @@ const DATABASE_STATEMENTS: &str = r#"WITH here AS (SELECT oid, datdba, datacl FR
         FROM here JOIN pg_db_role_setting ON setdatabase = here.oid, unnest(setconfig) pair WHERE pair NOT LIKE 'default\_transaction\_read%'
     ORDER BY 1;"#;
 
+/// A table or a materialized view.
 #[derive(Deserialize)]
 pub struct Relation {
     pub oid: u32,
     pub name: String,
     pub is_view: bool,
+    /// Set for an `UNLOGGED` table, which a crash empties.
     pub is_unlogged: bool,
+    /// Its size on the disk, with its indexes.
     pub bytes: u64,
 }
 
@@ -68,6 +73,7 @@ pub struct Relation {
 pub struct Sequence {
     pub name: String,
     pub value: u64,
+    /// The table whose IDs it supplies, if any.
     pub table: Option<String>,
 }
 
@@ -97,8 +103,8 @@ pub fn sequences(client: &Client) -> Result<Vec<Sequence>, String> {
     client.rows(COUNTERS)
 }
 
-/// A *birth* for each of the oldest relations, made of the cluster's ID and the OID. A database that was created anew has none
-/// of its earlier births.
+/// A *birth* for each of the oldest relations: a text that identifies it, made of the cluster's ID and its OID. A
+/// database that was created anew has none of its earlier births, which is how the copy notices that.
 pub fn births(settings: &ServerSettings, relations: &[Relation]) -> Vec<String> {
     relations
         .iter()
@@ -124,14 +130,14 @@ pub fn fingerprints<'a>(
     let said = client.query(&script)?;
     let mut prints =
         BTreeMap::from_iter(names.into_iter().map(String::from).zip(said.lines().map(String::from)));
-    // The sequences get a constant fingerprint, so a change here never causes a load. One that has moved ahead does no harm,
-    // and each load sets them all.
+    // The sequences get a constant fingerprint, so a change here never causes a load. A sequence that has moved ahead
+    // here does no harm, and each load sets all sequences anyway.
     prints.insert(SEQUENCES.into(), String::new());
     Ok(prints)
 }
 
-/// The entries of this server's schema, with their dependencies. It goes through an archive, because plain SQL lacks the
-/// dependencies.
+/// The entries of this server's schema, with their dependencies. The plain output of pg_dump lacks those, so this makes
+/// an archive, and lets `pg_restore --verbose` print it.
 pub fn entries(client: &Client, encoding: &str) -> Result<Vec<Entry>, String> {
     let mut pg_dump = client.tool("pg_dump");
     pg_dump.args(DUMP_OPTIONS).args([

@@ -12,21 +12,24 @@ use crate::tools::host::users;
 use crate::tools::standby::docker;
 
 /// The script that runs a tool in a container as the superuser, whom the official image names in its variables.
+/// `docker::script` defines the shell function `value`, which prints a variable's value.
 const LOGIN_IN_CONTAINER: &str = r#"user=$(value POSTGRES_USER); PGUSER=${user:-postgres} PGPASSWORD=$(value POSTGRES_PASSWORD) exec "$@""#;
-/// The statements that begin each session. The database's owner chooses its settings, so these override the ones that matter.
+/// The statements that begin each session. The database's owner can give it default settings, so these statements
+/// override the ones that would affect a dump or a load.
 const SESSION: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET client_min_messages = error; \
     SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET ROLE NONE;\n";
 
+/// The way to one database.
 pub struct Client {
     pub database: String,
     pub container: Option<String>,
-    /// The user `postgres` of the host.
+    /// The user `postgres` of the host. `None` if the database is in a container.
     host_user: Option<users::User>,
 }
 
 /// The error of a script that psql has run.
 pub struct ScriptError {
-    /// The SQLSTATE. `None` if the connection has failed.
+    /// PostgreSQL's error code, the SQLSTATE. `None` if psql has printed none, as when it cannot connect.
     pub code: Option<String>,
     pub text: String,
 }
@@ -48,6 +51,7 @@ impl Client {
             Some(container) => docker::script(container, LOGIN_IN_CONTAINER),
             None => program::command(name),
         };
+        // On the host, the tool runs as `postgres`. In a container, its name is the first argument of the login script.
         match &self.host_user {
             Some(user) => command.uid(user.uid).gid(user.gid).env("HOME", &user.home),
             None => command.arg(name),
@@ -55,17 +59,18 @@ impl Client {
         command
     }
 
-    /// Returns one line for each row, with `|` between the values.
+    /// Runs a script in this database. Returns one line for each row, with `|` between the values.
     pub fn query(&self, script: &str) -> Result<String, String> {
         self.query_in(&self.database, script)
     }
 
+    /// Like [`Self::query`], but in another database of the same server.
     pub fn query_in(&self, database: &str, script: &str) -> Result<String, String> {
         let input = format!("SET client_encoding = 'UTF8';\n{script}\n");
         self.run_in(database, &|out| out.write_all(input.as_bytes())).map_err(|refusal| refusal.text)
     }
 
-    /// Reads each row of a query into a struct with the columns' names.
+    /// Runs a query, and reads each row into a `T` whose fields are named like the columns.
     pub fn rows<T: DeserializeOwned>(&self, select: &str) -> Result<Vec<T>, String> {
         let said = self.query(&format!("SELECT COALESCE(json_agg(found), '[]') FROM ({select}) found;"))?;
         json::read(&said).map_err(|error| format!("psql has printed no list: {error}"))
@@ -117,6 +122,7 @@ pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
+/// Quotes the name of a role or another object.
 pub fn identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }

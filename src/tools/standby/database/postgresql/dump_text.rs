@@ -10,6 +10,7 @@ use crate::tools::standby::database::dump::PieceWriter;
 /// The most bytes of a row that are read at once. A longer row is read in parts.
 const ROW_PART_MAX: u64 = 64 << 10;
 
+/// The output of pg_dump that has yet to be read.
 pub struct DumpText<'a>(pub &'a mut dyn BufRead);
 
 pub enum TextItem {
@@ -51,12 +52,13 @@ impl DumpText<'_> {
         }
     }
 
-    /// Reads on until a line ends with a semicolon that is in no quotes.
+    /// Reads the rest of a statement, up to a line that ends with a semicolon outside quotes.
     fn complete_statement(&mut self, first_line: String) -> Result<String, String> {
         let (mut statement, mut quoting, mut next) = (String::new(), Quoting::Outside, Some(first_line));
 
         while let Some(line) = next {
             let mut has_backslash = false;
+            // The closure gets the position of each byte outside quotes. A backslash there begins a command for psql.
             quoting.advance(line.as_bytes(), &mut |at| has_backslash |= line.as_bytes()[at] == b'\\');
             if has_backslash {
                 return Err("the dump has a command for psql, which picored does not run".into());
@@ -78,8 +80,9 @@ impl DumpText<'_> {
     }
 }
 
-/// Whether a line is `\restrict` or `\unrestrict`, between which pg_dump forbids psql's own commands. Such lines are left
-/// out, because they have a random word, and older versions of psql do not know them.
+/// Whether a line is `\restrict` or `\unrestrict`. Newer versions of pg_dump put these around a dump to forbid psql's
+/// own commands. We leave them out, because they contain a random word that differs in each dump, and older versions of
+/// psql do not know them.
 fn is_restriction(line: &str) -> bool {
     line.starts_with("\\restrict") || line.starts_with("\\unrestrict")
 }

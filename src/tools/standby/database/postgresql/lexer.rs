@@ -5,14 +5,15 @@
 pub enum Quoting {
     #[default]
     Outside,
-    /// In a string or a name, which this byte ends. pg_dump doubles a quote inside, which ends one and begins the next.
+    /// In a string or a quoted name, which this quote character ends. A doubled quote inside needs no special case: it
+    /// reads as the end of one string and the start of the next.
     Until(u8),
     /// In a string that this tag ends, such as `$_$`.
     Dollar(Vec<u8>),
 }
 
 impl Quoting {
-    /// Goes through more text, and calls `outside` with the position of each byte that is in no quotes.
+    /// Goes through more text, and calls `outside` with the position of each byte that is outside quotes.
     pub fn advance(&mut self, text: &[u8], outside: &mut dyn FnMut(usize)) {
         let mut at = 0;
         while at < text.len() {
@@ -40,14 +41,15 @@ impl Quoting {
     }
 }
 
-/// The tag that the text begins with. `$1` is a parameter, and pg_dump quotes each name with a dollar sign.
+/// The tag of a dollar-quoted string, such as `$$` or `$_$`, if the text begins with one. Digits are not accepted,
+/// because `$1` is a parameter. A dollar sign in a name cannot mislead, because pg_dump quotes such names.
 fn dollar_tag(text: &[u8]) -> Option<&[u8]> {
     let name = text.strip_prefix(b"$")?;
     let length = name.iter().take_while(|byte| byte.is_ascii_alphabetic() || **byte == b'_').count();
     (name.get(length) == Some(&b'$')).then(|| &text[..length + 2])
 }
 
-/// Splits the text at each `separator` that is in no quotes.
+/// Splits the text at each `separator` that is outside quotes.
 pub fn split<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
     let (mut parts, mut start) = (Vec::new(), 0);
     Quoting::Outside.advance(text.as_bytes(), &mut |at| {

@@ -25,6 +25,7 @@ use crate::tools::standby::docker;
 
 /// How often a load is tried while readers hold the locks that it needs.
 const ATTEMPTS_MAX: u32 = 10;
+/// The pause between two such attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Makes the database's schema and rows equal to the dump. Returns whether anything had to be changed.
@@ -33,6 +34,7 @@ pub fn run(
     schema: &Schema,
     Load { dump, applied, make_room, .. }: Load<'_>,
 ) -> Result<bool, String> {
+    // Nothing is to do if neither side has changed since the last load.
     let relations = catalog::relations(client)?;
     let fingerprints = catalog::fingerprints(client, relations.iter())?;
     let own = catalog::entries(client, &schema.client_encoding)?;
@@ -41,6 +43,7 @@ pub fn run(
         return Ok(false);
     }
 
+    // Plan the migration, and choose the pieces. `matches` pairs our entries with the equal ones in the dump.
     let matches = applied.matches(&schema.entries, &own);
     let migration = if has_schema {
         Migration::default()
@@ -49,6 +52,8 @@ pub fn run(
     };
     let pieces = pieces_to_load(dump, applied, &fingerprints, &relations, &migration);
 
+    // Run the load. An empty database is loaded without a transaction, because nobody can be reading it. Such a load is
+    // not tried a second time, because it cannot be rolled back.
     let mut work = LoadTransaction { dump, schema, migration, pieces, is_atomic: !relations.is_empty() };
     make_room(&data_folder(client)?, work.bytes_needed(&relations))?;
     let mut result = commit(client, &work);
@@ -61,12 +66,13 @@ pub fn run(
     }
     result.map_err(with_remedy)?;
 
+    // Note what has been loaded, for the next time.
     applied.note_rows(dump, fingerprints_of(client, &work.pieces)?);
     if !has_schema || must_rebuild {
         applied.note_schema(&schema.entries, &catalog::entries(client, &schema.client_encoding)?);
     }
 
-    // The next load can then reuse the space of the old rows. A failure costs only that space.
+    // `VACUUM` lets the next load reuse the space of the old rows. If it fails, only that space is lost.
     let vacuum = String::from_iter(work.tables().map(|table| format!("VACUUM (ANALYZE) {table};\n")));
     let _ = client.query(&vacuum);
     Ok(true)
@@ -128,8 +134,8 @@ fn is_about_locks(refusal: &ScriptError) -> bool {
     matches!(refusal.code.as_deref(), Some("55P03" | "40P01"))
 }
 
-/// Whether other statements could succeed after this error. They cannot if a lock, the connection, a resource or the system
-/// has failed.
+/// Whether rebuilding all tables could succeed after this error. It cannot if the cause lies outside the statements: a
+/// lock, the connection, a lack of resources or the system.
 fn could_other_plan_succeed(refusal: &ScriptError) -> bool {
     // The classes are connection errors (08), lack of resources (53), intervention by an operator (57) and system errors
     // (58).
@@ -137,10 +143,13 @@ fn could_other_plan_succeed(refusal: &ScriptError) -> bool {
     !is_about_locks(refusal) && refusal.code.as_ref().is_some_and(|code| !is_external(code))
 }
 
+/// The error's text, with advice for the operator if the cause is a known one.
 fn with_remedy(refusal: ScriptError) -> String {
     let remedy = match refusal.code.as_deref() {
         _ if is_about_locks(&refusal) => "; a program here keeps a transaction open",
+        // Out of memory, which includes a full table of locks.
         Some("53200") => "; raise max_locks_per_transaction here, and restart PostgreSQL",
+        // A missing file or an unsupported feature, which is how a missing extension shows.
         Some("58P01" | "0A000") => "; install the primary's extensions here",
         _ => "",
     };

@@ -1,14 +1,14 @@
 //! Plans the statements that turn this server's schema into the source's. It does no I/O.
 //!
-//! An object that both have alike stays, unless it depends on one that must go. So a migration rebuilds only the tables that
-//! it touches, and a type keeps its OID, which drivers such as Django's look up only once.
+//! An object that is the same on both servers stays, unless it depends on one that must go. So only the affected tables
+//! are rebuilt. A type also keeps its OID, which matters because drivers such as Django's look that up only once.
 //!
 //! The *source* is the server that gives the copy. A schema is a list of *entries*, as pg_dump writes them: each creates an
 //! object, or sets something like a comment or a right. An entry of our `own` is *stale* if it must be taken back. For
 //! example, the source adds a column to `posts`. Our entry for that table then matches none of the source's, so it is stale,
 //! and so are the table's indexes and the views on it. They are dropped, and created from the source's entries.
 //!
-//! `stale.rs` finds the stale entries, and `undo.rs` takes back those that are no objects.
+//! `stale.rs` finds the stale entries, and `undo.rs` takes back those that create no object, such as a right.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,9 @@ use super::schema::Entry;
 use super::stale::{Extent, RemovalMethod, find_stale, removal_method};
 use super::undo;
 
-/// Drops each object that `CASCADE` has not taken already. Then it makes sure that nothing else has gone.
+/// The block that drops the stale objects. It skips any that an earlier `CASCADE` has dropped already, and fails if an
+/// object that is not stale has gone too. [`drop_objects`] replaces `CATALOGS`, `OIDS` and `STALE` by lists with one
+/// item for each object.
 const DROP_OBJECTS: &str = "DECLARE object record; is_there boolean; command text; BEGIN
     FOR object IN SELECT * FROM unnest(ARRAY[CATALOGS]::oid[], ARRAY[OIDS]::oid[], ARRAY[STALE]::boolean[]) o (class, id, is_stale) LOOP
         EXECUTE format('SELECT EXISTS (SELECT FROM %s WHERE oid = $1)', object.class::regclass) INTO is_there USING object.id;
@@ -39,7 +41,7 @@ const DROP_OBJECTS: &str = "DECLARE object record; is_there boolean; command tex
         EXECUTE command || CASE WHEN command ~ 'DROP DEFAULT$' THEN '' ELSE ' CASCADE' END;
     END LOOP;
 END";
-/// The OID of `pg_class`.
+/// The OID of `pg_class`, the catalog of tables and views.
 const RELATIONS: u32 = 1259;
 
 /// The statements that change the schema, to be run before and after the rows are loaded.
@@ -52,6 +54,7 @@ pub struct Migration {
 }
 
 /// Plans the migration. `matches` has, for each of our `own` entries, the position of the same one in `source`.
+/// `extent` says whether to rebuild only what differs, or all tables.
 pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: Extent) -> Migration {
     let namespaces =
         BTreeSet::from_iter(source.iter().filter(|entry| entry.kind == "SCHEMA").map(|entry| &*entry.name));
@@ -59,7 +62,8 @@ pub fn plan(source: &[Entry], own: &[Entry], matches: &[Option<usize>], extent: 
     let is_stale = find_stale(own, matches, &removals, extent);
 
     let mut migration = Migration::default();
-    // Undo the stale entries that are no objects, the last first, and note which tables and views will be dropped.
+    // Go through the stale entries, the last first. Those that cannot be dropped are undone by statements. For the
+    // others, note which tables and views will be dropped. An entry's `origin` has its catalog and its OID.
     for (position, entry) in own.iter().enumerate().rev().filter(|(position, _)| is_stale[*position]) {
         if matches!(removals[position], RemovalMethod::Undo | RemovalMethod::Overwrite) {
             migration.before_rows += &undo::statements(entry);
@@ -96,7 +100,8 @@ pub fn creation(entry: &Entry) -> String {
 fn drop_objects(own: &[Entry], removals: &[RemovalMethod], is_stale: &[bool]) -> String {
     let mut objects =
         Vec::from_iter((0..own.len()).filter(|position| removals[*position] == RemovalMethod::Drop));
-    // The stale ones come first, and those that others depend on before those others.
+    // The stale objects come first, so that the others are checked after all drops. The sort keeps pg_dump's order, in
+    // which an object comes before those that depend on it.
     objects.sort_by_key(|position| !is_stale[*position]);
 
     let list = |value: &dyn Fn(usize) -> String| Vec::from_iter(objects.iter().copied().map(value)).join(",");

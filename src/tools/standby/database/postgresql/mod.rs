@@ -49,9 +49,11 @@ impl PostgreSql {
     /// Whether the database exists. It fails if the server does not answer.
     fn exists(&self) -> Result<bool, String> {
         let select = format!("SELECT 1 FROM pg_database WHERE datname = {};", literal(&self.client.database));
+        // If we can connect to it, it exists. Otherwise ask in `template1`, which every server has.
         Ok(self.client.query("").is_ok() || !self.client.query_in("template1", &select)?.is_empty())
     }
 
+    /// Runs pg_dump, and writes its data into `dump` as pieces. Returns the rest, such as the schema.
     fn run_pg_dump(&self, encoding: &str, dump: &mut DumpWriter<'_>) -> Result<DumpContents, String> {
         let mut pg_dump = self.client.tool("pg_dump");
         pg_dump.args(catalog::DUMP_OPTIONS).args(["--encoding", encoding, &self.client.database]);
@@ -109,12 +111,13 @@ impl Database for PostgreSql {
         // the standby does not miss that refresh.
         let stamps = catalog::fingerprints(client, relations.iter().filter(|relation| relation.is_view))?;
 
-        // SQL_ASCII may have any bytes, and all other encodings can be converted.
+        // Dump in UTF-8. The exception is SQL_ASCII, which may hold any bytes and so cannot be converted.
         let encoding = if settings.encoding == "SQL_ASCII" { "SQL_ASCII" } else { "UTF8" };
         let mut contents = self.run_pg_dump(encoding, dump)?;
         contents.schema.entries.push(catalog::database_entry(client)?);
         contents.schema.roles = Some(roles::read(client)?);
 
+        // Add the facts by which a standby notices lost data. A crash empties an unlogged table, so that is no loss.
         for sequence in catalog::sequences(client)? {
             dump.add_counter(&sequence.name, sequence.value, sequence.table.as_deref());
         }
@@ -135,7 +138,8 @@ impl Database for PostgreSql {
         if !contents.is_complete {
             return Err(format!("{} is incomplete", file.display()));
         }
-        // Such a dump does not tell when a view was refreshed, so any change counts.
+        // The single file of picored 0.9 does not tell when a view was refreshed. Its digest serves as every view's
+        // stamp, so any change to the database refreshes them all.
         let stamp = super::dump::digest_of(file)?;
         let stamps = contents.views_to_refresh.iter().map(|view| (view.clone(), stamp.clone())).collect();
         add_schema(contents, &stamps, dump)
@@ -144,11 +148,13 @@ impl Database for PostgreSql {
     fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()> {
         let schema: Schema = dump.schema().map_err(io::Error::other)?;
         let pieces = Vec::from_iter(dump.index.data());
+        // Some entries, such as indexes, are created after the rows.
         let (late, early): (Vec<&Entry>, _) = schema.entries.iter().partition(|entry| entry.follows_rows);
 
         out.write_all(transaction::DUMP_SETTINGS.as_bytes())?;
         early.iter().try_for_each(|entry| writeln!(out, "{}", migration::creation(entry)))?;
-        transaction::write_rows(dump, &schema, &pieces, reader == WholeReader::Version0_9, out)?;
+        let is_in_transaction = reader == WholeReader::Version0_9;
+        transaction::write_rows(dump, &schema, &pieces, is_in_transaction, out)?;
         late.iter().try_for_each(|entry| writeln!(out, "{}", entry.sql))?;
         transaction::views(&schema, &pieces)
             .try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))

@@ -13,7 +13,9 @@ use super::lexer;
 use super::schema::{DATABASE, Entry, Filling, LARGE_OBJECTS, SEQUENCES, Schema, TocDetails};
 use crate::tools::standby::database::dump::{DumpWriter, PieceWriter};
 
+/// The comment with which pg_dump ends a complete dump.
 const LAST_COMMENT: &str = "PostgreSQL database dump complete";
+/// The start of the statement that chooses how the next tables are stored. The usual method is `heap`.
 const ACCESS_METHOD: &str = "SET default_table_access_method = ";
 
 /// What a text of pg_dump has, besides the pieces that were written.
@@ -26,6 +28,7 @@ pub struct DumpContents {
     pub is_complete: bool,
 }
 
+/// The state while one text is read.
 struct DumpReader<'a, 'w> {
     text: DumpText<'a>,
     /// Where the data is written. `None` for a text that has only a schema.
@@ -33,7 +36,7 @@ struct DumpReader<'a, 'w> {
     contents: DumpContents,
     /// The entry whose header came last. `None` before the first.
     entry: Option<Entry>,
-    /// What the comments so far have said about the next entry.
+    /// The next entry's number, OIDs and dependencies, from the comments before its header.
     origin: TocDetails,
     /// The statement that chooses the access method of the next tables, unless that is the usual one.
     access_method: Option<String>,
@@ -41,6 +44,7 @@ struct DumpReader<'a, 'w> {
     has_seen_rows: bool,
 }
 
+/// The dump that gets the data, with the two pieces that stay open until the end of the text.
 struct PieceOutput<'a, 'w> {
     dump: &'a mut DumpWriter<'w>,
     sequences: PieceWriter<'w>,
@@ -85,6 +89,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
         if let Some(PieceOutput { dump, sequences, large_objects }) = self.output {
             dump.end(sequences)?;
             dump.end(large_objects)?;
+            // `fillings` says how each piece is loaded. These two consist of SQL statements.
             for name in [SEQUENCES, LARGE_OBJECTS] {
                 self.contents.schema.fillings.insert(name.into(), Filling::Statements);
             }
@@ -103,7 +108,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             self.end_entry();
             self.entry = Some(Entry { origin: core::mem::take(&mut self.origin), ..entry });
         } else if comment == LAST_COMMENT {
-            // Version 0.9 appends the database's settings after the last comment. Begin an entry that takes them.
+            // picored 0.9 appends the database's settings after the last comment. Begin an entry that takes them.
             self.end_entry();
             self.entry = Some(Entry { kind: DATABASE.into(), ..Entry::default() });
             self.contents.is_complete = true;
@@ -115,10 +120,12 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             self.access_method = (method.trim_end() != "heap;").then(|| statement.into());
             return Ok(());
         }
-        // These precede the header of the entry that they are for.
+        // Other defaults, such as the tablespace, are dropped. They precede the header of the entry that they are meant
+        // for, and would be added to the wrong one.
         if statement.starts_with("SET default_") {
             return Ok(());
         }
+        // Of the statements before the first header, only the encoding is kept.
         let Some(entry) = &mut self.entry else {
             if let Some(value) = statement.strip_prefix("SET client_encoding = ") {
                 self.contents.schema.client_encoding = value.trim_matches(['\'', ';', '\n']).into();
@@ -163,6 +170,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
         output.dump.end(piece)
     }
 
+    /// Adds the current entry to the schema, unless it has no statements.
     fn end_entry(&mut self) {
         if let Some(entry) = self.entry.take().filter(|entry| !entry.sql.is_empty()) {
             self.contents.schema.entries.push(Entry { follows_rows: self.has_seen_rows, ..entry });

@@ -10,13 +10,16 @@ pub const SETTING: &str = r#"(SELECT format('%I TO %s', name, CASE
               FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^, ]+)', 'g') item)
         ELSE quote_literal(value) END)
     FROM split_part(pair, '=', 1) name, substr(pair, length(name) + 2) value)"#;
-/// The attributes that reach beyond one database and matter to a site.
+/// The SQL expression for a role's attributes that reach beyond one database and matter to a site: `SUPERUSER` or
+/// `BYPASSRLS`.
 const POWERS: &str = "concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN rolbypassrls AND NOT rolsuper THEN 'BYPASSRLS' END)";
-/// A role's settings for the whole server that decide which tables it finds, and whether it can write to them.
+/// The SQL expression for a role's vital settings, as a JSON object. Those are its server-wide settings that decide
+/// which tables it finds, and whether it can write to them.
 const VITAL: &str = "(SELECT COALESCE(json_object_agg(split_part(pair, '=', 1), SETTING), '{}') FROM pg_db_role_setting, unnest(setconfig) pair
     WHERE setrole = role.oid AND setdatabase = 0 AND pair ~ '^(search_path|role|default_transaction_read_only)=')";
-/// The roles that own something in the database, have rights in it or settings for it, and their members. PostgreSQL keeps no
-/// such record for its first role, whose OID is 10.
+/// Lists the roles that the database needs: those that own something in it or have rights or settings there, and their
+/// members. The role with the OID 10, which `initdb` creates, is always listed, because PostgreSQL does not record what
+/// it owns.
 pub const ROLES: &str = "WITH RECURSIVE here AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
     needed (id) AS (
         SELECT refobjid FROM pg_shdepend, here WHERE refclassid = 'pg_authid'::regclass
@@ -33,10 +36,11 @@ pub const ROLES: &str = "WITH RECURSIVE here AS (SELECT oid, datdba FROM pg_data
         ARRAY(SELECT DISTINCT roleid::regrole::text FROM pg_auth_members WHERE member = role.oid
               AND (roleid IN (SELECT id FROM needed) OR pg_get_userbyid(roleid) ~ '^pg_(read|write)_all_data$') ORDER BY 1) AS member_of
     FROM pg_authid role WHERE oid IN (SELECT id FROM needed) AND rolname !~ '^pg_' ORDER BY rolname";
-/// All roles of the server.
+/// Lists all roles of the server, with an empty `creation`. A standby uses it to see which ones it has.
 pub const OWN_ROLES: &str = "SELECT rolname AS name, POWERS AS powers, VITAL AS settings, '' AS creation,
     ARRAY(SELECT roleid::regrole::text FROM pg_auth_members WHERE member = role.oid) AS member_of FROM pg_authid role";
 
+/// Replaces the three placeholders in a query.
 pub fn expand(query: &str) -> String {
     query.replace("POWERS", POWERS).replace("VITAL", VITAL).replace("SETTING", SETTING)
 }

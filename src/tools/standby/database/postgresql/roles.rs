@@ -1,6 +1,7 @@
 //! The roles that a database needs. A standby creates those that it lacks, but gives none of them power over the whole server.
 //!
-//! A role that the standby has keeps its password and its settings, because the application there may depend on them.
+//! If the standby already has a role, its password and settings are left as they are, because the application there may
+//! depend on them.
 //!
 //! The *source* is the server that gives the copy. What the standby does not change by itself becomes a *lack*: a sentence
 //! that tells the operator what to run. `role_queries.rs` has the SQL that lists the roles.
@@ -18,7 +19,8 @@ pub struct Role {
     name: String,
     /// The role's attributes that reach beyond one database, such as `SUPERUSER`, or empty.
     powers: String,
-    /// The role's settings that decide which tables it can use, by their names, such as `search_path TO 'shop'`.
+    /// The role's settings that decide which tables it can use. For example, the key `search_path` has the value
+    /// `search_path TO 'shop'`.
     #[serde(default)]
     settings: BTreeMap<String, String>,
     /// The statements that create the role without its `powers`.
@@ -41,6 +43,7 @@ pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result
     let own = select(client, OWN_ROLES)?;
     let own = BTreeMap::from_iter(own.iter().map(|role| (&*role.name, role)));
 
+    // Compare each role with ours. Collect the SQL that is safe to run, and leave the rest to the operator.
     let (mut creations, mut grants, mut lacks) = (String::new(), String::new(), Vec::new());
     for role in source {
         let (here, name) = (own.get(&*role.name), identifier(&role.name));
@@ -87,14 +90,14 @@ fn revoke_ended_memberships(client: &Client, source: &[Role], applied: &mut Appl
     }
 }
 
-/// Whether the role has powers on the source, and here is missing or has others. A superuser has them all.
+/// Whether the role has `powers` on the source that it does not have here. A superuser has all powers.
 fn lacks_powers(source: &Role, here: Option<&Role>) -> bool {
     let has_them = here.is_some_and(|here| here.powers == source.powers || here.powers == "SUPERUSER");
     !source.powers.is_empty() && !has_them
 }
 
-/// Whether membership in this role reaches beyond one database, so that only the operator may grant it. That is so for a built-in
-/// role, and for one of our `own` that has powers.
+/// Whether membership in the role `group` reaches beyond one database, so that only the operator may grant it. That is
+/// so if the role is built in, or if it has `powers` here. `own` has this server's roles.
 fn is_powerful(group: &str, own: &BTreeMap<&str, &Role>) -> bool {
     group.starts_with("pg_") || own.get(group.trim_matches('"')).is_some_and(|role| !role.powers.is_empty())
 }

@@ -15,6 +15,7 @@ pub const LARGE_OBJECTS: &str = "large objects";
 /// The kind of the entry for the database's own owner, rights and settings, which pg_dump leaves out.
 pub const DATABASE: &str = "DATABASE";
 
+/// All that a dump has besides the data.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Schema {
@@ -36,6 +37,7 @@ pub struct Schema {
 pub struct Entry {
     /// The kind of the object in pg_dump's words, such as `TABLE` or `FK CONSTRAINT`.
     pub kind: String,
+    /// The object's schema in PostgreSQL's sense, such as `public`.
     pub namespace: String,
     pub name: String,
     pub sql: String,
@@ -46,15 +48,16 @@ pub struct Entry {
     pub origin: TocDetails,
 }
 
-/// What `pg_restore --verbose` tells about an entry.
+/// What `pg_restore --verbose` tells about an entry of the table of contents (TOC).
 #[derive(Clone, Default)]
 pub struct TocDetails {
     /// The number in the table of contents.
     pub number: u32,
     /// The numbers of the entries that it depends on.
     pub dependencies: Vec<u32>,
-    /// The OID of the object's catalog, such as `pg_class`, or 0.
+    /// The OID of the system catalog that lists the object, such as that of `pg_class`. It is 0 if none does.
     pub catalog: u32,
+    /// The object's own OID.
     pub oid: u32,
 }
 
@@ -63,9 +66,10 @@ pub struct TocDetails {
 pub enum Filling {
     /// The piece has the rows for this `COPY` statement.
     Copy(String),
-    /// The piece has statements.
+    /// The piece consists of SQL statements, which are run.
     Statements,
-    /// It is a materialized view. The piece has only a fingerprint, which changes when the source refreshes it.
+    /// The piece stands for a materialized view, which the standby refreshes itself. It has no rows, only a short text
+    /// that changes whenever the primary refreshes the view.
     Refresh,
 }
 

@@ -1,8 +1,9 @@
 //! Finds the parts of this server's PostgreSQL schema that a migration must remove. `migration.rs` calls it, and writes the SQL.
 //!
 //! A schema is a list of pg_dump's *entries*: each creates an object, or sets something like a comment or a right. An entry of
-//! our `own` is *stale* if the primary has no equal one, or if it depends on a stale one. For example, if the table `posts`
-//! differs, so that it must be dropped, then its indexes and the views on it are stale too.
+//! our `own` is *stale* if the *source*, the server that made the dump, has no equal one, or if it depends on a stale
+//! one. For example, if the table `posts` differs, so that it must be dropped, then its indexes and the views on it are
+//! stale too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +14,8 @@ use super::schema::{DATABASE, Entry};
 pub enum Extent {
     /// What differs, and what depends on that.
     Differences,
-    /// Everything except the schemas, extensions, types and collations that are alike. It is the fallback if PostgreSQL
-    /// refuses `Differences`.
+    /// Everything except the unchanged namespaces (`CREATE SCHEMA`), extensions, types and collations. It is the
+    /// fallback if PostgreSQL refuses the migration for `Differences`.
     AllTables,
 }
 
@@ -25,14 +26,14 @@ pub enum RemovalMethod {
     Drop,
     /// Statements that say the opposite are run, such as a `REVOKE` for a `GRANT`.
     Undo,
-    /// It can only be dropped together with the objects that it belongs to.
+    /// It cannot be dropped alone, only together with the object that it is a part of, its *owner*.
     WithOwner,
     /// It stays, and the source's entry is applied on top of it.
     Overwrite,
 }
 
-/// For each of our `own` entries, whether it must be taken back. `matches` has the position of its equal in the primary's schema,
-/// and `removals` its [`removal_method`].
+/// For each of our `own` entries, whether it must be taken back. For each entry, `matches` has the position of the
+/// equal one in the source's schema, and `removals` has its [`removal_method`].
 pub fn find_stale(
     own: &[Entry],
     matches: &[Option<usize>],
@@ -58,6 +59,7 @@ pub fn find_stale(
 
 /// For each entry, the positions of the entries that must be removed with it.
 fn followers(own: &[Entry], removals: &[RemovalMethod]) -> Vec<Vec<usize>> {
+    // An entry names its dependencies by their numbers in pg_dump's table of contents.
     let positions = BTreeMap::from_iter(own.iter().map(|entry| entry.origin.number).zip(0..));
     let mut followers = vec![Vec::new(); own.len()];
     for (position, entry) in own.iter().enumerate() {
@@ -75,7 +77,8 @@ fn followers(own: &[Entry], removals: &[RemovalMethod]) -> Vec<Vec<usize>> {
     followers
 }
 
-/// Chooses how to take an entry back. `wanted_namespaces` are the names of the primary's schemas, in the sense of `CREATE SCHEMA`.
+/// Chooses how to take an entry back. `wanted_namespaces` are the names of the source's schemas, in the sense of
+/// `CREATE SCHEMA`.
 pub fn removal_method(entry: &Entry, wanted_namespaces: &BTreeSet<&str>) -> RemovalMethod {
     match &*entry.kind {
         "ACL" | "DEFAULT ACL" | "COMMENT" | "SECURITY LABEL" => RemovalMethod::Undo,
@@ -105,7 +108,7 @@ fn is_redone_even_if_alike(entry: &Entry, extent: Extent) -> bool {
     }
 }
 
-/// Whether `part` belongs to `needed`, which it depends on.
+/// Whether `part` is a part of `needed`, one of the entries that it depends on.
 fn is_owner(needed: &Entry, part: &Entry) -> bool {
     match &*part.kind {
         "PUBLICATION TABLE" | "PUBLICATION TABLES IN SCHEMA" => needed.kind == "PUBLICATION",

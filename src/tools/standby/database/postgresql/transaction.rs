@@ -12,7 +12,8 @@ use super::migration::Migration;
 use super::schema::{Filling, LARGE_OBJECTS, Schema};
 use crate::tools::standby::database::dump::{Dump, Piece};
 
-/// The settings that pg_dump's statements need. The first line of a dump must not be a comment, or version 0.9 hashes it in another way.
+/// The settings that pg_dump's statements need. They also begin a dump that is one file. Do not put a comment first:
+/// picored 0.9 would then compute that file's digest differently than we do.
 pub const DUMP_SETTINGS: &str = "SET client_encoding = 'UTF8';
 SET standard_conforming_strings = on;
 SET search_path = '';
@@ -24,11 +25,13 @@ SET row_security = off;
 ";
 /// The settings of a load's session. In the role `replica`, PostgreSQL fires no ordinary trigger and checks no foreign key.
 ///
-/// In a deadlock, PostgreSQL aborts the session that notices it. A visitor's session looks for one only after a second. The
-/// load looks sooner, and also stops waiting for a lock before then, so it is always the load that is aborted.
+/// The two timeouts make sure that a deadlock aborts the load, and never a visitor's query. PostgreSQL aborts the
+/// session that notices the deadlock, and a visitor's session checks for one only after waiting for a second. The load
+/// checks after 20 ms, and gives up on any lock after 900 ms.
 const LOAD_SETTINGS: &str = "SET session_replication_role = replica; SET default_transaction_read_only = off; \
     SET deadlock_timeout = '20ms'; SET lock_timeout = '900ms';\n";
-/// The block that deletes the old rows of `TABLES`. An extension keeps its own rows.
+/// The block that deletes the old rows of the tables that replace the word `TABLES`. In a table of an extension, it
+/// deletes only the rows that pg_dump dumps, and keeps those that the extension has installed.
 ///
 /// It first switches off the triggers that fire even for a replica, and the publications that would forbid deletions from a
 /// table without a key. It stores the statements that switch them on again in a setting, for [`RESUME`].
@@ -50,6 +53,7 @@ const EMPTY_TABLES: &str = "DECLARE tables regclass[] := ARRAY[TABLES]::regclass
         EXECUTE format('DELETE FROM ONLY %s %s', item.name, item.filter);
     END LOOP;
 END";
+/// Switches the triggers and publications on again that [`EMPTY_TABLES`] has switched off.
 const RESUME: &str = "DO $$ BEGIN EXECUTE current_setting('picored.resume'); END $$;\n";
 /// The block that refreshes the materialized view `NAME`. A view that has a unique index is refreshed while others read it.
 const REFRESH: &str = "BEGIN REFRESH MATERIALIZED VIEW CONCURRENTLY NAME;
@@ -63,8 +67,8 @@ pub struct LoadTransaction<'a> {
     pub migration: Migration,
     /// The pieces to load.
     pub pieces: Vec<&'a Piece>,
-    /// Set if the load runs as one transaction. That of an empty database does not, because nobody can be reading it, and one
-    /// transaction can lock only some thousands of objects.
+    /// Set if the load runs as one transaction. An empty database is loaded without one: nobody can be reading it, and
+    /// a transaction can lock only a few thousand objects.
     pub is_atomic: bool,
 }
 

@@ -11,11 +11,13 @@ use super::client::literal;
 use super::lexer;
 use super::schema::Entry;
 
-/// Gives `public` the owner that it has in a new database, which pg_dump does not mention.
+/// The block that gives the schema `public` its default owner. pg_dump writes no statement for a default, so the
+/// primary's dump would not restore it.
 const RESET_PUBLIC: &str = "BEGIN
     EXECUTE format('ALTER SCHEMA public OWNER TO %s',
         CASE WHEN current_setting('server_version_num')::int >= 150000 THEN 'pg_database_owner' ELSE 'CURRENT_USER' END);
 END";
+/// Gives the schema `public` its default comment.
 const PUBLIC_COMMENT: &str = "COMMENT ON SCHEMA public IS 'standard public schema';\n";
 
 /// The statements that take back an entry which creates no object.
@@ -29,6 +31,7 @@ pub fn statements(entry: &Entry) -> String {
                 statements.iter().filter(|text| !text.is_empty()).map(|text| lexer::split(text, " IS ")[0]);
             subjects.map(|subject| format!("{subject} IS NULL;\n")).collect()
         }
+        // These entries have `GRANT` and `REVOKE` statements. They are undone in reverse order.
         ("ACL" | "DEFAULT ACL", _) => {
             lexer::split(&entry.sql, ";\n").into_iter().rev().filter_map(opposite).collect()
         }
@@ -36,7 +39,7 @@ pub fn statements(entry: &Entry) -> String {
     }
 }
 
-/// The `REVOKE` for a `GRANT`, and the other way round. Both may follow `ALTER DEFAULT PRIVILEGES`.
+/// The `REVOKE` for a `GRANT`, or the `GRANT` for a `REVOKE`. A prefix such as `ALTER DEFAULT PRIVILEGES` is kept.
 fn opposite(statement: &str) -> Option<String> {
     let statement = statement.trim_end_matches(" WITH GRANT OPTION");
     if let [start, rest] = lexer::split(statement, "GRANT ")[..]

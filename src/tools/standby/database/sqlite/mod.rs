@@ -1,8 +1,10 @@
-//! A SQLite database. Its dump is one piece: a backup, which keeps each page at its place, so rsync finds few differences.
+//! A SQLite database. Its dump has a single file, or *piece*: a backup made by SQLite. A backup keeps each page at its
+//! place, so rsync has little to transfer.
 //!
-//! The piece is named `WHOLE`. A standby restores it if the *source* (the server that gives the copy) has sent another, or if
-//! the file here has changed, which its *fingerprint* shows. The dump also has *counters*, the tables' highest IDs, by which
-//! a standby notices a database that has gone back in time. *Births* tell the file from a later one of the same name.
+//! The piece is named `WHOLE`. A standby restores it if the *source* (the server that gives the copy) has sent a
+//! different one, or if the file here has changed, which its *fingerprint* shows. The dump also has *counters*, the
+//! tables' highest IDs, by which a standby notices a database that has gone back in time. The file's *birth* identifies
+//! it, so that a new file under the same name is noticed.
 
 mod client;
 mod tables;
@@ -23,14 +25,15 @@ use crate::tools::standby::state::DataState;
 use crate::tools::standby::{disk, rights};
 use client::run;
 
-/// The endings of a database's files.
+/// The endings of a database's files: the main file, its write-ahead log (WAL), the WAL's index, and the rollback
+/// journal.
 pub const ENDINGS: [&str; 4] = ["", "-wal", "-shm", "-journal"];
 /// Moves the WAL's content into the database, and truncates the WAL. Its output begins with 1 if a reader has kept it from
 /// finishing.
 const CHECKPOINT: &str = "PRAGMA wal_checkpoint(TRUNCATE);\n";
 
 pub struct Sqlite {
-    /// The file, without links on the way.
+    /// The path of the main file, with all symbolic links resolved.
     path: PathBuf,
 }
 
@@ -64,7 +67,8 @@ impl Sqlite {
         for path in ENDINGS.map(|ending| self.file(ending)) {
             let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
             let Ok(file) = rustix::fs::open(&path, flags, Mode::empty()).map(File::from) else { continue };
-            // A hard link could be somebody else's file.
+            // Skip a file with several hard links. The site's user could have linked somebody else's file here, to
+            // become its owner.
             if file.metadata().is_ok_and(|found| found.is_file() && found.nlink() == 1) {
                 fchown(&file, Some(uid), Some(gid)).map_err(disk::error(&path))?;
                 file.set_permissions(fs::Permissions::from_mode(source.mode & 0o666))
@@ -93,7 +97,8 @@ impl Sqlite {
 
     /// Replaces the database's content with the dump. It writes through SQLite, so an application may keep its connection.
     fn restore(&self, dump: &Dump) -> Result<(), String> {
-        // Each load puts the whole database into the WAL, and an open connection keeps SQLite from truncating that.
+        // Each load writes the whole database into the WAL. If the WAL cannot be truncated first, because a program
+        // keeps a transaction open, it would grow with every load.
         if run(&self.path, &dump.folder, &[], CHECKPOINT)?.starts_with('1') {
             let path = self.path.display();
             return Err(format!(
@@ -116,6 +121,7 @@ impl Database for Sqlite {
         let found = self.path.metadata().map_err(disk::error(&self.path))?;
         let folder = self.path.parent().unwrap_or(&self.path);
         let rights = rights::describe(folder, &[found.uid()].into(), &[found.gid()].into());
+        // The host does not know the names of a container's users, so such an owner is given by number.
         let owner = if rights.is_in_container {
             format!("{}:{}", found.uid(), found.gid())
         } else {
@@ -137,8 +143,8 @@ impl Database for Sqlite {
 
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         self.test(true)?;
-        // The backup has the file's pages and the new ones in the WAL. The WAL repeats pages, so it counts for at most the
-        // file's size.
+        // Estimate the backup's size. It has the main file's pages and the new ones in the WAL. The WAL may hold many
+        // versions of the same page, so we count it with at most the main file's size.
         (dump.make_room)(dump.folder, self.main_size() + self.wal_size().min(self.main_size()))?;
         dump.index.births = self.births()?;
 
@@ -198,7 +204,8 @@ fn add_backup(dump: &mut DumpWriter<'_>) -> Result<(), String> {
         rows: tables::count_rows(&uri, &[])?,
         is_volatile: false,
     });
-    // A table that only the application can read must not stop the copy.
+    // Errors are ignored: a table that needs an extension of the application may be unreadable, and must not stop the
+    // copy.
     dump.index.counters.extend(tables::counters(&uri).unwrap_or_default());
     Ok(())
 }

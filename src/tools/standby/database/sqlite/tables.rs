@@ -10,8 +10,9 @@ use super::client::query;
 use crate::tools::standby::crypto;
 use crate::tools::standby::database::dump::Counter;
 
-/// Lists the tables whose rows can be counted, each with `1` if it has row IDs. An index may need a collation that only the
-/// application has.
+/// Lists the tables whose rows can be counted, each with `1` if it has row IDs. It leaves out virtual and internal
+/// tables, and names with a newline. It also leaves out a `WITHOUT ROWID` table that names a collation, because only
+/// the application may have that collation, and the table cannot be read without it.
 const TABLES: &str = r#"SELECT sql NOT LIKE '%WITHOUT%ROWID%', printf('"%w"', name) FROM sqlite_master
     WHERE type = 'table' AND rootpage > 0 AND instr(name, char(10)) = 0 AND sql NOT LIKE '%COLLATE%WITHOUT ROWID%'
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\'"#;
@@ -23,9 +24,11 @@ struct SqliteTable {
     has_row_ids: bool,
 }
 
+/// The number of rows in all tables.
 pub fn count_rows(database: &Path, options: &[&str]) -> Result<u64, String> {
     let mut script = String::new();
     for table in tables(database, options)? {
+        // `NOT INDEXED` avoids the indexes, which may need a collation that only the application has.
         script += &format!("SELECT COUNT(*) FROM {} NOT INDEXED;\n", table.quoted_name);
     }
     let counts = query(database, options, &script)?;
@@ -48,6 +51,8 @@ pub fn counters(database: &Path) -> Result<Vec<(String, Counter)>, String> {
     }
     let answers = query(database, &[], &script)?;
 
+    // Each answer has the highest row ID on its first line, and then the table's first row. Without `AUTOINCREMENT`,
+    // deleting the newest rows lowers the counter, which `reuses_numbers` says.
     let mut counters = Vec::new();
     for (table, answer) in tables.into_iter().zip(answers.split(&format!("{separator}\n"))) {
         let (highest_id, first_row) = answer.split_once('\n').unwrap_or_default();

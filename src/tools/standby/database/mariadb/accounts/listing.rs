@@ -11,17 +11,20 @@ use crate::tools::standby::database::mariadb::client::{Client, Row, identifier};
 /// The global privileges that can also be granted for one database.
 const DATABASE_PRIVILEGES: &str = "'SELECT', 'INSERT', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'REFERENCES', 'INDEX', 'ALTER', \
     'CREATE TEMPORARY TABLES', 'LOCK TABLES', 'EXECUTE', 'CREATE VIEW', 'SHOW VIEW', 'CREATE ROUTINE', 'ALTER ROUTINE', 'EVENT', 'TRIGGER'";
-/// Lists the rights in the database. Each row has `USER@HOST`, a privilege, and what it is for. Rights whose table is gone
-/// are left out, because they could not be granted again.
+/// Lists the rights in the database. Each row has `'USER'@'HOST'`, a privilege, and its table or `*`. Rights whose
+/// table is gone are left out, because they could not be granted again. [`read_all`] replaces `QUOTED(…)` by
+/// [`quoted`].
 const GRANTS: &str = "SELECT grantee, privilege_type, '*' FROM information_schema.schema_privileges WHERE DATABASE() LIKE table_schema
     UNION SELECT grantee, privilege_type, QUOTED(table_name) FROM information_schema.table_privileges
         JOIN information_schema.tables USING (table_schema, table_name) WHERE table_schema = DATABASE()
     UNION SELECT grantee, CONCAT(privilege_type, ' (', QUOTED(column_name), ')'), QUOTED(table_name) FROM information_schema.column_privileges
         JOIN information_schema.columns USING (table_schema, table_name, column_name) WHERE table_schema = DATABASE()";
+/// Lists the rights on the database's functions and procedures.
 const ROUTINE_GRANTS: &str =
     "SELECT User, Host, Routine_type, Routine_name, Proc_priv FROM mysql.procs_priv WHERE Db = DATABASE()";
 /// Lists the members of all roles. Each row has a role's `USER@HOST`, and that of one of its members.
 const MARIADB_MEMBERS: &str = "SELECT CONCAT(Role, '@'), CONCAT(User, '@', Host) FROM mysql.roles_mapping";
+/// The same for MySQL. Only version 8 and later have roles and execute the comment. `DO 0` does nothing.
 const MYSQL_MEMBERS: &str = "/*!80000 SELECT CONCAT(FROM_USER, '@', FROM_HOST), CONCAT(TO_USER, '@', TO_HOST) FROM mysql.role_edges */; DO 0";
 /// The accounts whose rights the views, triggers, routines and events run with.
 const DEFINERS: &str = "SELECT definer FROM information_schema.views WHERE table_schema = DATABASE();
@@ -32,6 +35,7 @@ const DEFINERS: &str = "SELECT definer FROM information_schema.views WHERE table
 /// All accounts of the server, by `USER@HOST`.
 type Accounts = BTreeMap<String, Account>;
 
+/// Reads all accounts, with their rights in the client's database.
 pub fn read_all(client: &Client) -> Result<Accounts, String> {
     let grants = GRANTS
         .replace("QUOTED(table_name)", &quoted("table_name"))
@@ -53,6 +57,7 @@ pub fn read_all(client: &Client) -> Result<Accounts, String> {
     }
     add_global_rights(&mut accounts, global);
     add_grants(&mut accounts, grants, routine_grants);
+    // A definer is an account with whose rights a view, trigger, routine or event runs.
     for row in definers {
         accounts.entry(row[0].clone()).and_modify(|account| account.is_definer = true);
     }
@@ -60,7 +65,7 @@ pub fn read_all(client: &Client) -> Result<Accounts, String> {
     Ok(accounts)
 }
 
-/// Each row in `global` has an account and a privilege that it has on the whole server.
+/// Adds the rights on the whole server. Each row in `global` has an account and one such privilege.
 fn add_global_rights(accounts: &mut Accounts, global: &[Row]) {
     for row in global {
         let Some(account) = accounts.get_mut(&key_of_grantee(&row[0])) else { continue };
@@ -70,7 +75,8 @@ fn add_global_rights(accounts: &mut Accounts, global: &[Row]) {
         }
     }
 
-    // An account that may insert into every database, and is no administrator, is probably that of the site.
+    // An account that may insert into every database, and is no administrator, is probably that of the site. So it gets
+    // `has_own_grants`, which marks the accounts that a standby needs for this database.
     for row in global.iter().filter(|row| row[1] == "INSERT") {
         accounts.entry(key_of_grantee(&row[0])).and_modify(|writer| writer.has_own_grants = !writer.is_admin);
     }
@@ -83,6 +89,7 @@ fn add_grants(accounts: &mut Accounts, grants: &[Row], routine_grants: &[Row]) {
     }
     for row in routine_grants {
         let [user, host, kind, name, privileges] = &row[..] else { continue };
+        // `Grant` stands for `GRANT OPTION`, which is not copied.
         for privilege in privileges.split(',').filter(|privilege| !matches!(*privilege, "" | "Grant")) {
             add_grant(
                 accounts,
@@ -103,7 +110,7 @@ fn add_grant(accounts: &mut Accounts, key: &str, right: String) {
     }
 }
 
-/// Each row in `members` has a role and one of its members.
+/// Gives each account the rights of its roles. Each row in `members` has a role and one of its members.
 fn add_rights_of_roles(accounts: &mut Accounts, members: &[Row]) {
     // A role can be a member of another role, so repeat until no account gains a right.
     let mut has_gained = true;
@@ -115,7 +122,8 @@ fn add_rights_of_roles(accounts: &mut Accounts, members: &[Row]) {
     }
 }
 
-/// Gives a member its role's rights. Returns whether it has gained any.
+/// Gives a member its role's rights, and returns whether it has gained any. A role without grants for this database
+/// passes nothing on, and an administrator needs nothing.
 fn inherit(accounts: &mut Accounts, role: &str, member: &str) -> bool {
     let Some(role) = accounts.get(role).filter(|role| role.has_own_grants) else { return false };
     let rights = role.rights.clone();

@@ -1,6 +1,7 @@
 //! The accounts that a database needs. A standby creates those that it lacks, and gives them rights only in that database.
 //!
-//! An account that the standby has keeps its password, because the application there may depend on it.
+//! If the standby already has an account, its password is left as it is, because the application there may depend on
+//! it.
 //!
 //! The *source* is the server that gives the copy. It calls [`read`], and puts the result into its dump. The standby calls
 //! [`create_missing`] before the load, and [`follow_rights`] after it. `listing.rs` reads the accounts of either server.
@@ -15,6 +16,7 @@ use super::client::{Client, literal};
 use crate::tools::standby::database::applied::Applied;
 use listing::read_all;
 
+/// A user or a role of the database server.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Account {
     user: String,
@@ -24,23 +26,24 @@ pub struct Account {
     creation: String,
     /// Set if a view, trigger, routine or event of the database runs with this account's rights.
     is_definer: bool,
-    /// Set if it has rights on the whole server.
+    /// Set if it is an administrator, which means that it has the privilege `SUPER`.
     #[serde(skip)]
     is_admin: bool,
-    /// Set if it was given rights in this database in particular, or may write to all without being an administrator.
+    /// Set if the site may be using it: it was given rights in this very database, or it may write to all databases
+    /// without being an administrator.
     #[serde(skip)]
     has_own_grants: bool,
-    /// Its rights in the database, such as `SELECT ON *` or ``EXECUTE ON FUNCTION `f` ``. The global ones count as rights on `*`,
-    /// and those of its roles as its own.
+    /// Its rights in the database, such as `SELECT ON *` or ``EXECUTE ON FUNCTION `f` ``. A right on the whole server
+    /// is listed as one on `*`. The rights of its roles are included.
     rights: BTreeSet<String>,
 }
 
-/// The accounts that have rights in the database, or that something in it runs as.
+/// The accounts that a standby needs: those with rights in the database, and those that a view or a routine runs as.
 pub fn read(client: &Client) -> Result<Vec<Account>, String> {
     let mut needed = Vec::from_iter(read_all(client)?.into_values());
     needed.retain(|account| !account.user.is_empty() && (account.is_definer || account.has_own_grants));
 
-    // MySQL's hashes have bytes that are no text.
+    // MySQL's password hashes are binary, so they must be printed in hex.
     let as_text = if client.server.version.is_mariadb {
         ""
     } else {
@@ -50,7 +53,7 @@ pub fn read(client: &Client) -> Result<Vec<Account>, String> {
         account.creation = if account.host.is_empty() {
             format!("CREATE ROLE {}", account.name())
         } else if account.is_admin {
-            // An administrator's password stays on his server.
+            // An administrator's password is never copied, so the standby gets a locked account.
             format!("CREATE USER {} ACCOUNT LOCK", account.name())
         } else {
             client.query(&format!("{as_text}SHOW CREATE USER {}", account.name()))?.concat().concat()
@@ -65,11 +68,13 @@ pub fn create_missing(client: &Client, source: &[Account]) -> Result<Vec<String>
     let is_from_source = |account: &Account| source.iter().any(|known| known.key() == account.key());
 
     for account in source.iter().filter(|account| !own.contains_key(&account.key())) {
-        // A namesake is an account that only this server has, with the same user and another host. The application here
-        // probably logs in with it. The server might prefer a second account of that name, with another password, so none is
-        // created.
+        // A namesake is an account that only this server has, with the same user name and another host. The application
+        // here probably logs in with it. If we created the source's account beside it, the database server might match
+        // the login to that one, whose password differs. So we create none.
         let has_namesake =
             own.values().any(|other| other.user == account.user && !other.is_admin && !is_from_source(other));
+        // A namesake can replace the account for logins, but not for a view or routine that runs as exactly that
+        // account.
         let result = match (has_namesake, account.is_definer) {
             (true, false) => Ok(()),
             (true, true) => Err("an account of that name has another host".into()),
@@ -104,9 +109,11 @@ pub fn follow_rights(
             .extend(account.rights.iter().map(|right| format!("REVOKE {right} FROM {};\n", account.name())));
     }
 
+    // `applied` remembers how to revoke each right that the source grants now. It returns the remembered statements for
+    // the rights that the source has dropped since the last load.
     let revocations = applied.follow_rights(revocations).concat();
     if !revocations.is_empty() {
-        // A right that has gone with its table or its account gives an error.
+        // The statements' errors are ignored: a right may have gone already, with its table or its account.
         client.run_all(&revocations)?;
     }
     let errors = if grants.is_empty() { Vec::new() } else { client.run_all(&grants)? };
@@ -117,6 +124,7 @@ pub fn follow_rights(
 }
 
 impl Account {
+    /// `USER@HOST`, which identifies the account.
     fn key(&self) -> String {
         format!("{}@{}", self.user, self.host)
     }

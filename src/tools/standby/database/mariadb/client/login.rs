@@ -24,12 +24,13 @@ const OPTIONS: [&str; 12] = [
     "--default-character-set=utf8mb4",
     "--max-allowed-packet=1G",
 ];
-/// The script that starts the client in a container. Its first two arguments are the names of the variables with the user and
-/// the password.
+/// The script that starts the client in a container. Its first two arguments are the names of the variables with the
+/// user and the password. `docker::script` defines the shell function `value`, which prints a variable's value.
 const LOGIN_IN_CONTAINER: &str = r#"user=$(value "$1") password=$(value "$2"); shift 2
 client=$(command -v mariadb || command -v mysql) || { echo 'the container has no client' >&2; exit 127; }
 MYSQL_PWD=$password exec "$client" --user="${user:-root}" "$@""#;
-/// The variables of the official images, in the order in which they are tried. An unset one means root, or no password.
+/// The variables of the official images, in the order in which they are tried. No container sets `PICORED_UNSET`. As
+/// the user it stands for root, and as the password for none.
 pub const CONTAINER_LOGINS: [LoginVariables; 5] = [
     LoginVariables { user: "PICORED_UNSET", password: "MARIADB_ROOT_PASSWORD" },
     LoginVariables { user: "PICORED_UNSET", password: "MYSQL_ROOT_PASSWORD" },
@@ -43,10 +44,8 @@ pub const CONTAINER_LOGINS: [LoginVariables; 5] = [
 pub enum Route {
     /// On the host, as root, who needs no password or has one in `~/.my.cnf`.
     Host,
-    Container {
-        name: String,
-        login: LoginVariables,
-    },
+    /// With `docker exec` in the container `name`.
+    Container { name: String, login: LoginVariables },
 }
 
 /// The names of a container's variables that have a user and its password.
@@ -57,6 +56,7 @@ pub struct LoginVariables {
 }
 
 impl Route {
+    /// The command that starts the client.
     pub fn command(&self) -> Command {
         let mut command;
         match self {

@@ -24,9 +24,11 @@ use text::parse_row;
 const NO_LIMITS: &str = "SET sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1, \
     sql_quote_show_create = 1, autocommit = 1, net_write_timeout = 3600;\n";
 
+/// The way to one database, with a login that is known to work.
 pub struct Client {
     pub database: String,
     pub server: ServerFacts,
+    /// Where the client runs, and how it logs in.
     route: Route,
 }
 
@@ -48,6 +50,7 @@ impl Client {
         Err(format!("no login in the container {container}: {}", first_error.unwrap_or_default()))
     }
 
+    /// Tries one route by asking for the server's version and settings.
     fn by_route(database: &str, route: Route) -> Result<Self, String> {
         let output =
             program::feed(&mut route.command(), &|out| out.write_all(ServerFacts::QUERY.as_bytes()))?;
@@ -67,7 +70,7 @@ impl Client {
         }
     }
 
-    /// Runs statements in no database, and returns the rows.
+    /// Runs statements without selecting a database, and returns the rows.
     pub fn query_server(&self, statements: &str) -> Result<Vec<Row>, String> {
         let output = program::feed(&mut self.route.command(), &|out| {
             writeln!(out, "{}{statements};", self.session())
@@ -92,7 +95,7 @@ impl Client {
         Ok(rows.split(|row| row[..] == [&*separator]).take(queries.len()).map(<[Row]>::to_vec).collect())
     }
 
-    /// Runs a script up to its first error.
+    /// Runs a script up to its first error, and discards its output. `script` is a function that writes the SQL.
     pub fn run(&self, script: Input<'_>) -> Result<(), String> {
         self.stream(script, &mut |output| {
             std::io::copy(output, &mut std::io::sink()).map(drop).map_err(|error| error.to_string())
@@ -110,7 +113,7 @@ impl Client {
         printed(program::stream(command.arg(&self.database), &input, read)?).map(drop)
     }
 
-    /// Runs a script to its end, whatever fails. Returns the errors.
+    /// Runs a script to its end, even if statements fail. Returns the messages of those that have failed.
     pub fn run_all(&self, script: &str) -> Result<Vec<String>, String> {
         let mut command = self.route.command();
         command.args(["--force", &self.database]);
@@ -118,6 +121,7 @@ impl Client {
 
         let said = String::from_utf8_lossy(&output.stderr);
         let errors = Vec::from_iter(said.lines().filter(|line| line.starts_with("ERROR")).map(String::from));
+        // If no statement has failed, the client itself may have.
         if errors.is_empty() { printed(output).map(|_| errors) } else { Ok(errors) }
     }
 
@@ -129,7 +133,7 @@ impl Client {
         } else {
             "SET max_execution_time = 0; /*!80000 SET information_schema_stats_expiry = 0 */;\n"
         };
-        // The binary log would grow by a whole table with each load.
+        // Switch the binary log off, because it would grow by a whole table with each load. Only an administrator may.
         let unlogged = if self.server.is_admin { "SET sql_log_bin = 0;\n" } else { "" };
         format!("{}{NO_LIMITS}{no_timeouts}{unlogged}", version.dump_settings())
     }

@@ -4,17 +4,19 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The session's settings for a dump and a load. With them, each value that a server has stored can be stored again, and
-/// means the same.
+/// The session's settings for a dump and a load. They make the loading server accept every value that the dumping
+/// server has stored, such as an invalid date or an ID of 0, and keep its meaning.
 pub const DUMP_SETTINGS: &str = "SET NAMES utf8mb4;
 SET time_zone = '+00:00', foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION';
 ";
 
+/// The version and the settings of one database server.
 pub struct ServerFacts {
     pub version: Version,
     pub data_folder: PathBuf,
     pub has_binary_log: bool,
     pub is_read_only: bool,
+    /// The setting `max_allowed_packet`, which limits the size of a statement.
     pub packet_bytes_max: u64,
     /// Set if picored's account has the privilege `SUPER`. The site's own user usually lacks it.
     pub is_admin: bool,
@@ -28,6 +30,7 @@ pub struct Version {
 }
 
 impl ServerFacts {
+    /// The query that returns one row with all facts.
     pub const QUERY: &str = "SELECT VERSION(), @@datadir, @@log_bin, @@read_only, @@max_allowed_packet,
     EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'SUPER');";
 
@@ -51,6 +54,7 @@ impl ServerFacts {
 }
 
 impl Version {
+    /// Whether the server is MariaDB of this version or a later one.
     pub fn is_mariadb_from(self, major: u32, minor: u32) -> bool {
         self.is_mariadb && (self.major, self.minor) >= (major, minor)
     }
@@ -58,9 +62,11 @@ impl Version {
     /// [`DUMP_SETTINGS`], and those that only this version has.
     pub fn dump_settings(self) -> String {
         let mut settings = String::from(DUMP_SETTINGS);
+        // A system-versioned table also keeps its old rows. Allow altering such a table, and skip `CHECK` constraints.
         if self.is_mariadb_from(10, 3) {
             settings += "SET check_constraint_checks = 0, system_versioning_alter_history = KEEP;\n";
         }
+        // Allow inserting the old rows of such a table.
         if self.is_mariadb_from(10, 11) {
             settings += "SET system_versioning_insert_history = 1;\n";
         }

@@ -3,10 +3,12 @@
 /// The values of one row of a result. A null is the text `NULL`.
 pub type Row = Vec<String>;
 
+/// Quotes the name of a database, table or column.
 pub fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
+/// Quotes a text as a string constant.
 pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
