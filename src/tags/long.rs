@@ -10,7 +10,9 @@ use crate::wire::serf;
 /// Sorted tags in two allocations. A string for each would take three times the memory.
 #[derive(Clone, Debug)]
 pub struct Packed {
+    /// The names and values of all tags, one after the other, without separators.
     text: Box<str>,
+    /// The position of each tag in `text`, sorted by name.
     bounds: Box<[Bounds]>,
 }
 
@@ -41,25 +43,31 @@ impl Packed {
         Tags { text: &self.text, long: &self.bounds, ..Tags::of(serf::NO_TAGS) }
     }
 
+    /// Encodes the tags as a MessagePack map, sorted by name.
     pub fn encode(&self) -> Vec<u8> {
         serf::encode_tags(sorted(&mut self.tags().all()).into_iter())
     }
 }
 
-/// The tag `t.long`, which announces long tags. It has their hash, followed by `!` if they are needed.
+/// The tag `t.long`, which announces long tags. Its value is their hash in eight hex digits, followed by `!` if
+/// `is_needed` is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Announcement {
+    /// The hash of the encoded long tags.
     hash: u32,
-    /// The metadata lacks tags that decide what is published, and not only explanations.
+    /// Set if some of the tags that did not fit decide what is published, so that the other nodes need the long tags.
+    /// It is false if only explanations were left out.
     pub is_needed: bool,
 }
 
 impl Announcement {
+    /// The announcement in `meta`, the tags that a member gossips, if there is one.
     pub fn of(meta: &[u8]) -> Option<Self> {
         let value = Tags::of(meta).get(Name::Long)?;
         Some(Self { hash: u32::from_str_radix(value.get(..8)?, 16).ok()?, is_needed: value.ends_with('!') })
     }
 
+    /// Builds the tag `t.long` that announces the encoded tags `long`.
     pub fn entry(long: &[u8], is_needed: bool) -> Entry {
         let suffix = if is_needed { "!" } else { "" };
         Name::Long.with(&format!("{:08x}{suffix}", Fnv::start().write(long).hash()))

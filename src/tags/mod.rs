@@ -26,7 +26,9 @@ pub use spelling::node_in_maint;
 /// A member's tags: those in its metadata, or else its long tags.
 #[derive(Clone, Copy)]
 pub struct Tags<'a> {
+    /// The encoded metadata. It has no tags if the long tags are used.
     meta: &'a [u8],
+    /// Rules out most names that `meta` lacks, without reading it.
     filter: NameFilter,
     /// The names and values of the long tags, one after the other. See [`Packed`].
     text: &'a str,
@@ -35,17 +37,19 @@ pub struct Tags<'a> {
 }
 
 impl<'a> Tags<'a> {
+    /// The tags in this encoded metadata.
     pub fn of(meta: &'a [u8]) -> Self {
         Self { meta, filter: NameFilter::ANY, text: "", long: &[] }
     }
 
-    /// The value of a tag. The last duplicate wins, as in Go's map.
+    /// The value of a tag. If the metadata has the name twice, the last one wins, as it does in Serf's Go code.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
+        // For `a.web`, `start` is the fixed `a.`, and `rest` is `web`.
         let (start, rest) = name.parts();
         if !self.filter.admits(start, rest) {
             return None;
         }
-        // With long tags, `meta` is empty. Without them, `long` is.
+        // Only one of the two forms has tags. The long tags are searched here, and the metadata below.
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return if name.is(key.as_bytes()) { Some(value) } else { None };
         }
@@ -56,18 +60,22 @@ impl<'a> Tags<'a> {
         self.get(name).is_some()
     }
 
-    /// The subject and the value of each tag of one kind. `each(Name::App)` yields pairs such as `("web", "up")`.
+    /// The subject and the value of each tag of one kind. The *subject* is the app, node or handler in a tag's name,
+    /// such as `web` in `a.web`. So `each(Name::App)` yields pairs such as `("web", "up")`.
     pub fn each(self, kind: fn(&'a str) -> Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.starting(kind(""))
     }
 
-    /// Like [`Tags::each`], but only for the subjects that begin with the subject of `first`.
+    /// Like [`Tags::each`], but only for the subjects that begin with the subject of `first`. For example,
+    /// `Name::Handler("dns.")` finds `h.dns.web` and `h.dns.shop`.
     pub fn starting(self, first: Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
         let (start, rest) = first.parts();
         let subject =
             move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
+        // The long tags are sorted, so the matching ones stand together, from `first` on.
         let long = self.long_from(first);
         let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
+        // The metadata is read only if the filter says that it may have such a name.
         let meta = if self.filter.admits(start, rest) { self.meta } else { serf::NO_TAGS };
         let tags = serf::tags_starting(meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
         tags.filter_map(move |(name, value)| Some((subject(name)?, value)))
@@ -78,27 +86,31 @@ impl<'a> Tags<'a> {
         serf::tags(self.meta).chain(self.long.iter().map(move |bounds| self.at(bounds)))
     }
 
-    /// Whether the tags are from a version of picored that cannot read long tags.
+    /// Whether the tags are from a version of picored that cannot read long tags, which came with 0.4.
     pub fn predate_long_tags(self) -> bool {
         self.predate(4)
     }
 
     /// Whether the tags are from a version of picored before 0.`minor`.
     pub fn predate(self, minor: u32) -> bool {
-        let own = self.get(Name::Version).and_then(|version| version.strip_prefix("0.")?.split_once('.'));
-        own.is_some_and(|(own, _)| own.parse().is_ok_and(|own: u32| own < minor))
+        let minor_and_patch =
+            self.get(Name::Version).and_then(|version| version.strip_prefix("0.")?.split_once('.'));
+        minor_and_patch
+            .is_some_and(|(its_minor, _)| its_minor.parse().is_ok_and(|its_minor: u32| its_minor < minor))
     }
 
-    /// The long tags that do not sort before `name`.
+    /// The long tags from `name` on, in sorted order. If the tag `name` exists, it is the first of them.
     fn long_from(self, name: Name<'_>) -> &'a [Bounds] {
         if self.long.is_empty() {
             return self.long;
         }
         let (start, rest) = name.parts();
+        // Whether `key` sorts before the name, which is `start` followed by `rest`.
         let is_before = |key: &str| key.strip_prefix(start).map_or_else(|| key < start, |key| key < rest);
         &self.long[self.long.partition_point(|bounds| is_before(self.at(bounds).0))..]
     }
 
+    /// The name and the value of the long tag at this position.
     fn at(self, &Bounds { name_start, value_start, end }: &Bounds) -> (&'a str, &'a str) {
         (
             &self.text[name_start as usize..value_start as usize],

@@ -6,7 +6,9 @@
 /// The name of one of picored's own tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Name<'a> {
+    /// The cluster's name.
     Cluster,
+    /// The version of picored that the node runs.
     Version,
     /// The addresses to publish for the node.
     Publish,
@@ -24,21 +26,23 @@ pub enum Name<'a> {
     MaintWhy(&'a str),
     /// When the maintenance that was set on the node itself ends, in seconds since 1970.
     MaintEnd,
-    /// Why the dry runs of this handler fail.
+    /// Why the dry runs of this handler fail. With the setting `retest`, a node regularly runs a handler without making
+    /// changes, to see that it would work.
     Retest(&'a str),
-    /// What the name servers keep answering instead of this handler's published set.
+    /// How the name servers' answers keep differing from this handler's published set.
     DnsDiffers(&'a str),
-    /// The records of this handler's names that get no failover.
+    /// Other DNS records of this handler's names, which the handler does not update in a failover.
     Unmanaged(&'a str),
-    /// A hash that changes when a dry run fails for a new reason.
+    /// A hash of the reasons in the node's `Retest` tags. It changes when a dry run fails for a new reason.
     RetestHash,
     /// When this app's certificate expires, in seconds since 1970, once that is near.
     Certificate(&'a str),
     /// Which of this app's DNS names has no good certificate, and why.
     FailingName(&'a str),
-    /// The number of this app's last failure, if `publish_max` keeps some of its servers out of DNS as backups.
+    /// A number that orders the servers by their last failure of this app: the highest has failed last. It is used if
+    /// `publish_max` keeps some servers out of DNS as backups, to prefer the steadiest.
     LastFailure(&'a str),
-    /// The node takes itself for this app's primary. The value is its term.
+    /// The node considers itself this app's primary. The value is its term.
     Writer(&'a str),
     /// Which data the node has, as the primary or a read-only standby of this app.
     Position(&'a str),
@@ -46,11 +50,11 @@ pub enum Name<'a> {
     CopyFailure(&'a str),
     /// The node is a read-only standby of this app, and has no proof that it refuses writes.
     Writable(&'a str),
-    /// The node was this app's only published server when its turn began.
+    /// The node was this app's only published server when its turn began. The value is `serves`, `stays` or `returns`.
     Place(&'a str),
-    /// The verdict that the node has reached on its own instance of this app, if that is impaired or failing.
+    /// The verdict that the node has reached on its own instance of this app, if that says more than the app's state.
     Finding(&'a str),
-    /// What this app's latest checks say, if that differs from the finding.
+    /// What this app's latest checks say, if the verdict hides that.
     Latest(&'a str),
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
@@ -58,8 +62,8 @@ pub enum Name<'a> {
     MissingText(&'a str),
     /// The last release that the node got from `scripts/deploy`.
     Release,
-    /// What this app's `version` setting has read, as a hash, with a number that rises with each change. It shows who has
-    /// missed a release.
+    /// Which release of this app the node serves: a hash of the content that the app's `version` setting points to, and
+    /// a number that rises with each change. It shows who has missed a release.
     Content(&'a str),
     /// How the node's release of this site differs from the latest. A server that is up to date has no such tag.
     Copy(&'a str),
@@ -79,18 +83,21 @@ pub enum Name<'a> {
     Changed,
     /// The node is new, and no other server has reached its web port yet.
     Newcomer,
-    /// The server that would make this node's renewal of a certificate fail.
+    /// Another server, whose web server would make the node's renewal of a certificate fail.
     Renewal,
-    /// The runs of `HANDLER` or `HANDLER.APP`.
+    /// Whether the node can run a handler, and the number and hash of its last run. The subject is `HANDLER` or
+    /// `HANDLER.APP`.
     Handler(&'a str),
-    /// A value that differs between a node's processes. It shows whether a server was off, or had only paused.
+    /// A random value that the node's process chooses at its start. It shows whether a server was off, or had only
+    /// paused.
     Start,
-    /// The node claims the turn of a rolling maintenance.
+    /// The node asks for the next turn.
     Claim,
     /// When the node's turn ends at the latest, in seconds since 1970.
     Until,
     /// How far the turn of `maint run` is.
     Run,
-    /// The hash of the long tags, as an [`super::Announcement`].
+    /// The hash of the *long tags*, the complete set of tags that travels separately if it is too large for gossip. See
+    /// [`super::Announcement`].
     Long,
 }

@@ -6,12 +6,13 @@ use core::fmt;
 use super::Name;
 
 impl<'a> Name<'a> {
-    /// Returns `None` for a name that only an operator or another program uses.
+    /// Parses the name of one of picored's own tags. Returns `None` for any other name, such as an operator's.
     pub fn parse(name: &'a str) -> Option<Self> {
         use Name::*;
-        let subject = name.split_once('.').map_or("", |(_, subject)| subject);
-        // List every name that `name` could be, and take the one that is spelled like it. Many names have two prefixes: for
-        // `w.c.web`, `subject` is `c.web` here, and the second prefix is stripped below.
+        // What follows the first dot: `web` for `a.web`, and `c.web` for `w.c.web`.
+        let after_dot = name.split_once('.').map_or("", |(_, rest)| rest);
+        // List every name that `name` could be, and take the first one that is spelled like it. The names with two
+        // prefixes, such as `w.c.web`, are tried before those with one, because `w.` would match them too.
         let with_subject = [PublishApp, App, Why, Observer, Maint, Handler];
         let plain = [
             Cluster,
@@ -36,30 +37,30 @@ impl<'a> Name<'a> {
         ];
         plain
             .into_iter()
-            .chain(subject.strip_prefix("m.").map(MaintWhy))
-            .chain(subject.strip_prefix("h.").map(Retest))
-            .chain(subject.strip_prefix("z.").map(DnsDiffers))
-            .chain(subject.strip_prefix("u.").map(Unmanaged))
-            .chain(subject.strip_prefix("c.").map(Certificate))
-            .chain(subject.strip_prefix("n.").map(FailingName))
-            .chain(subject.strip_prefix("f.").map(LastFailure))
-            .chain(subject.strip_prefix("p.").map(Writer))
-            .chain(subject.strip_prefix("r.").map(Position))
-            .chain(subject.strip_prefix("e.").map(CopyFailure))
-            .chain(subject.strip_prefix("w.").map(Writable))
-            .chain(subject.strip_prefix("t.").map(Place))
-            .chain(subject.strip_prefix("q.").map(Finding))
-            .chain(subject.strip_prefix("l.").map(Latest))
-            .chain(subject.strip_prefix("s.").map(Strain))
-            .chain(subject.strip_prefix("b.").map(MissingText))
-            .chain(subject.strip_prefix("v.").map(Content))
-            .chain(subject.strip_prefix("d.").map(Copy))
-            .chain(subject.strip_prefix("o.").map(HeldOut))
-            .chain(with_subject.map(|kind| kind(subject)))
+            .chain(after_dot.strip_prefix("m.").map(MaintWhy))
+            .chain(after_dot.strip_prefix("h.").map(Retest))
+            .chain(after_dot.strip_prefix("z.").map(DnsDiffers))
+            .chain(after_dot.strip_prefix("u.").map(Unmanaged))
+            .chain(after_dot.strip_prefix("c.").map(Certificate))
+            .chain(after_dot.strip_prefix("n.").map(FailingName))
+            .chain(after_dot.strip_prefix("f.").map(LastFailure))
+            .chain(after_dot.strip_prefix("p.").map(Writer))
+            .chain(after_dot.strip_prefix("r.").map(Position))
+            .chain(after_dot.strip_prefix("e.").map(CopyFailure))
+            .chain(after_dot.strip_prefix("w.").map(Writable))
+            .chain(after_dot.strip_prefix("t.").map(Place))
+            .chain(after_dot.strip_prefix("q.").map(Finding))
+            .chain(after_dot.strip_prefix("l.").map(Latest))
+            .chain(after_dot.strip_prefix("s.").map(Strain))
+            .chain(after_dot.strip_prefix("b.").map(MissingText))
+            .chain(after_dot.strip_prefix("v.").map(Content))
+            .chain(after_dot.strip_prefix("d.").map(Copy))
+            .chain(after_dot.strip_prefix("o.").map(HeldOut))
+            .chain(with_subject.map(|kind| kind(after_dot)))
             .find(|known| known.is(name.as_bytes()))
     }
 
-    /// The fixed start of the name, and the rest.
+    /// The fixed start of the name, and its subject, which is empty if it has none.
     pub(super) fn parts(self) -> (&'static str, &'a str) {
         match self {
             Self::Cluster => ("cluster", ""),
@@ -109,6 +110,7 @@ impl<'a> Name<'a> {
         }
     }
 
+    /// Whether this name is spelled as `name`.
     pub(super) fn is(self, name: &[u8]) -> bool {
         let (start, rest) = self.parts();
         name.len() == start.len() + rest.len()
@@ -123,7 +125,7 @@ impl fmt::Display for Name<'_> {
     }
 }
 
-/// The node whose maintenance the tag with this name announces.
+/// If `name` is `m.NODE`, the tag that puts another node into maintenance, this returns NODE.
 pub fn node_in_maint(name: &str) -> Option<&str> {
     if let Name::Maint(node) = Name::parse(name)? { Some(node) } else { None }
 }

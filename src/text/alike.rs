@@ -1,6 +1,6 @@
 //! Groups statements that are the same for many apps, handlers or servers, so that a message has them only once.
 
-/// Up to this many apps are listed one by one.
+/// Up to this many names are listed one by one. Longer lists are summed up.
 pub const LISTED_MAX: usize = 6;
 
 /// Statements that say the same thing about different names.
@@ -39,13 +39,17 @@ pub fn words(text: &str) -> Vec<&str> {
     text.split(' ').map(|word| word.trim_matches(['(', ')', ',', ':', ';', '.', '"'])).collect()
 }
 
-/// A key that is equal for statements that say the same. It has the first 20 words of `text`, because the end may be cut.
-/// It leaves out `names` and all words with a digit or a dot, such as domains, times and IDs, but keeps an HTTP status.
+/// A key that is equal for statements that say the same about different things.
+///
+/// It consists of the words of `text`, without `names` and without the words that have a digit or a dot, such as
+/// domains, times and IDs. An HTTP status is kept. Only the first 20 words count, because two long texts may have been
+/// shortened at different places.
 pub fn pattern(text: &str, names: &[&str]) -> String {
     let (words, mut key) = (words(text), String::new());
     for (at, word) in words.iter().enumerate().take(20) {
         let is_status = matches!(word.as_bytes(), [b'1'..=b'5', _, b'0'..=b'9']);
         let varies = names.contains(word) || word.bytes().any(|b| b.is_ascii_digit() || b == b'.');
+        // A number such as 250 looks like a status, but is a time if `ms` follows.
         let is_time = words.get(at + 1) == Some(&"ms");
         if !varies || (is_status && !is_time) {
             key += word;

@@ -17,9 +17,9 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     escaped(text, false)
 }
 
-/// With `backslash`, backslashes are escaped too.
-fn escaped(text: &str, backslash: bool) -> Cow<'_, str> {
-    if text.bytes().all(|b| matches!(b, b' '..=b'~') && (b != b'\\' || !backslash)) {
+/// Escapes the characters that a terminal would interpret or hide, and on request backslashes too.
+fn escaped(text: &str, escapes_backslashes: bool) -> Cow<'_, str> {
+    if text.bytes().all(|b| matches!(b, b' '..=b'~') && (b != b'\\' || !escapes_backslashes)) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len() + 8);
@@ -27,7 +27,8 @@ fn escaped(text: &str, backslash: bool) -> Cow<'_, str> {
         match c {
             // `escape_debug` escapes quotes too, which are harmless here.
             '"' | '\'' => out.push(c),
-            '\\' if !backslash => out.push(c),
+            '\\' if !escapes_backslashes => out.push(c),
+            // An accent is harmless after a character of this text. At the start it would change the text before it.
             _ if !out.is_empty() && is_combining(c) => out.push(c),
             _ => out.extend(c.escape_debug()),
         }
@@ -52,6 +53,7 @@ pub fn escape_controls(json: &mut String) {
     *json = escaped;
 }
 
+/// Whether a terminal simply shows `c`. `escape_debug` leaves such a character as it is, with a length of 1.
 fn is_harmless(c: char) -> bool {
     matches!(c, ' '..='~') || c.escape_debug().len() == 1 || is_combining(c)
 }

@@ -20,8 +20,8 @@ pub fn push_field(out: &mut String, key: &str, value: &str) {
     out.push('"');
 }
 
-/// Whether the value looks like addresses. Those with ports, and lists of them, are full of colons, and easier to read
-/// without quotes.
+/// Whether the value looks like an address or a list of them. Such a value is written without quotes although it may
+/// have colons, because it is easier to read that way.
 fn is_address(value: &str) -> bool {
     !value.is_empty()
         && value.bytes().all(|b| b.is_ascii_hexdigit() || matches!(b, b'.' | b':' | b'[' | b']' | b','))

@@ -1,4 +1,5 @@
-//! Escapes, measures and formats text for terminals and logs. This file shortens text, and each module has one other job.
+//! Escapes, measures and formats text for terminals and logs. This file has the functions that shorten a text, and the
+//! submodules have the rest.
 
 pub mod alike;
 mod escape;
@@ -31,7 +32,8 @@ pub fn cut(text: &str, max: usize) -> &str {
     &text[..end]
 }
 
-/// Like [`cut`], but text that was cut ends with `…`.
+/// Like [`cut`], but text that was cut ends with `…`, which counts towards `max`. The result is empty if there is no
+/// room for more than the `…`.
 pub fn shortened(text: &str, max: usize) -> Cow<'_, str> {
     match max.checked_sub(ELLIPSIS.len()) {
         _ if text.len() <= max => text.into(),

@@ -16,11 +16,13 @@ pub fn rfc3339(unix: Duration) -> String {
 
 /// Year, month and day of the day that is `days` after 1970-01-01 (H. Hinnant, `civil_from_days`).
 fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468; // from 0000-03-01: years that begin in March end with the leap day
+    let days = days + 719_468; // Count from 0000-03-01, so that the leap day is the last day of a year.
+    // An era is 400 years, or 146,097 days, after which the calendar repeats.
     let era = days / 146_097;
     let day_of_era = days % 146_097;
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    // The month, counted from March as 0.
     let shifted_month = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
     let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
@@ -41,6 +43,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         let digits = rest.len() - rest.trim_start_matches(|c: char| c.is_ascii_digit()).len();
         let number: u64 = rest.get(..digits)?.parse().ok()?;
         rest = rest.get(digits..)?;
+        // The unit's length in milliseconds, and the number of its letters.
         let (unit_millis, len) = match rest.as_bytes() {
             [b'm', b's', ..] => (1, 2),
             [b's', ..] => (1_000, 1),

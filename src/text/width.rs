@@ -5,6 +5,7 @@ pub fn columns(text: &str) -> usize {
     text.chars().map(width).sum()
 }
 
+/// The columns that one character takes: 0, 1 or 2.
 pub fn width(c: char) -> usize {
     match c {
         ' '..='~' => 1,
@@ -16,6 +17,7 @@ pub fn width(c: char) -> usize {
 /// Whether `c` combines with the letter before it, like the dots of a decomposed umlaut. The standard library does not tell
 /// that directly, but it escapes such a character only at the start of a string.
 pub(super) fn is_combining(c: char) -> bool {
+    // A combining character is escaped when it stands alone, but not after an `x`.
     !c.is_ascii()
         && c.escape_debug().len() > 1
         && ['x', c].iter().collect::<String>().escape_debug().count() == 2

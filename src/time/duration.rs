@@ -11,6 +11,7 @@ pub fn rounded(duration: Duration) -> String {
     let mut units = UNITS.into_iter();
     let Some((unit, length)) = units.find(|&(_, length)| millis >= length) else { return "0s".into() };
     let (count, rest) = (millis / length, millis % length);
+    // The rest is added in the next smaller unit, unless that is milliseconds or the rest is less than one of it.
     match units.next().filter(|&(next, length)| next != "ms" && rest >= length) {
         Some((next, length)) => format!("{count}{unit}{}{next}", rest / length),
         None => format!("{count}{unit}"),
@@ -20,7 +21,8 @@ pub fn rounded(duration: Duration) -> String {
 /// Formats a setting so that it parses to the same value: `1500ms`, `90s`, `72h`.
 pub fn exact(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    // The manual and `check-config --show` write days as hours.
+    // Take the largest unit that leaves no remainder. Days are skipped, because the manual and `check-config --show`
+    // write them as hours.
     let unit = UNITS[1..].iter().find(|&&(_, length)| millis > 0 && millis.is_multiple_of(length));
     unit.map_or("0s".into(), |(unit, length)| format!("{}{unit}", millis / length))
 }

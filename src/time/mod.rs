@@ -19,7 +19,8 @@ impl Instant {
     /// The earliest instant. Tests count from it.
     pub const ZERO: Self = Self::from_micros(0);
 
-    /// The driver's clock at boot. The offset of eleven years lets restored times lie before the boot.
+    /// What the driver's clock shows when the machine boots. It is eleven years after [`Instant::ZERO`], so that a time
+    /// from the state file can be expressed although it lies before the boot.
     pub const BOOT: Self = Self::from_micros(11 * 366 * 86_400 * 1_000_000);
 
     /// `micros` microseconds after [`Instant::ZERO`].
@@ -72,12 +73,13 @@ impl fmt::Debug for Instant {
     }
 }
 
-/// Converts between instants and Unix time. The system's date can jump, so a stored date is only used to compute an
-/// age.
+/// Converts between instants and Unix time, by one moment that is known in both. The system's date can jump, so a Unix
+/// time that was stored is only used to compute how long ago something was.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Date {
+    /// The moment at which the date was read.
     now: Instant,
-    /// Truncated to microseconds like [`Instant`], so that conversions round-trip.
+    /// The Unix time at `now`. It is truncated to microseconds like [`Instant`], so that conversions round-trip.
     unix: Duration,
 }
 
@@ -89,6 +91,7 @@ impl Date {
     }
     /// Returns the Unix time of `at`.
     pub const fn unix(self, at: Instant) -> Duration {
+        // `at` lies either after `now` or before it, so one of the two differences is zero.
         let later = self.unix.saturating_add(at.since(self.now));
         later.saturating_sub(self.now.since(at))
     }

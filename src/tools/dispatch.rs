@@ -19,10 +19,13 @@ use crate::tools::web::is_primary_for_anyone;
 /// The options that every command takes.
 #[derive(Debug, PartialEq)]
 pub struct CommonOptions {
+    /// The configuration file.
     pub config: PathBuf,
-    /// Whether the file was given with `--config`, so it must exist.
+    /// Whether the file was given with `--config`. If so, it must exist.
     pub is_named: bool,
+    /// The value of `--socket`, which replaces the control socket of the configuration.
     pub socket: Option<PathBuf>,
+    /// Whether `--json` was given.
     pub json: bool,
 }
 
@@ -32,6 +35,7 @@ impl CommonOptions {
     }
 }
 
+/// An operator's command, with its parsed arguments.
 #[derive(Debug, PartialEq)]
 pub enum Command {
     /// `run --cron`.
@@ -40,59 +44,40 @@ pub enum Command {
     Init(InitOptions),
     /// Sets this server up, or brings it up to date.
     Install(InstallOptions),
+    /// Removes picored from this server.
     Uninstall(Removal),
     /// Validates the configuration. `show` prints its effective values.
-    CheckConfig {
-        show: bool,
-    },
+    CheckConfig { show: bool },
     /// Tries everything that a failover needs.
     Doctor(DoctorOptions),
     /// Prints a gossip key: a random one, or the given bytes in base64.
-    Keygen {
-        from_raw: Option<String>,
-    },
-    /// Tells by its exit code whether this server holds the app.
-    Holds {
-        app: String,
-    },
+    Keygen { from_raw: Option<String> },
+    /// Tells by its exit code whether the app is active on this server, so that a cron job can run on one server only.
+    Holds { app: String },
     /// Tells by its exit code whether this server is the app's primary.
-    IsPrimary {
-        app: String,
-    },
+    IsPrimary { app: String },
     /// Copies the primary's data now.
-    Copy {
-        app: Option<String>,
-        is_forced: bool,
-    },
+    Copy { app: Option<String>, is_forced: bool },
     /// Makes this server the primary.
-    Promote {
-        app: String,
-        is_forced: bool,
-    },
-    /// Shows the uptime, or writes the data of a private page.
-    Uptime {
-        page: Option<String>,
-    },
+    Promote { app: String, is_forced: bool },
+    /// Shows the uptime. With `page`, it writes the data of the operator's status page into that folder instead.
+    Uptime { page: Option<String> },
     /// `status --prometheus`.
     Prometheus,
     /// `maint on --wait`.
-    TakeTurn {
-        request: Request,
-        wait: Duration,
-    },
+    TakeTurn { request: Request, wait: Duration },
     /// `maint run`.
-    MaintRun {
-        turn: Request,
-        options: release::TurnOptions,
-    },
+    MaintRun { turn: Request, options: release::TurnOptions },
     /// A request to the daemon.
     Ask(Request),
 }
 
-/// Runs the command, and returns the exit code.
+/// Runs the command, and returns the exit code. `sources` has the files that are embedded in this program, which
+/// `install` and `uninstall` need.
 pub fn run(command: Command, common: &CommonOptions, sources: Sources) -> u8 {
     let CommonOptions { ref config, is_named, json, .. } = *common;
 
+    // A mistyped `--config` would send the command to the daemon at the default socket, so the file is checked first.
     let checks_file_itself =
         matches!(command, Command::Cron | Command::CheckConfig { .. } | Command::Doctor(_));
     if is_named
@@ -114,6 +99,7 @@ pub fn run(command: Command, common: &CommonOptions, sources: Sources) -> u8 {
         Command::Doctor(options) => doctor(config, &options, json),
         Command::CheckConfig { show } => {
             let (text, code) = check_config(config, show);
+            // `print` returns an exit code too, which is not 0 if the output could not be written.
             print(&text).max(code)
         }
         Command::Keygen { from_raw } => {
@@ -147,33 +133,36 @@ pub fn run(command: Command, common: &CommonOptions, sources: Sources) -> u8 {
     }
 }
 
+/// Sends a request to the daemon, and returns the exit code. It also checks the configuration before a restart, and
+/// looks for a daemon that does not answer.
 fn ask_daemon(request: Request, common: &CommonOptions) -> u8 {
     let CommonOptions { ref config, ref socket, json, .. } = *common;
 
-    // After a restart the daemon runs this program, and would exit if it rejects the configuration. So that is checked
-    // first. With `--socket` and without the file, the daemon must be using another one, which cannot be checked.
+    // After a restart the daemon runs this program, and would exit if this program rejects the configuration. So the
+    // configuration is checked first. The exception is `--socket` with a missing file: that daemon must be using
+    // another file, which is not known here.
     let has_config = socket.is_none() || config.exists();
-    let named = client::named(config);
+    let paths = client::named(config);
     if request == Request::Restart && has_config {
-        let (text, code) = check_for(socket.as_ref().unwrap_or(&named.control), config);
+        let (text, code) = check_for(socket.as_ref().unwrap_or(&paths.control), config);
         if code != exit::DONE {
             let said = text.trim_start_matches("picored: ").trim_end();
             return fail(code, &format!("{said}\nnothing was done; the daemon keeps running unchanged"));
         }
     }
 
-    // Whether the request goes to this configuration's daemon. Only that one can be found without its socket, if it does
-    // not answer.
-    let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
+    // Whether the request goes to the daemon of this configuration. If that daemon does not answer, it can still be
+    // found by its lock on the state file. A daemon at another `--socket` cannot.
+    let is_own = socket.as_ref().is_none_or(|path| *path == paths.control);
     let is_stop = request == Request::Stop && is_own;
-    let socket = socket.as_ref().unwrap_or(&named.control);
+    let socket = socket.as_ref().unwrap_or(&paths.control);
     let code = match requests::ask(socket, &request.with_operator(login()), json, config) {
-        exit::NO_DAEMON if is_stop => stuck_daemon::stop(&named),
+        exit::NO_DAEMON if is_stop => stuck_daemon::stop(&paths),
         code => code,
     };
 
-    let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
-    if is_silent && let Some((pid, place)) = stuck_daemon::elsewhere(&named) {
+    let has_no_answer = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
+    if has_no_answer && let Some((pid, place)) = stuck_daemon::elsewhere(&paths) {
         complain(&format!(
             "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
                      Run `picored stop --socket {place}`; the next start uses the new path"

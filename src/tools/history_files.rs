@@ -17,13 +17,14 @@ use crate::history::row::Row;
 pub use crate::tools::host::file::Access;
 use crate::tools::host::file::{Owner, Replacement};
 
-/// The suffix of a file whose rows the next write takes over.
+/// The suffix of a file beside the history's file, with rows to import. They are merged in whenever the history is
+/// read, and so become part of it at the next write.
 pub const IMPORT: &str = "import";
 
 /// The stored history, together with what the daemon has not written yet.
 pub fn read(pending: &Pending) -> Result<History, String> {
     let (mut history, _) = load(pending)?;
-    // The closure gives a site's DNS TTL. This reader looks none up.
+    // `record` asks the closure for the DNS TTL of each site. A reader makes no DNS look-ups, so it answers 0.
     history.record(pending, &mut |_| 0);
     Ok(history)
 }
@@ -37,6 +38,7 @@ pub fn load(pending: &Pending) -> Result<(History, bool), String> {
         let mut bytes = Vec::new();
         while file.read_until(b'\n', &mut bytes).map_err(|error| error_text(path, &error))? > 0 {
             let line = str::from_utf8(&bytes).unwrap_or_default();
+            // A line is either a row, or the head line, which gives an empty history and must come before all rows.
             match (Row::parse(line), History::with_head(line)) {
                 (Some(row), _) => history.restore(row),
                 (_, Some(empty)) if history.rows.is_empty() => history = empty,
@@ -74,6 +76,7 @@ pub fn replace(
     replacement.write_with(fill).map_err(|error| error_text(path, &error))
 }
 
+/// The message for an I/O error on this file.
 pub fn error_text(path: &Path, error: &io::Error) -> String {
     format!("{}: {}", path.display(), files::reason(error))
 }

@@ -37,27 +37,30 @@ pub fn run(config_path: &Path, socket: Option<&Path>) -> u8 {
     code
 }
 
-/// Starts a daemon if none is running, and replaces one that hangs. Prints nothing if all is well.
+/// Starts a daemon if none is running, and replaces one that hangs. Prints nothing if all is well. Both `Ok` and `Err`
+/// hold the exit code, and an `Err` has been reported already.
 ///
-/// An invalid configuration matters only when a daemon must start. A hung daemon is then left running.
+/// The configuration is validated only when a daemon must start. If it is invalid, a hung daemon is left running.
 fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
-    let named = client::named(config_path);
+    let paths = client::named(config_path);
     // Ask before touching the lock, because its disk may hang while the daemon is healthy.
-    if answers(&named, PROMPT_MAX) {
+    if answers(&paths, PROMPT_MAX) {
         return Ok(exit::DONE);
     }
-    // With a damaged configuration, the state's path is only a guess, so the lock file is not created here. If the lock is
-    // free, testing it takes it for a moment only, so the new daemon can have it.
+    // Find out whether a daemon holds the lock, and whether it hangs. The lock is tested only if its file exists: with
+    // a damaged configuration the path is a guess, and no file should be created there. A free lock is released again
+    // right after the test, so the new daemon can take it.
     let mut hung = None;
-    if lock::lock_path(&named.state).exists()
+    if lock::lock_path(&paths.state).exists()
         && let Lock::Held { pid } =
-            lock::lock_state(&named.state).map_err(|text| fail(exit::SYSTEM, &text))?
+            lock::lock_state(&paths.state).map_err(|text| fail(exit::SYSTEM, &text))?
     {
-        let Some(pid) = hanging(&named, pid) else { return Ok(exit::DONE) };
+        let Some(pid) = hanging(&paths, pid) else { return Ok(exit::DONE) };
         hung = Some(pid);
-    } else if answers(&named, ANSWER_MAX) {
+    } else if answers(&paths, ANSWER_MAX) {
         return Ok(exit::DONE); // a daemon runs without this lock: its state was removed or moved
     }
+    // A daemon must start, so load the configuration. This prints its problems, if there are any.
     let config = daemon::accept_config(files::load(config_path), config_path, socket).inspect_err(|_| {
         if let Some(pid) = hung {
             complain(&format!(
@@ -69,11 +72,12 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     let loaded =
         DaemonPaths { control: PathBuf::from(&*config.control), state: PathBuf::from(&*config.state) };
     if let Some(pid) = hung {
-        // The file changed meanwhile, so this may be the wrong daemon. Leave it to the next cron run.
-        if (&loaded.control, &loaded.state) != (&named.control, &named.state) {
+        // The file has changed since `paths` was read from it, so the hung daemon may not be the one that it describes.
+        // Leave that to the next cron run.
+        if (&loaded.control, &loaded.state) != (&paths.control, &paths.state) {
             return Ok(exit::DONE);
         }
-        if !end_hanging(&named, pid) {
+        if !end_hanging(&paths, pid) {
             return Err(fail(exit::SYSTEM, &format!("{}, and it cannot be killed", describe_silence(pid))));
         }
         complain(&format!("{}; it was killed, and a new one is starting", describe_silence(pid)));
@@ -84,9 +88,10 @@ fn ensure_daemon(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     Ok(watch_start(child, &loaded))
 }
 
+/// Starts this program again as a daemon in the background.
 fn start_detached(config_path: &OsStr) -> io::Result<Child> {
     let mut command = Command::new(children::trampoline());
-    // These variables are meant for cron itself.
+    // systemd's variables for notifications belong to cron's own service, and the daemon must not use them.
     for name in notify::VARIABLES {
         command.env_remove(name);
     }
@@ -97,7 +102,7 @@ fn start_detached(config_path: &OsStr) -> io::Result<Child> {
 
 /// Waits until the new daemon answers or exits, and prints its start-up errors, so that cron mails them. Returns the
 /// exit code.
-fn watch_start(mut child: Child, named: &DaemonPaths) -> u8 {
+fn watch_start(mut child: Child, paths: &DaemonPaths) -> u8 {
     let start = Instant::now();
     while start.elapsed() < START_MAX {
         match child.try_wait() {
@@ -106,18 +111,19 @@ fn watch_start(mut child: Child, named: &DaemonPaths) -> u8 {
                 return forward_failure(child, code);
             }
             // Wait for an answer, because the control socket opens before the gossip port does.
-            Ok(None) if answers(named, ANSWER_MAX) => break,
+            Ok(None) if answers(paths, ANSWER_MAX) => break,
             _ => thread::sleep(START_POLL),
         }
     }
-    // The answer may have come from another cron job's daemon. Ours is then about to exit, which is not worth a mail.
-    if Pid::from_raw(child.id().cast_signed()).is_some_and(|pid| still_holds(named, pid)) {
+    // The answer may have come from a daemon that another cron job has started. Ours is then about to exit, which is
+    // not worth a mail. So the warnings are printed only if ours holds the lock.
+    if Pid::from_raw(child.id().cast_signed()).is_some_and(|pid| still_holds(paths, pid)) {
         forward_warnings(child);
     }
     exit::DONE
 }
 
-/// Prints the warnings of a daemon that did start. Log lines on its stderr are left out.
+/// Prints the warnings of a daemon that did start. They begin with `picored: `, unlike the log lines on its stderr.
 fn forward_warnings(child: Child) {
     let Some(stderr) = child.stderr else { return };
     let pipe = Receiver::from(stderr);
@@ -132,6 +138,7 @@ fn forward_warnings(child: Child) {
     }
 }
 
+/// Prints the stderr of a new daemon that has exited with `code`, and returns the exit code for cron.
 fn forward_failure(child: Child, code: u8) -> u8 {
     // Another cron job was faster: nothing is wrong.
     if code == exit::DONE || code == exit::ALREADY_RUNNING {

@@ -1,8 +1,10 @@
 //! `sync --dry-run`: shows the desired set of each handler and the changes that it would make.
 //!
-//! Only a handler knows the actual records. Each one is therefore run as by `test-handler`, and its last line
-//! of output is shown. A handler that does not mention PICORED_DRY_RUN is skipped, because it would make real
-//! changes.
+//! Only a handler knows which records DNS really has. So the daemon is asked to run each one as for `picored
+//! test-handler`, with `PICORED_DRY_RUN` set, and its last line of output is shown. A handler whose program does not
+//! contain that variable's name is skipped, because it would make real changes.
+//!
+//! The file also has [`is_shipped`], which recognizes the handler scripts that come with picored.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,8 +23,9 @@ use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::text::escape_controls;
 
+/// The variable that tells a handler to change nothing.
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";
-/// How much of a program is searched for the variable.
+/// How many bytes of a program are searched for the variable.
 const PROGRAM_MAX: usize = 64 << 20;
 
 /// Prints the plan, even if a dry run fails.
@@ -46,6 +49,7 @@ pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Resu
 
 /// Returns the handler's summary of its changes, or the reason why it was not run.
 fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String> {
+    // `publish` is the desired set.
     if job.publish.is_none() {
         return Err("it is not yet known which addresses to publish".into());
     }
@@ -72,13 +76,15 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
     })
 }
 
-/// Reads the handler's program from the file. The daemon refuses the test if it has loaded a different one.
+/// Reads the path of the handler's program from the configuration file. The daemon refuses the test if its own
+/// configuration has a different one.
 fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     let unreadable = |why: String| format!("{} cannot be read: {why}", config.display());
     let (text, _) = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| unreadable(error.to_string()))?;
     let written = json::read::<Value>(&text).map_err(|error| unreadable(error.to_string()))?;
     let find = |file: Value| file["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
-    // The handler of one of `sites` is not in the text.
+    // The handlers that the setting `sites` implies are not written in the file. They appear only once the defaults are
+    // filled in. "host" is a stand-in for the default of the node's name.
     let program = find(written).or_else(|| find(effective_values(&text, "host", &mut read_secret)?));
     program.ok_or_else(|| format!("{} has no such handler, or is not valid", config.display()))
 }
@@ -101,7 +107,8 @@ fn supports_dry_run(program: &Path) -> bool {
     })
 }
 
-/// Whether the handler is one of picored's own, by its name and its first comment. These heed `PICORED_DRY_RUN`.
+/// Whether the handler is a script that comes with picored, and heeds `PICORED_DRY_RUN`. Such a script has a second
+/// line that begins with `# NAME: picored `, where NAME is its file name.
 pub fn is_shipped(handler: &delivery::Config) -> bool {
     let Some(path) = handler.run.first() else { return false };
     let Ok(program) = fs::canonicalize(&**path) else { return false };

@@ -24,6 +24,7 @@ use crate::tools::workers::status_page::{assets, removed};
 /// An unchanged page is written again after this time, to show that it is current.
 const PAGE_AGE_MAX: Duration = Duration::from_secs(600);
 
+/// The content of `status.json`.
 #[derive(Serialize)]
 struct PrivatePage<'a> {
     /// The hash of all that the page shows. It must be the first field, because `write-status` and [`is_current`] look
@@ -31,10 +32,13 @@ struct PrivatePage<'a> {
     hash: u32,
     #[serde(flatten)]
     daemon: DaemonState,
+    /// The uptime history, in the same form as on the public page.
     #[serde(flatten)]
     shared: PageData<'a>,
 }
 
+/// What the daemon says now. `code` and `problems` are from its reply to `status`, and `why` is its whole reply to
+/// `why`.
 #[derive(Serialize)]
 #[serde(tag = "daemon", rename_all = "lowercase")]
 enum DaemonState {
@@ -42,6 +46,7 @@ enum DaemonState {
     Stopped,
 }
 
+/// Brings the page in `folder` up to date: its static files, and its data in `status.json`.
 pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure> {
     assets::update(folder).map_err(Failure::system)?;
 
@@ -51,8 +56,8 @@ pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure>
     let mut history = history_files::read(&pending).map_err(Failure::system)?;
     let daemon = ask_daemon(socket).unwrap_or(DaemonState::Stopped);
 
-    // Hide what the configuration no longer has. With `--socket`, that file may be another daemon's, so it is used only if
-    // it leads to the same history.
+    // Hide the apps and servers that the configuration no longer has. With `--socket`, the configuration may belong to
+    // another daemon. So it is used only if its history file is the one that the daemon has named.
     if let Ok((config, _)) = files::load_parts(config)
         && beside(Path::new(&*config.state), HISTORY) == Path::new(&pending.file)
     {
@@ -72,8 +77,9 @@ pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure>
     Ok(exit::DONE)
 }
 
-/// Passes on the uptime history that `write-status` has converted from a page of version 0.2 or 0.3. It is moved to a file
-/// beside the history's, from which the daemon imports it.
+/// Passes the uptime history of a page of version 0.2 or 0.3 on to the daemon. `write-status` has converted it into
+/// `.status.import` in the page's folder. This moves it next to `history_file`, where the daemon looks for rows to
+/// import.
 fn import_old_rows(folder: &Path, history_file: &Path) -> Result<(), String> {
     let converted = folder.join(".status.import");
     if let Ok(rows) = fs::read(&converted) {
@@ -90,6 +96,7 @@ fn ask_daemon(socket: &Path) -> Result<DaemonState, Failure> {
     Ok(DaemonState::Running { node, code, problems, why })
 }
 
+/// Whether the file at `path` has this hash, and is younger than [`PAGE_AGE_MAX`].
 fn is_current(path: &Path, hash: u32) -> bool {
     let Ok(modified) = path.metadata().and_then(|metadata| metadata.modified()) else { return false };
     modified.elapsed().is_ok_and(|age| age < PAGE_AGE_MAX)

@@ -12,7 +12,8 @@ use crate::delivery::inputs::tag::{self, Hash, Tag};
 use crate::driver::os::exit;
 use crate::tags::Name;
 
-/// Finds an app and an address of `node` that may still be published. Prefers one in the desired set.
+/// Finds an address of `node` that may still be published, and returns it with its app's name. It prefers an address
+/// that is in the desired set, because waiting will not remove that one.
 pub fn still_published<'a>(
     socket: &Path,
     why: &'a Why,
@@ -25,6 +26,7 @@ pub fn still_published<'a>(
         let mut own = app.addresses.iter().filter(|address| address.node == node);
         let Some(address) = own.find(|address| address.shown != Some(false) || in_doubt) else { continue };
 
+        // Only a node that has a job for the app knows its published set.
         let has_handler_here = !app.jobs.is_empty();
         if !has_handler_here && !has_handler_elsewhere(socket, &app.name)? {
             continue; // Nothing publishes this app.
@@ -34,6 +36,7 @@ pub fn still_published<'a>(
                  removed: run `picored why` on a node that has the handler";
             return Err(Failure::new(exit::REFUSED, text.into()));
         }
+        // Keep the address that was found earlier only if it is in the desired set.
         if found.is_none_or(|(_, earlier)| !is_desired(earlier)) {
             found = Some((app.name.as_str(), address));
         }
@@ -43,6 +46,7 @@ pub fn still_published<'a>(
 
 /// The message about an address that [`still_published`] has found.
 pub fn still_published_text(why: &Why, remaining: &WhyAddress) -> String {
+    // `waiting` says why this node may make no changes at all. That goes before the reason for the single address.
     let reason = why.waiting.as_ref().unwrap_or(&remaining.why);
     let state = if remaining.shown == Some(true) { "is still" } else { "may still be" };
     format!("{} {state} published: {reason} (see `picored why`)", remaining.address)
@@ -53,14 +57,16 @@ pub fn is_desired(address: &WhyAddress) -> bool {
     address.publish == Some(true)
 }
 
-/// Whether the latest run is unfinished or failed, so that it is unknown what DNS has. Each node's tag for the job has the
-/// number of its last run and a hash of the set that it has published. The highest number is the latest run.
+/// Whether the job's latest run is unfinished or has failed, so that it is unknown what DNS has.
+///
+/// `job.records` holds each node's tag for the job, with the number of its last run and a hash of the set that it has
+/// published. The tag with the highest number is that of the latest run.
 fn is_in_doubt(job: &WhyJob) -> bool {
     let tags = job.records.iter().filter_map(|(node, record)| Some((Tag::parse(record)?, node)));
     tags.max_by_key(|(tag, node)| (tag.number, *node)).is_some_and(|(tag, _)| tag.hash == Hash::Unknown)
 }
 
-/// Whether another node has a handler for the app: its record is among the tags.
+/// Whether any member has a handler for the app, which shows in a tag `h.HANDLER.APP`.
 fn has_handler_elsewhere(socket: &Path, app: &str) -> Result<bool, Failure> {
     let Members { members } = reply_to(socket, &Request::Members)?.require("members")?.parse()?;
     let is_of_app = |name: &str| match Name::parse(name) {

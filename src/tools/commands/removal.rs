@@ -21,26 +21,30 @@ use crate::text::visible;
 pub const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The time for a simultaneous command on another node to become known here.
 pub const GOSSIP_DELAY: Duration = Duration::from_secs(1);
+/// The pause between two requests to the daemon.
 pub const POLL: Duration = Duration::from_millis(50);
 /// The pause between two requests during a wait that may take an hour.
 pub const SLOW_POLL: Duration = Duration::from_millis(300);
 
-/// The scope of the maintenance. The defaults are all apps and this node.
+/// What the maintenance covers.
 #[derive(Clone, Copy)]
 pub struct Withdrawn<'a> {
+    /// `None` means all apps.
     pub app: Option<&'a str>,
+    /// `None` means this node.
     pub node: Option<&'a str>,
 }
 
 /// An address that is still published.
 pub struct StillPublished {
+    /// The message for the operator, with the address and the reason.
     pub text: String,
-    /// Whether to cancel the maintenance, because waiting longer would not help and it would do harm.
+    /// Whether the maintenance should be cancelled. The function `should_cancel` has the rules.
     pub should_cancel: bool,
 }
 
-/// Waits until the addresses are removed, except those of the apps in `except`. Returns an address that is still
-/// published after `patience`, or that a safety rule keeps.
+/// Waits until the addresses are removed, and then returns `None`. The apps in `except` are not waited for. It gives up
+/// and returns an address if that is still published after `patience`, or if a safety rule keeps it.
 pub fn await_removal(
     socket: &Path,
     what: Withdrawn<'_>,
@@ -62,6 +66,8 @@ pub fn await_removal(
             return Ok(None);
         };
         let instances = instances(socket, app)?;
+        // Another server is kept too, and comes later by name. That one cancels its maintenance, so this one goes on
+        // waiting.
         let another_cancels = instances.iter().any(|other| is_kept_in_maint(other) && *other.node > *node);
         if !is_desired(remaining) || another_cancels {
             needed_since = None;
@@ -83,12 +89,14 @@ pub fn await_removal(
 /// Whether to cancel the maintenance of `node`, whose address `remaining` is still published.
 fn should_cancel(why: &Why, remaining: &WhyAddress, instances: &[Instance], node: &str) -> bool {
     if instances.iter().all(|instance| instance.node == node) {
-        return false; // No other server could take its visitors.
+        // This is the only server of the app, so cancelling would not help: no other could ever take its visitors.
+        return false;
     }
     if is_desired(remaining) {
         return true; // A safety rule keeps the address, so waiting will not help.
     }
-    // The removal is decided, but it cannot happen while this node may not act. A failed server stays in maintenance anyway.
+    // The address is to be removed, but `waiting` says that this node may make no changes now. Then the maintenance is
+    // cancelled, unless the server is not running anyway.
     why.waiting.is_some() && instances.iter().any(|instance| instance.node == node && is_running(instance))
 }
 
@@ -104,6 +112,7 @@ fn is_running(instance: &Instance) -> bool {
 
 /// Whether a safety rule keeps a running instance published although it is in maintenance.
 fn is_kept_in_maint(instance: &Instance) -> bool {
+    // `withdrawn_by` is set if the maintenance was ordered on another node.
     let is_in_maint = instance.state == AppState::Maint || instance.withdrawn_by.is_some();
     // In the reply to `status`, `published` means the desired set.
     is_running(instance) && instance.published && is_in_maint

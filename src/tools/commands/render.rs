@@ -10,6 +10,7 @@ use crate::text::{duration, visible};
 /// Lists each app with its addresses, its active safety rule and its handlers. `answers` has what DNS says, for each app.
 pub fn why(why: &Why, answers: &[Vec<String>], colour: bool) -> String {
     let mut out = String::new();
+    // `waiting` says why this node may make no changes, and `short` what the daemon has left out of a long reply.
     safety(&mut out, why.waiting.as_deref());
     optional(&mut out, "note", why.short.as_ref());
     for (index, app) in why.apps.iter().enumerate() {
@@ -21,6 +22,7 @@ pub fn why(why: &Why, answers: &[Vec<String>], colour: bool) -> String {
     out
 }
 
+/// Appends one app's part of `why`: the table of its addresses, and the labelled lines below it.
 fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     push_line(out, "");
     push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
@@ -31,6 +33,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in &app.addresses {
         table.row(&[&address.address, or_dash(&address.node)]);
+        // `publish` says whether the address is in the desired set, and `shown` whether it is in the published set.
         yes_or_no(&mut table, address.publish);
         yes_or_no(&mut table, address.shown);
         table.cell(&address.why);
@@ -47,6 +50,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     if let Some(primary) = &app.primary {
         labelled(out, "  primary", primary);
     }
+    // `holds` is the answer of `picored holds`: whether the app is active on this server.
     if let Some(holds) = app.holds {
         labelled(out, "  active", if holds { "yes, on this server" } else { "not on this server" });
     }
@@ -55,6 +59,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     }
 }
 
+/// Appends the lines about one handler of an app: where it runs, what it waits for, and what it last said.
 fn why_job(out: &mut String, job: &WhyJob) {
     let mut text = job.handler.clone();
     if let Some(runner) = &job.runner {
@@ -76,22 +81,27 @@ fn yes_or_no(table: &mut Table, value: Option<bool>) {
     }
 }
 
-/// Lists each job. `dry_runs` is empty or holds one result per job.
+/// Formats the reply to `sync`: for each job, the desired set and the changes. `dry_runs` is empty, or holds the result
+/// of a dry run for each job.
 pub fn synced(synced: &Synced, dry_runs: &[String], colour: bool) -> String {
     let mut out = String::new();
     for (index, job) in synced.jobs.iter().enumerate() {
+        // `here` says whether this node runs the handler.
         let tone = if job.here { Tone::Good } else { Tone::Warning };
         let [handler, app, text] = [&job.handler, &job.app, &job.text].map(|text| visible(text));
         push_line(&mut out, &tone.paint(&[&handler, " for ", &app, ": ", &*text].concat(), colour));
         let set = job.publish.as_deref().map_or("none".into(), listed);
         labelled(&mut out, "  wanted", &set);
         labelled(&mut out, "  add", &listed(&job.add));
+        // `removes_unknown` is set if the published set is unknown, so that the run removes all other addresses. It
+        // lists the absent servers whose addresses may be among them.
         let remove = match job.removes_unknown.as_deref() {
             None => listed(&job.remove),
             Some([]) => "any other address that is published".into(),
             Some(absent) => format!("any other address that is published, such as {}", listed(absent)),
         };
         labelled(&mut out, "  remove", &remove);
+        // `said` is what the handler last said that it changed, or why it fails.
         optional(&mut out, "  before", job.said.as_ref());
         optional(&mut out, "  safety", job.guard.as_ref());
         optional(&mut out, "  records", dry_runs.get(index));
@@ -119,10 +129,12 @@ pub fn test_result(result: &TestResult, colour: bool) -> String {
     let took = duration(Duration::from_millis(result.took_ms));
     let (exit, meaning) = (visible(&result.exit), visible(&result.meaning));
     let text = tone.paint(&[&exit, " after ", &took, " (", &*meaning, ")"].concat(), colour);
+    // This is a labelled line, whose label takes 10 columns. `labelled` would escape the codes for the colour.
     push_line(&mut out, &[padded("ended", 10), text].concat());
     out
 }
 
+/// Appends a heading, and the lines of `text` indented below it.
 fn block(out: &mut String, name: &str, text: &str) {
     push_line(out, name);
     if text.trim().is_empty() {
@@ -131,6 +143,7 @@ fn block(out: &mut String, name: &str, text: &str) {
     text.trim_end().lines().for_each(|line| indented(out, line));
 }
 
+/// Formats the reply to a simple command, which is one message.
 pub fn done(done: &Done) -> String {
     visible(&done.message).into_owned() + "\n"
 }

@@ -20,6 +20,7 @@ struct Cell {
 
 /// Rows of cells under a header.
 pub struct Table {
+    /// The number of cells in a row.
     columns: usize,
     /// All cells, row by row, beginning with the header.
     cells: Vec<Cell>,
@@ -42,11 +43,12 @@ impl Table {
         texts.iter().for_each(|text| self.cell(text));
     }
 
-    /// Adds the next cell, in the colour that belongs to the word's value.
+    /// Adds a cell with a state from the daemon's reply, such as `up`, in the colour of that state.
     pub fn word<T: Named + Into<Tone>>(&mut self, word: &Word<T>) {
         self.toned(word, word.into());
     }
 
+    /// Adds the next cell, in the colour of `tone`.
     pub fn toned(&mut self, text: &str, tone: Tone) {
         self.cells.push(Cell { text: visible(text).into_owned(), tone });
     }
@@ -61,23 +63,27 @@ impl Table {
         out
     }
 
-    /// Narrows the widest columns until the table fits. Words, such as addresses, are broken only as a last resort.
+    /// The width of each column. The widest columns are narrowed until the table fits. Words, such as addresses, are
+    /// broken only as a last resort.
     fn widths(&self) -> Vec<usize> {
         // For each column: the width of its widest cell, and that of its longest word, below which it should not shrink.
-        let (mut widths, mut words) = (vec![0; self.columns], vec![COLUMN_MIN; self.columns]);
+        let (mut widths, mut minimums) = (vec![0; self.columns], vec![COLUMN_MIN; self.columns]);
         for row in self.cells.chunks(self.columns) {
-            for ((width, word), cell) in widths.iter_mut().zip(&mut words).zip(row) {
+            for ((width, minimum), cell) in widths.iter_mut().zip(&mut minimums).zip(row) {
                 *width = columns(&cell.text).max(*width);
-                *word = cell.text.split(' ').map(columns).fold(*word, usize::max);
+                *minimum = cell.text.split(' ').map(columns).fold(*minimum, usize::max);
             }
         }
         let room = WIDTH.saturating_sub(GAP * (self.columns - 1));
-        let words_fit = widths.iter().zip(&words).map(|(width, word)| width.min(word)).sum::<usize>() <= room;
+        // If the table is too wide even with every column at its minimum, words have to be broken.
+        let words_fit =
+            widths.iter().zip(&minimums).map(|(width, minimum)| width.min(minimum)).sum::<usize>() <= room;
         if !words_fit {
-            words.fill(COLUMN_MIN);
+            minimums.fill(COLUMN_MIN);
         }
+        // Take one column of the screen at a time from the widest table column that is above its minimum.
         while widths.iter().sum::<usize>() > room {
-            match widths.iter_mut().zip(&words).filter(|(width, word)| **width > **word).max() {
+            match widths.iter_mut().zip(&minimums).filter(|(width, minimum)| **width > **minimum).max() {
                 Some((width, _)) => *width -= 1,
                 None => break,
             }
@@ -113,6 +119,8 @@ pub fn wrap(text: &str, room: usize) -> Vec<String> {
     let letters: Vec<char> = text.chars().collect();
     let (mut lines, mut rest) = (Vec::new(), letters.as_slice());
     while let Some(fits) = overflow(rest, room) {
+        // Break at the last space or comma that fits, or else within the word. A space may lie just past the end of the
+        // line, because it is dropped.
         let head = rest.get(..=fits).unwrap_or_default();
         let space = head.iter().rposition(|&c| c == ' ').filter(|&at| at > 0);
         let comma = head.iter().take(fits).rposition(|&c| c == ',').map(|at| at + 1);
@@ -124,7 +132,8 @@ pub fn wrap(text: &str, room: usize) -> Vec<String> {
     lines
 }
 
-/// Returns how many characters fit (at least one), or `None` if all do.
+/// If `text` is wider than `room` columns, returns how many of its characters fit, but at least one. Returns `None` if
+/// the text needs no break.
 fn overflow(text: &[char], room: usize) -> Option<usize> {
     let mut used = 0;
     let too_far = text.iter().position(|&c| {

@@ -19,6 +19,7 @@ pub enum Tone {
 impl Tone {
     /// Returns `text` in this tone's colour, or unchanged if `colour` is false.
     pub fn paint(self, text: &str, colour: bool) -> String {
+        // The terminal's codes for green, yellow and red.
         let code = match self {
             Self::Good => "32",
             Self::Warning => "33",
@@ -31,6 +32,7 @@ impl Tone {
 
 impl<T: Named + Into<Self>> From<&Word<T>> for Tone {
     fn from(word: &Word<T>) -> Self {
+        // A `Word` is a state's name in the daemon's reply. One that this version does not know gets no colour.
         word.known().map_or(Self::Plain, Into::into)
     }
 }

@@ -1,4 +1,5 @@
-//! `picored uptime`: reads the history's file, and adds what the daemon has not written yet.
+//! `picored uptime`: prints the uptime of each app and a list of outages. It reads the history's file, and adds what
+//! the daemon has not written yet.
 
 use core::time::Duration;
 use std::path::Path;
@@ -18,10 +19,12 @@ use crate::safety::ranking::Verdict;
 use crate::text::{duration, rfc3339};
 use crate::tools::history_files;
 
+/// The note below the tables, on how the figures are counted.
 const COUNTED: &str = "A failure counts for its server's share of the visitors, from its start until
 DNS has changed and the TTL has run out. A partial failure counts by its share
 of the checks. Faults of DNS or of the visitors' networks are not seen.\n";
 
+/// Runs the command, and returns the exit code.
 pub fn uptime(socket: &Path, config: &Path, json: bool) -> Result<u8, Failure> {
     let pending = pending(socket, config)?;
     let history = history_files::read(&pending).map_err(Failure::system)?;
@@ -34,6 +37,7 @@ pub fn uptime(socket: &Path, config: &Path, json: bool) -> Result<u8, Failure> {
 pub fn pending(socket: &Path, config: &Path) -> Result<Pending, Failure> {
     match reply_to(socket, &Request::History) {
         Ok(reply) => reply.parse(),
+        // An error such as a lack of permission is reported. The daemon may well be running then.
         Err(failure) if failure.code == exit::SYSTEM => Err(failure),
         Err(_) => {
             let file = beside(&client::named(config).state, HISTORY).to_string_lossy().into();
@@ -49,13 +53,15 @@ fn render(report: &UptimeReport<'_>) -> String {
     format!("{}\n{}\n{COUNTED}", figures_table(&report.apps, report.now), outages_table(&report.incidents))
 }
 
+/// The table with a row for each app and period, such as the last 30 days. `now` is in seconds since 1970.
 fn figures_table(apps: &[AppFigures<'_>], now: u32) -> String {
     let mut table = Table::new(&["APP", "LAST", "SITE", "AVERAGE SERVER", "VISITORS LOST", "NOT SEEN"]);
 
     for app in apps {
-        let age = now.saturating_sub(app.since);
+        let history_secs = now.saturating_sub(app.since);
         for period in &app.periods {
-            let last = secs(age.min(period.days * DAY).into());
+            let last = secs(history_secs.min(period.days * DAY).into());
+            // `site` is the visitors' uptime. Only an app that a handler publishes has one.
             let lost = if period.site.is_some() { secs(period.lost_ms.div_ceil(1000)) } else { "-".into() };
             let unseen = secs(period.unseen_secs);
             table.row(&[
@@ -67,8 +73,8 @@ fn figures_table(apps: &[AppFigures<'_>], now: u32) -> String {
                 &unseen,
             ]);
 
-            // Longer periods than the history would repeat the figures.
-            if period.days * DAY >= age {
+            // This period covers the whole history, so the longer ones would only repeat its figures.
+            if period.days * DAY >= history_secs {
                 break;
             }
         }
@@ -76,6 +82,7 @@ fn figures_table(apps: &[AppFigures<'_>], now: u32) -> String {
     table.render(false)
 }
 
+/// The table with a row for each outage.
 fn outages_table(outages: &[Outage<'_>]) -> String {
     if outages.is_empty() {
         return "No outages.\n".into();
@@ -83,6 +90,7 @@ fn outages_table(outages: &[Outage<'_>]) -> String {
 
     let mut table = Table::new(&["BEGAN (UTC)", "SERVER", "APP", "STATE", "FOR", "VISITORS LOST"]);
     for outage in outages {
+        // The first 19 characters are the date and the time, without milliseconds.
         let began = rfc3339(Duration::from_secs(outage.began.into()))[..19].replace('T', " ");
         let server = if outage.node.is_empty() { "(all)" } else { outage.node };
         let apps = match &outage.apps[..] {

@@ -15,12 +15,13 @@ use crate::tools::lookup::compare::Comparison;
 use crate::tools::lookup::unmanaged::NoAnswer;
 use crate::tools::lookup::{self, DnsClient, Managed};
 
-/// The time after which the look-up of no further name begins.
+/// Names are looked up one after the other. Once this time has passed, the remaining ones are skipped.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
 /// The extra time for finishing the look-up of the last name. The resolver gets two questions for each of the zone's
 /// name servers.
 const LAST_NAME_TIME_MAX: Duration = Duration::from_secs(7);
 
+/// Prints the reply to `why`, with a line about DNS for each name of each app. Returns the exit code.
 pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
     let why: Why = reply_to(socket, request)?.parse()?;
     let config = files::load_parts(config).ok().map(|(config, _)| config);
@@ -41,6 +42,7 @@ fn answer(client: &mut DnsClient, began: Instant, name: &Managed<'_>, app: &WhyA
         return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
     }
     match compare(client, name, app) {
+        // `unmanaged` looks for records of the name that get no failover, such as AAAA records that no handler updates.
         Some(comparison) => match client.unmanaged(name, &comparison, &addresses(app, |_| true)) {
             Ok(Some(unmanaged)) => format!("{comparison}; but {unmanaged}"),
             Ok(None) | Err(NoAnswer) => comparison.to_string(),
@@ -50,14 +52,18 @@ fn answer(client: &mut DnsClient, began: Instant, name: &Managed<'_>, app: &WhyA
     }
 }
 
+/// The DNS names that the app's handlers update.
 fn names_of<'a>(config: &'a Config, app: &WhyApp) -> Vec<Managed<'a>> {
     let mut names = lookup::managed(config);
     names.retain(|name| app.jobs.iter().any(|job| *job.handler == *name.handler.name));
     names
 }
 
+/// Looks the name up, and compares the answer with the app's published set. `None` if the name servers do not answer.
 fn compare(client: &mut DnsClient, name: &Managed<'_>, app: &WhyApp) -> Option<Comparison> {
-    client.compare(name, &addresses(app, |row| row.shown == Some(true)), &addresses(app, |_| true))
+    let published = addresses(app, |row| row.shown == Some(true));
+    let known = addresses(app, |_| true);
+    client.compare(name, &published, &known)
 }
 
 /// The app's addresses for which `counts` is true.

@@ -2,6 +2,8 @@
 //!
 //! `removal.rs` does the waiting, and says when the maintenance has to be cancelled because this server is needed. With
 //! `--wait`, the command first waits for a *turn*, so that only one server is out at a time.
+//!
+//! The file also has the warning for an app that was forced down but stays published.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,6 +17,7 @@ use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::text::{duration, visible};
 
+/// Appended to the error message if the maintenance was cancelled.
 const CANCELLED: &str = ". The maintenance was cancelled; try again later";
 
 /// Starts the maintenance. It succeeds only once the addresses are removed, so that `picored maint on && poweroff` is
@@ -31,8 +34,10 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
     Err(Failure::new(exit::REFUSED, text))
 }
 
-/// `maint on --wait`: waits for this server's turn, and then for the removal of its addresses. If that fails, no reboot
-/// follows, so it cancels the maintenance.
+/// `maint on --wait`: waits for this server's turn, and then for the removal of its addresses.
+///
+/// If they are not removed, the command fails, and the caller will not go on to reboot. So the turn is cancelled, and
+/// the server returns.
 pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, Failure> {
     let start = Instant::now();
     await_turn(socket, request, wait)?;
@@ -85,6 +90,7 @@ pub fn stays_published(socket: &Path, app: &str) -> Option<String> {
     let start = Instant::now();
     loop {
         let why: Why = reply_to(socket, &Request::Why { app: Some(app.into()) }).ok()?.parse().ok()?;
+        // The reply is about this one app. If it has no handler here, there is nothing to warn of.
         let addresses = &why.apps.iter().find(|app| !app.jobs.is_empty())?.addresses;
         if let Some(kept) = addresses.iter().find(|address| address.node == why.node && is_desired(address)) {
             return Some(format!("{} stays published: {}", kept.address, visible(&kept.why)));
@@ -96,7 +102,7 @@ pub fn stays_published(socket: &Path, app: &str) -> Option<String> {
     }
 }
 
-/// Ends this maintenance and leaves the node's other overrides in place.
+/// Ends this maintenance. The request's `exact` leaves the node's other overrides in place.
 fn cancel(socket: &Path, what: Withdrawn<'_>) -> Result<(), Failure> {
     let [app, node] = [what.app, what.node].map(|name| name.map(str::to_owned));
     let (by, reason, for_secs) = (None, None, None);

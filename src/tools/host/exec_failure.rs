@@ -14,6 +14,7 @@ pub const CANNOT_RUN: u8 = 126;
 /// The shell's exit code for a missing program.
 pub const NOT_FOUND: u8 = 127;
 
+/// A failure with this message and the exit code [`CANNOT_RUN`].
 pub fn cannot_run(text: String) -> Failure {
     Failure { code: CANNOT_RUN, text }
 }

@@ -42,7 +42,8 @@ pub struct Replacement<'a> {
 }
 
 impl<'a> Replacement<'a> {
-    /// The draft always has the same name, so the next replacement removes one that a killed process has left.
+    /// Prepares to replace the file at `path`. The draft always has the same name, so if a killed process has left one
+    /// behind, the next replacement removes it.
     pub fn of(path: &'a Path, access: Access) -> Self {
         Self { path, draft: temp_path(path), access, owner: Owner::ThisProcess }
     }
@@ -51,7 +52,8 @@ impl<'a> Replacement<'a> {
         Self { owner, ..self }
     }
 
-    /// Gives this process a draft of its own, for a file that another process may replace at the same time.
+    /// Puts this process's ID into the name of the draft. Use it for a file that another process may replace at the
+    /// same time.
     pub fn beside_other_writers(self) -> Self {
         Self { draft: self.path.with_extension(format!("picored-{}", std::process::id())), ..self }
     }
@@ -84,6 +86,7 @@ impl<'a> Replacement<'a> {
         Ok(())
     }
 
+    /// Creates an empty draft with its final owner and permissions.
     fn create_draft(&self) -> io::Result<File> {
         remove(&self.draft)?;
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.draft)?;

@@ -12,11 +12,13 @@ use crate::driver::net::advertise;
 use crate::driver::net::request::Connection;
 use crate::limits::HTTP_BODY_MAX;
 
-/// A prefix for a request to `picored-https`. It makes that program append a NUL and the response's bytes to its reply.
+/// A prefix for a request to `picored-https`, the child process that speaks TLS. That program normally prints only the
+/// outcome of the request. With this prefix, a NUL and the raw response follow.
 pub const WITH_ANSWER: &str = "answer=\0";
-/// The longest body, with room for its headers and framing.
+/// The most bytes of a raw response that are kept: the longest body, with room for its headers and chunk markers.
 const RECORDED_MAX: usize = 2 * HTTP_BODY_MAX;
 
+/// An HTTP response.
 pub struct Page {
     pub status: u16,
     /// The names are in lower case.
@@ -37,6 +39,7 @@ impl Page {
     }
 
     fn fetch_with(body: Body, request: &HttpTarget, timeout: Duration) -> Result<Self, String> {
+        // Accept every status, so that an error page is returned too.
         let request = HttpTarget { status: (200..600).collect(), body, ..request.clone() };
         let (outcome, bytes) = ask(&request, timeout).map_err(|error| blocking::why(&error, timeout))?;
 
@@ -44,6 +47,7 @@ impl Page {
         page.ok_or_else(|| outcome.text().into())
     }
 
+    /// Parses a raw response. Its body may be incomplete.
     pub fn parse(mut bytes: &[u8]) -> Option<Self> {
         loop {
             let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -55,6 +59,7 @@ impl Page {
             bytes = &bytes[length..];
 
             let status = head.code?;
+            // Skip a response such as `100 Continue`, which the real one follows.
             if http::is_interim(status) {
                 continue;
             }
@@ -65,6 +70,7 @@ impl Page {
                     .push((header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into()));
             }
 
+            // `framing` knows where the body ends, and removes the markers of a chunked one.
             let mut framing = http::framing(status, head.headers).ok()?;
             while !bytes.is_empty() {
                 let part = framing.take(bytes).ok()?;
@@ -75,6 +81,7 @@ impl Page {
         }
     }
 
+    /// The value of the first header with this name, which must be in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -82,8 +89,10 @@ impl Page {
 
 /// Makes the request, through `picored-https` if it needs TLS. Returns the check's outcome and the raw response.
 fn ask(request: &HttpTarget, timeout: Duration) -> io::Result<(Outcome, Vec<u8>)> {
+    // Behind NAT, this server's public address may not lead back to it. The request then goes to localhost.
     let target = advertise::without_nat(Target::Http(request.clone().into()));
 
+    // There is a command for a child only if the request needs TLS.
     if let Some(mut job) = ChildCommand::check(&target, timeout, &Default::default()) {
         job.stdin = [WITH_ANSWER.as_bytes(), &job.stdin].concat();
         let (exit, output) = blocking::run(job, timeout)?;
@@ -99,9 +108,10 @@ fn ask(request: &HttpTarget, timeout: Duration) -> io::Result<(Outcome, Vec<u8>)
     Ok((outcome, bytes))
 }
 
-/// Copies the first bytes that are read from a stream, unless `bytes` is `None`.
+/// Wraps a stream, and keeps a copy of the first bytes that are read from it.
 pub struct Recorder<'a, S> {
     pub stream: S,
+    /// Where the copy goes. `None` keeps no copy.
     pub bytes: Option<&'a mut Vec<u8>>,
 }
 

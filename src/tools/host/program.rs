@@ -12,6 +12,7 @@ const PIPE_BUFFER: usize = 64 << 10;
 /// Writes a program's standard input. It runs in a thread of its own.
 pub type Input<'a> = &'a (dyn Fn(&mut dyn Write) -> io::Result<()> + Sync);
 
+/// Whether a program of this name is in picored's fixed `PATH`.
 pub fn is_installed(name: &str) -> bool {
     PATH.split(':').any(|folder| Path::new(folder).join(name).is_file())
 }
@@ -50,7 +51,8 @@ pub fn script_output(script: &str) -> String {
     String::from_utf8_lossy(&done.map(|done| done.stdout).unwrap_or_default()).into()
 }
 
-/// Runs a program with this input, and returns all that it has printed. The caller judges its exit code.
+/// Runs a program with this input, and returns all that it has printed. A bad exit code is not an error here, so the
+/// caller must check it.
 pub fn feed(command: &mut Command, input: Input<'_>) -> Result<Output, String> {
     let mut stdout = Vec::new();
     let output = stream(command, input, &mut |printed| {
@@ -59,7 +61,8 @@ pub fn feed(command: &mut Command, input: Input<'_>) -> Result<Output, String> {
     Ok(Output { stdout, ..output })
 }
 
-/// Runs a program with this input, and passes its standard output to `read` as it comes. The caller judges its exit code.
+/// Runs a program with this input, and passes its standard output to `read` as it comes. The result has its exit code
+/// and its standard error. A bad exit code is not an error here, so the caller must check it.
 pub fn stream(
     command: &mut Command,
     input: Input<'_>,
@@ -71,13 +74,16 @@ pub fn stream(
     let mut stdout = BufReader::with_capacity(PIPE_BUFFER, child.stdout.take().expect("it is piped"));
 
     thread::scope(|scope| {
+        // Input, output and standard error are served at the same time, so that no full pipe can block the program.
         let writer = scope.spawn(move || input(&mut stdin).and_then(|()| stdin.flush()));
         let waiter = scope.spawn(move || child.wait_with_output());
         let was_read = read(&mut stdout);
+        // If `read` has stopped early, closing the pipe keeps the program from waiting for it.
         drop(stdout);
 
         let output = waiter.join().expect("it only waits").map_err(|error| not_started(command, &error))?;
         was_read?;
+        // A failed write matters only if the program has succeeded. Otherwise its own error says more.
         match writer.join().expect("it only writes") {
             Err(error) if output.status.success() => Err(not_started(command, &error)),
             _ => Ok(output),
@@ -102,8 +108,9 @@ pub fn failure(name: &str, output: &Output) -> String {
     }
 }
 
-/// The line of standard error that names the cause: the first with `ERROR`, or else the first that is no warning. MariaDB
-/// prints the statement before the cause, and rsync prints a summary after it.
+/// The line of standard error that names the cause: the first with `ERROR`, or else the first that is not a warning.
+/// Neither the first nor the last line would do, because MariaDB prints the statement before the cause, and rsync
+/// prints a summary after it.
 pub fn cause(said: &[u8]) -> Option<String> {
     let said = String::from_utf8_lossy(said);
     let mut lines =
@@ -127,6 +134,7 @@ pub fn either(name: &'static str, other: &'static str) -> &'static str {
     if !is_installed(name) && is_installed(other) { other } else { name }
 }
 
+/// Fails with advice to install `package` unless the program `name` is installed.
 pub fn require(name: &str, package: &str) -> Result<(), String> {
     if is_installed(name) {
         Ok(())

@@ -1,4 +1,6 @@
 //! Gives picored's service under systemd the rights that an optional feature needs.
+//!
+//! A *drop-in* is a file that adds settings to a systemd service. Each feature has its own.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +11,8 @@ use super::program;
 
 const FOLDER: &str = "/etc/systemd/system/picored.service.d";
 
-/// Writes a drop-in, and restarts picored. It does nothing if the drop-in exists, or under another supervisor.
+/// Writes `text` as the drop-in `name`, and restarts picored. It does nothing if that drop-in exists, or if systemd is
+/// not running picored.
 pub fn widen(name: &str, text: &str) -> Result<(), String> {
     let path = Path::new(FOLDER).join(name);
     if path.exists() || systemctl(&["is-active", "picored"]).is_err() {

@@ -44,13 +44,14 @@ pub fn owner_names(uid: u32, gid: u32) -> String {
     format!("{}:{}", user_name(uid).unwrap_or(uid.to_string()), group_name(gid).unwrap_or(gid.to_string()))
 }
 
-/// The user's and the group's ID for what [`owner_names`] has returned, perhaps on another server.
+/// Turns `USER:GROUP` back into IDs. The text comes from [`owner_names`], which may have run on another server.
 pub fn owner_ids(names: &str) -> Option<(u32, u32)> {
     let (user, group) = names.split_once(':')?;
     Some((find(user).map(|user| user.uid).or(number(user))?, group_id(group).or(number(group))?))
 }
 
-/// Switches to the user and the user's groups. Returns the home directory.
+/// Switches to `user` and that user's groups, and returns the home directory. With `None`, it stays the current user,
+/// and returns that one's home.
 pub fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let own = Account { name: "", uid: getuid(), gid: getgid(), home: "/" };
     let passwd = read_limited("/etc/passwd")?;
@@ -61,6 +62,7 @@ pub fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let account = accounts(&passwd)
         .find(|account| account.name == user)
         .ok_or_else(|| cannot_run(format!("user {user} is not in /etc/passwd")))?;
+    // Only root can switch. Anyone else succeeds only by being that user already.
     if !own.uid.is_root() {
         return match account.uid == own.uid {
             true => Ok(account.home.into()),
@@ -117,7 +119,7 @@ fn groups_of(group: &str, user: &str) -> Vec<Gid> {
     group.lines().filter_map(with_user).collect()
 }
 
-/// A user or group number; `u32::MAX` means "none" to the kernel.
+/// Parses a user or group ID. It rejects `u32::MAX`, which means "none" to the kernel.
 fn number(text: &str) -> Option<u32> {
     text.parse().ok().filter(|&n| n != u32::MAX)
 }

@@ -20,19 +20,23 @@ pub struct NameServer {
 /// What a name's servers answer, taken together.
 #[derive(Default, Serialize)]
 pub struct NameAnswer {
+    /// The addresses that any of the name servers gave, each once.
     pub addresses: Vec<String>,
+    /// The longest TTL of those addresses, in seconds.
     pub ttl: u64,
     /// The name at the end of the chain of CNAMEs, if there is one. The other fields are then about that name.
     pub alias: Option<String>,
-    /// Whether the addresses and the TTL are a proxy's. A failover then neither shows in them nor waits for that TTL.
+    /// Whether the addresses and the TTL are those of Cloudflare's proxy. A failover then does not change these
+    /// addresses, and does not have to wait for this TTL.
     #[serde(rename = "proxied")]
     pub is_proxied: bool,
-    /// Whether one of the types of address has got no answer.
+    /// Set if A or AAAA records were asked for, and no name server answered that question.
     #[serde(skip)]
     pub(super) is_partial: bool,
+    /// The name servers that were asked.
     #[serde(skip)]
     pub(super) asked: Vec<NameServer>,
-    /// The servers that have answered with authority, each once for every type of address that it answered for.
+    /// The name servers that have answered with authority. One that has answered for both A and AAAA is listed twice.
     #[serde(skip)]
     pub(super) answered: Vec<SocketAddr>,
     /// Each address in the replies, with the name server that gave it.
@@ -50,13 +54,14 @@ impl NameAnswer {
         self.addresses.contains(&addr.to_string())
     }
 
-    /// For how long visitors still reach an address after its removal.
+    /// For how many seconds visitors still reach an address after its removal.
     pub(super) fn kept_secs(&self) -> u64 {
         if self.is_proxied { PROXY_SECS } else { self.ttl }
     }
 
-    /// Whether the answer looks like that of Cloudflare's proxy. Only the API could say for sure: a plain record looks
-    /// the same if it has the proxy's TTL and no address from the file.
+    /// Whether the answer looks like that of Cloudflare's proxy: it has the proxy's TTL, and none of the servers'
+    /// addresses from the configuration. A plain record can look the same, and only Cloudflare's API could tell them
+    /// apart.
     pub(super) fn looks_proxied(&self, name: &Managed<'_>) -> bool {
         let has_server = server_addresses(name.config).into_iter().any(|addr| self.has(addr));
         providers::name(name.handler) == "cloudflare" && self.ttl == PROXY_TTL && !has_server

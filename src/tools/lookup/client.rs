@@ -1,8 +1,11 @@
 //! The DNS client, which looks a name up at its zone's own name servers.
 //!
-//! A *kind* is a record type, such as A or AAAA. The methods in `zones.rs` choose the servers to ask: `public_servers_of` gives
-//! those in the zone's NS records. `servers_of` prefers the handler's `DNS_SERVER`, which gets the updates.
-//! `visitors_servers_of` prefers the public ones.
+//! A *kind* is a record type, such as A or AAAA. A [`Managed`] is a name that a handler updates, together with that
+//! handler's settings. One of them is `DNS_SERVER`, the name server to which the handler sends its updates.
+//!
+//! Three methods in `zones.rs` choose the servers to ask. `public_servers_of` gives those in the zone's NS records.
+//! `servers_of` gives `DNS_SERVER` if it is set, and otherwise the public ones. `visitors_servers_of` gives the public
+//! ones, and `DNS_SERVER` only if it finds none.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -24,10 +27,11 @@ const ALIASES_MAX: usize = 4;
 /// records.
 pub struct DnsClient {
     pub(super) transport: Transport,
+    /// This machine's resolvers, which are asked where the name servers are.
     pub(super) resolvers: Vec<SocketAddr>,
-    /// The replies about name servers, by server, name and type.
+    /// A cache of the replies about name servers. The key consists of the server that was asked, the name and the type.
     pub(super) replies: SortedMap<String, Reply>,
-    /// The C library's addresses, by host name and port.
+    /// A cache of the addresses that the C library has found. The key consists of the host name and the port.
     pub(super) resolved: SortedMap<String, Vec<SocketAddr>>,
     /// The time after which no further question is sent.
     deadline: Option<Instant>,
@@ -52,7 +56,7 @@ impl Default for DnsClient {
 }
 
 impl DnsClient {
-    /// A client that sends no further question once `time` has passed.
+    /// A client that sends no further question once `time` has passed. One try may take an eighth of that time.
     pub fn for_time(time: Duration) -> Self {
         Self { deadline: Some(Instant::now() + time), timeout_max: time / 8, ..Self::default() }
     }
@@ -79,6 +83,7 @@ impl DnsClient {
     /// The target of the name's CNAME, as visitors see it.
     pub fn alias_of(&mut self, name: &Managed<'_>) -> Option<String> {
         let target = self.own_records(name, Self::visitors_servers_of)?.alias?;
+        // `renamed` puts the target into lower case, and removes its final dot.
         Some(name.renamed(&target).name)
     }
 
@@ -106,7 +111,8 @@ impl DnsClient {
     fn own_records(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<NameAnswer> {
         let mut answer = NameAnswer { asked: servers(self, name), ..NameAnswer::default() };
         for kind in name.kinds().numbers() {
-            answer.is_partial |= !self.add_records(&mut answer, &name.name, kind);
+            let is_answered = self.add_records(&mut answer, &name.name, kind);
+            answer.is_partial |= !is_answered;
         }
 
         if answer.answered.is_empty() { None } else { Some(answer) }

@@ -19,10 +19,12 @@ pub struct Comparison {
     /// How many types of address the handler manages: 1 or 2.
     kinds: usize,
     pub agreement: Agreement,
-    /// Whether the answer looks like a proxy's: it has addresses, and none of them is a server's.
+    /// Whether the answer looks like that of any proxy: it has addresses, and none of them is a server's.
+    /// `answer.is_proxied` is narrower, and is set only for Cloudflare's proxy.
     pub is_proxied: bool,
 }
 
+/// How the answer relates to the published addresses.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Agreement {
     Same,
@@ -54,6 +56,7 @@ impl DnsClient {
             answer,
             published,
             kinds: name.kinds().numbers().count(),
+            // A placeholder. The real value is worked out below, with the methods of the comparison.
             agreement: Agreement::Same,
         };
         let Comparison { answer, published, .. } = &comparison;
@@ -68,8 +71,10 @@ impl DnsClient {
         Some(comparison)
     }
 
-    /// Whether `DNS_SERVER` itself answers something else than was published. A successful run has confirmed the
-    /// records there with the handler's key, so without the key that server must be answering from another view.
+    /// Whether `DNS_SERVER` has several views, which is assumed if even its own answer differs from what was published.
+    ///
+    /// The handler's successful run has confirmed the records at that server, with signed requests. This look-up is not
+    /// signed. So if it gets other records, they must come from another view.
     fn is_other_view(&mut self, name: &Managed<'_>, published: &[String]) -> bool {
         !variable(name.handler, "DNS_SERVER").is_empty()
             && self.look_up(name).is_some_and(|primary| !is_same(&primary, published))
@@ -77,6 +82,7 @@ impl DnsClient {
 }
 
 impl Comparison {
+    /// Whether the answer has none of the published addresses.
     pub fn lacks_all_published(&self) -> bool {
         !self.published.iter().any(|addr| self.answer.addresses.contains(addr))
     }
@@ -89,7 +95,8 @@ impl Comparison {
         format!("DNS {fault} for {} (at {})", self.name, self.wrong_hosts())
     }
 
-    /// The name servers that give no address, or one that is not published.
+    /// The host names of the name servers that give no address, or one that is not published. It is empty if there are
+    /// none.
     fn wrong_hosts(&self) -> String {
         self.hosts(|server| {
             let given = self.answer.sources.iter().filter(|(source, _)| *source == server);
@@ -144,10 +151,12 @@ impl fmt::Display for Comparison {
     }
 }
 
+/// Whether the answer has exactly the published addresses.
 fn is_same(answer: &NameAnswer, published: &[String]) -> bool {
     without(&answer.addresses, published).is_empty() && without(published, &answer.addresses).is_empty()
 }
 
+/// The addresses that are not among `others`.
 fn without<'a>(addresses: &'a [String], others: &[String]) -> Vec<&'a str> {
     addresses.iter().filter(|address| !others.contains(address)).map(String::as_str).collect()
 }

@@ -12,14 +12,16 @@ use super::{DnsClient, Managed, providers};
 use crate::config::Config;
 use crate::control::Why;
 
-/// How long a zone's secondary servers may take to follow, unless the provider is known to be slower.
+/// How long a zone's secondary servers may take to get a change, unless the provider is known to be slower.
 const SPREAD_MAX: Duration = Duration::from_secs(600);
 /// The time after which [`Drain::still_answered`] leaves the remaining names to its next call.
 const CALL_TIME: Duration = Duration::from_secs(2);
 
 /// Watches the name servers while this server's addresses are removed from DNS.
 pub struct Drain<'a> {
+    /// The apps that this server leaves.
     apps: Vec<String>,
+    /// The DNS names of those apps, each with what its name servers have answered so far.
     names: Vec<Watched<'a>>,
     /// The index of the name to ask about next.
     next: usize,
@@ -43,26 +45,29 @@ impl<'a> Drain<'a> {
             names.push(Watched::new(&mut client, name).ok_or_else(|| unknown(name))?);
         }
 
-        // One name without addresses has no visitors. If none has any, the wrong servers were probably asked.
+        // `before` is the answer from before the removal. A single name without addresses is fine, and simply has no
+        // visitors. But if no name has any, the wrong name servers were probably asked.
         if !names.is_empty() && names.iter().all(|name| name.before.addresses.is_empty()) {
             return Err(unknown(&managed[0]));
         }
         Ok(Self { apps: apps.to_vec(), names, next: 0, client, began: Instant::now() })
     }
 
-    /// How long the name servers may take to follow.
+    /// The longest wait for all name servers to have the change.
     pub fn spread_max(&self) -> Duration {
         let limits =
             self.names.iter().map(|watched| providers::patience(watched.name.handler).max(SPREAD_MAX));
         limits.max().unwrap_or_default()
     }
 
-    /// Names a name server that may still hand out a removed address. A call takes up to about 5 s.
+    /// Asks the name servers again. Returns a message about one that may still hand out a removed address, or `None` if
+    /// the wait is over. A call takes up to about 5 s.
     pub fn still_answered(&mut self, why: &Why) -> Option<String> {
         for watched in &mut self.names {
             watched.find_removed(why, &self.apps);
         }
 
+        // At the start of each round through the names, the name servers that did not answer get another chance.
         if self.next == 0 {
             self.client.transport.forget_unresponsive();
         }
@@ -84,8 +89,9 @@ impl<'a> Drain<'a> {
         Duration::from_secs(self.names.iter().map(|watched| watched.before.kept_secs()).max().unwrap_or(0))
     }
 
-    /// A line for the operator if the wait has ended without some name servers.
+    /// A warning for the operator if some name servers never confirmed the removal, because they did not answer.
     pub fn warning(&self) -> Option<String> {
+        // Names whose removal cannot be seen in DNS, as behind a proxy, were not asked about.
         let asked = self.names.iter().filter(|watched| watched.shows_removal());
         let mut hosts: Vec<_> = asked.flat_map(|watched| watched.spread.unconfirmed_hosts()).collect();
         hosts.sort_unstable();

@@ -1,8 +1,10 @@
 //! Finds the addresses of name servers, whose host names `zones.rs` has found.
 //!
-//! The answer should be what a visitor's resolver gets, so /etc/hosts is used only as a last resort. A *stub* is a forwarder on
-//! this machine, such as systemd-resolved, which may make up answers from that file. `primary` is the handler's `DNS_SERVER`,
-//! which is asked too.
+//! The answer should be what a visitor's resolver gets, so /etc/hosts is used only as a last resort. A *stub* is a
+//! forwarder on this machine, such as systemd-resolved, which may make up answers from that file.
+//!
+//! The parameter `primary` is the name server to which the handler sends its updates (`DNS_SERVER`), or empty. It is
+//! asked for the addresses too.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -39,7 +41,7 @@ impl DnsClient {
         let mut addrs = Vec::new();
         for resolver in self.resolvers.clone() {
             addrs = self.addresses_from(resolver, host);
-            // A stub takes loopback addresses from /etc/hosts.
+            // A loopback address is dropped, because a stub has probably taken it from /etc/hosts.
             addrs.retain(|addr| !addr.ip().is_loopback());
             if !addrs.is_empty() {
                 break;
@@ -52,6 +54,7 @@ impl DnsClient {
         if addrs.is_empty() { self.system_addresses(host, PORT) } else { addrs }
     }
 
+    /// Asks one server for the host's IPv4 and IPv6 addresses.
     fn addresses_from(&mut self, server: SocketAddr, host: &str) -> Vec<SocketAddr> {
         let replies = [A, AAAA].map(|kind| self.ask_once(server, host, kind));
         replies
@@ -64,7 +67,9 @@ impl DnsClient {
 
     /// Asks the C library for the host's addresses, and keeps the answer.
     pub(super) fn system_addresses(&mut self, host: &str, port: u16) -> Vec<SocketAddr> {
-        // The C library has no deadline, and would wait for the same dead resolver.
+        // The C library cannot be given a deadline. If the first resolver is known to be dead, the library would wait
+        // for it too. So a client with short timeouts does not ask the library, unless `host` is an address and needs
+        // no resolver.
         let would_hang = self.resolvers.first().is_some_and(|&first| self.transport.is_unresponsive(first));
         let is_in_a_hurry = self.timeout_max < RESOLVER_TIMEOUT;
         let needs_resolver = host.parse::<IpAddr>().is_err();

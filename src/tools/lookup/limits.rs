@@ -13,10 +13,10 @@ use crate::text::duration;
 const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
 const DAY: u32 = 24 * HOUR;
-/// The time within which the README promises a failover.
+/// The time within which the project's main README promises a failover.
 const PROMISED: Duration = Duration::from_secs(90);
-/// The part of a failover's time that is not due to a limit: before the first run starts, and from the end of the wait
-/// until the last run has ended.
+/// The time that a failover takes apart from waiting for a rate limit. It covers the time before the first handler
+/// starts, and the last run itself.
 const OVERHEAD: Duration = Duration::from_secs(25);
 /// How much later a failover begins in a cluster of only two servers.
 const PAIR_DELAY: Duration = Duration::from_secs(10);
@@ -26,6 +26,7 @@ const PAIR_DELAY: Duration = Duration::from_secs(10);
 pub struct Limit {
     pub requests: u32,
     pub secs: u32,
+    /// Whether writes count towards the limit. Reads always do.
     pub counts_writes: bool,
     /// Whether each server has the whole limit to itself.
     pub is_per_server: bool,
@@ -57,10 +58,12 @@ pub fn of_provider(name: &str) -> &'static [Limit] {
 }
 
 impl Limit {
+    /// A limit on all requests of the account.
     const fn of(requests: u32, secs: u32) -> Self {
         Self { requests, secs, counts_writes: true, is_per_server: false, locks_out: false }
     }
 
+    /// A limit on reads only.
     const fn of_reads(requests: u32, secs: u32) -> Self {
         Self { counts_writes: false, ..Self::of(requests, secs) }
     }
@@ -102,7 +105,8 @@ impl AddAssign for Cost {
     }
 }
 
-/// Guesses the number of zones that the names are in, without asking DNS.
+/// Guesses the number of zones that the names are in, without asking DNS. A leading `*.` or `www.` is ignored, and all
+/// other names count as different zones.
 pub fn count_domains<'a>(names: impl Iterator<Item = &'a str>) -> u32 {
     let mut domains: Vec<&str> =
         names.map(|name| name.trim_start_matches("*.").trim_start_matches("www.")).collect();
@@ -113,6 +117,7 @@ pub fn count_domains<'a>(names: impl Iterator<Item = &'a str>) -> u32 {
 
 /// Returns a warning for each provider account whose limits would make a failover take longer than the README promises.
 pub fn slow_failovers(config: &Config) -> Vec<String> {
+    // For each account: its first handler, and the requests of all its handlers.
     let mut accounts: Vec<(&delivery::Config, Cost)> = Vec::new();
     for handler in shared_handlers(config) {
         let cost = failover_cost(config, handler);
@@ -130,6 +135,7 @@ pub fn slow_failovers(config: &Config) -> Vec<String> {
     accounts.iter().filter_map(|(handler, cost)| warning(providers::name(handler), *cost, overhead)).collect()
 }
 
+/// The warning if the provider's strictest limit makes a failover with this cost take longer than [`PROMISED`].
 fn warning(provider: &str, cost: Cost, overhead: Duration) -> Option<String> {
     let limit = of_provider(provider).iter().max_by_key(|limit| limit.wait_for(cost))?;
     let time = overhead + limit.wait_for(cost);
@@ -147,7 +153,7 @@ fn warning(provider: &str, cost: Cost, overhead: Duration) -> Option<String> {
     })
 }
 
-/// The requests with which `picored-dns` removes one server.
+/// Estimates how many requests this handler sends to the provider to remove one server, as `picored-dns` would do it.
 fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
     let names = || variable(handler, "DNS_NAME").split_ascii_whitespace();
     let domains = count_domains(names());
@@ -158,10 +164,11 @@ fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
         if has_both_families && !matches!(variable(handler, "DNS_TYPES"), "A" | "AAAA") { 2 } else { 1 };
     // The number of record sets to write: one for each name and type of address.
     let sets = names().count() as u32 * families;
-    // The survivor of a pair reads the records again.
+    // Each zone is read once. With only two servers, the one that survives reads the records a second time.
     let reads = if config.servers.len() == 2 { 2 * domains } else { domains };
 
     match providers::name(handler) {
+        // All of a zone's changes go into one request.
         "desec" => Cost { reads: domains, writes: domains },
         // The handler also looks up each name's zone.
         "gandi" => Cost { reads: reads + names().count() as u32, writes: sets },

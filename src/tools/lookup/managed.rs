@@ -1,7 +1,7 @@
 //! What the configuration says about DNS: the managed names, their handlers' settings and the servers' addresses.
 //!
-//! A *managed* name is one in the `DNS_NAME` of a shared handler, which one node runs for the whole cluster. Nothing here sends
-//! a question.
+//! A *managed* name is one that a shared handler keeps up to date. The handler's variable `DNS_NAME` lists its names.
+//! Nothing in this file sends a DNS query.
 
 use core::net::IpAddr;
 
@@ -10,11 +10,12 @@ use crate::config::Config;
 use crate::delivery;
 use crate::membership::Target;
 
-/// A name in `DNS_NAME` of a handler that one node runs for all.
+/// A managed name, with the handler that updates it.
 #[derive(Clone)]
 pub struct Managed<'a> {
     pub(super) config: &'a Config,
     pub handler: &'a delivery::Config,
+    /// The name in lower case, without a final dot.
     pub name: String,
 }
 
@@ -46,7 +47,8 @@ pub fn variable<'a>(handler: &'a delivery::Config, name: &str) -> &'a str {
     handler.env.iter().find(|(its, _)| **its == *name).map_or("", |(_, value)| value)
 }
 
-/// All addresses that the file gives for the servers.
+/// All addresses that the configuration gives for the servers, sorted. If it has no list of servers, the addresses in
+/// `join` are used.
 pub fn server_addresses(config: &Config) -> Vec<IpAddr> {
     let mut addrs = config.agent.publish.clone();
     for server in &config.servers {
@@ -71,7 +73,7 @@ impl Managed<'_> {
         self.kinds().has(if addr.is_ipv4() { A } else { AAAA })
     }
 
-    /// The types of record that the handler writes.
+    /// The types of record that the handler writes: both, unless its variable `DNS_TYPES` names only one.
     pub(super) fn kinds(&self) -> Kinds {
         let types = variable(self.handler, "DNS_TYPES").trim();
         Kinds { a: types != "AAAA", aaaa: types != "A" }

@@ -2,6 +2,7 @@
 
 use core::net::IpAddr;
 
+// The numbers of the record types.
 pub const A: u16 = 1;
 pub const NS: u16 = 2;
 const CNAME: u16 = 5;
@@ -13,10 +14,11 @@ pub const HTTPS: u16 = 65;
 /// The keys of the parameters of an HTTPS record that hold addresses.
 const IPV4_HINT: u16 = 4;
 const IPV6_HINT: u16 = 6;
-/// The most labels and pointers that are followed in one name, which ends a loop of pointers. A name has at most 127
-/// labels, and each may follow a pointer.
+/// A name is encoded as labels, and as pointers to labels elsewhere in the message. This is the most of both that are
+/// followed in one name, so that a loop of pointers ends. A name has at most 127 labels, and each may follow a pointer.
 const STEPS_MAX: usize = 256;
 
+/// A decoded reply.
 #[derive(Clone, Default)]
 pub struct Reply {
     /// Whether the reply comes from the zone itself, and not from a cache or from a server that lacks the zone.
@@ -25,7 +27,8 @@ pub struct Reply {
     pub records: Vec<Record>,
     /// The name's records in the authority section, where a parent zone lists a child's servers.
     pub referral: Vec<Record>,
-    /// The owner of an SOA record, in lower case and without the final dot.
+    /// The zone that an SOA record in the reply belongs to, in lower case and without the final dot. A reply that
+    /// denies a name has such a record.
     pub zone: Option<String>,
 }
 
@@ -45,10 +48,12 @@ pub struct Record {
     pub data: Data,
 }
 
+/// The content of a record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Data {
     Address(IpAddr),
     NameServer(String),
+    /// The target of a CNAME.
     Alias(String),
     MailServer(String),
     Text(String),
@@ -69,14 +74,18 @@ pub fn question(id: [u8; 2], name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
+/// Whether the reply has the flag TC, which says that it did not fit into a datagram.
 pub fn is_truncated(reply: &[u8]) -> bool {
     reply.get(2).is_some_and(|flags| flags & 2 != 0)
 }
 
 /// Decodes the reply to `question`. Returns `None` if it is malformed, a refusal, or for another question.
 pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
+    // Reads the 16-bit number at an offset of the reply.
     let number = |at: usize| Some(u16::from_be_bytes([*reply.get(at)?, *reply.get(at + 1)?]));
-    // The flags must mark a reply with code 0 for success, or with code 3, which says that the name does not exist.
+    // The first two bytes are the ID, which must be that of the question. In the flags that follow, 0x8000 marks a
+    // reply, and the lowest four bits are its code. That must be 0 for success, or 3, which says that the name does not
+    // exist.
     if reply.get(..2) != question.get(..2) || !matches!(number(2)? & 0x800f, 0x8000 | 0x8003) {
         return None;
     }
@@ -86,6 +95,7 @@ pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
     let (answers, authorities) = (usize::from(number(6)?), usize::from(number(8)?));
 
     let mut parsed = Reply { is_authoritative: number(2)? & 0x0400 != 0, ..Reply::default() };
+    // The reply repeats the question, and the records follow.
     let mut at = question.len();
     for index in 0..answers + authorities {
         // After the name come the type (2 bytes), the class (2), the TTL (4), the length of the data (2) and the data.
@@ -103,6 +113,7 @@ pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
             AAAA => Data::Address(<[u8; 16]>::try_from(bytes).ok()?.into()),
             NS => Data::NameServer(name_at(reply, head + 10)?.0),
             CNAME => Data::Alias(name_at(reply, head + 10)?.0),
+            // The name follows a priority of 2 bytes.
             MX => Data::MailServer(name_at(reply, head + 12)?.0),
             TXT => Data::Text(text(bytes)?),
             HTTPS => Data::Hints(hints(bytes)?),
@@ -142,7 +153,7 @@ fn hints(data: &[u8]) -> Option<Vec<IpAddr>> {
     Some(addrs)
 }
 
-/// Returns the name with its final dot, and where the next field begins.
+/// Decodes the name at the offset `at`. Returns it with its final dot, and the offset of the field after it.
 fn name_at(message: &[u8], mut at: usize) -> Option<(String, usize)> {
     let (mut name, mut next) = (String::new(), None);
     for _ in 0..STEPS_MAX {

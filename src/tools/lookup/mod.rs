@@ -33,6 +33,7 @@ pub use client::DnsClient;
 pub use managed::{Kinds, Managed, managed, server_addresses, variable};
 pub use ttls::ttls;
 
+/// The port of DNS.
 const PORT: u16 = 53;
 
 /// The name and the domains above it, without the top-level domain. For `www.example.com`, those are `www.example.com`

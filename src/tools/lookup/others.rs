@@ -8,13 +8,16 @@ use super::{DnsClient, Managed};
 /// How many of a domain's mail servers are looked up.
 const MAIL_SERVERS_MAX: usize = 4;
 
+/// The records of a name that no handler updates.
 #[derive(Default, Serialize)]
 pub struct Others {
-    /// The addresses of the type that `DNS_TYPES` leaves out.
+    /// The name's AAAA records if the handler writes only A records (`DNS_TYPES=A`), or the other way round.
     pub other_family: Vec<String>,
     /// The addresses in `ipv4hint` and `ipv6hint` of the HTTPS records.
     pub hints: Vec<String>,
+    /// The targets of the MX records.
     pub mail_servers: Vec<MailServer>,
+    /// The text of the SPF record, or empty.
     pub spf: String,
 }
 
@@ -26,6 +29,7 @@ pub struct MailServer {
 }
 
 impl DnsClient {
+    /// Looks up the name's records of all the types that its handler does not write.
     pub fn others(&mut self, name: &Managed<'_>) -> Others {
         let servers = self.servers_of(name);
         let kinds = [A, AAAA, HTTPS, MX, TXT].into_iter().filter(|&kind| !name.kinds().has(kind));
@@ -48,8 +52,9 @@ impl DnsClient {
         others
     }
 
+    /// Looks up the addresses of the host that an MX record names.
     fn mail_server(&mut self, host: &Managed<'_>) -> Option<MailServer> {
-        // The domain takes no mail (RFC 7505).
+        // An MX record with an empty target says that the domain takes no mail (RFC 7505).
         if host.name.is_empty() {
             return None;
         }

@@ -1,4 +1,4 @@
-//! How long DNS providers take to act on a change.
+//! Which DNS provider a handler uses, and how long the providers take to act on a change.
 
 use core::time::Duration;
 
@@ -30,7 +30,8 @@ const SLOW: [(&str, u64); 13] = [
     ("wedos", 10),
 ];
 
-/// The file name of the handler's program, or the provider that lexicon reaches.
+/// The name of the handler's DNS provider. That is the file name of its program, such as `cloudflare`. A handler that
+/// uses lexicon, a tool for many providers, names the provider in `LEXICON_PROVIDER` instead.
 pub fn name(handler: &delivery::Config) -> &str {
     match variable(handler, "LEXICON_PROVIDER").trim() {
         "" => handler.run.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default(),
@@ -38,8 +39,8 @@ pub fn name(handler: &delivery::Config) -> &str {
     }
 }
 
-/// How long to wait for the name servers of a provider that is known to be slow, and zero for any other. It is twice
-/// lego's time, because the wait ends as soon as they have followed.
+/// The longest wait for the name servers of a provider in [`SLOW`], and zero for any other. It is twice the time in
+/// that list. A generous limit costs nothing, because the wait ends as soon as the name servers have the change.
 pub fn patience(handler: &delivery::Config) -> Duration {
     let slow = SLOW.iter().find(|(provider, _)| provider.eq_ignore_ascii_case(name(handler)));
     Duration::from_secs(slow.map_or(0, |(_, minutes)| 2 * 60 * minutes))

@@ -7,16 +7,19 @@ use std::path::Path;
 use super::PORT;
 use crate::driver::disk::files;
 
-/// The files that list resolvers. The later ones name the resolvers behind a local stub, which may hide the NS records
-/// of a domain that is in /etc/hosts.
+/// The files that list resolvers. The first often names only a *stub*, a forwarder on this machine such as
+/// systemd-resolved. A stub may hide the NS records of a domain that is in /etc/hosts, so the other files are read too:
+/// they name the real resolvers behind it.
 const FILES: [&str; 4] = [
     "/etc/resolv.conf",
     "/run/systemd/resolve/resolv.conf",
     "/run/NetworkManager/no-stub-resolv.conf",
     "/run/dnsmasq/resolv.conf",
 ];
-/// The C library's default, and the stubs of systemd-resolved, which programs also reach without resolv.conf.
+/// The addresses that are tried last: the C library's default, and the two stubs of systemd-resolved, which may run
+/// without being listed in any file.
 const LOCAL: [[u8; 4]; 3] = [[127, 0, 0, 1], [127, 0, 0, 54], [127, 0, 0, 53]];
+/// The most bytes that are read of each file.
 const FILE_MAX: usize = 1 << 16;
 /// How many resolvers are taken from the files. The C library uses three.
 const LISTED_MAX: usize = 8;
@@ -35,6 +38,7 @@ pub fn all() -> Vec<SocketAddr> {
     resolvers
 }
 
+/// The addresses in the `nameserver` lines of a resolv.conf.
 fn parse(text: &str) -> Vec<SocketAddr> {
     let values = text.lines().filter_map(|line| line.trim_start().strip_prefix("nameserver"));
     values.filter_map(|value| address(value.trim().split([' ', '\t', '#', ';']).next()?)).collect()

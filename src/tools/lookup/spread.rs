@@ -26,14 +26,18 @@ pub struct Spread {
 /// What a name server has just answered about the removed addresses.
 #[derive(Clone, Copy)]
 pub enum RemovalAnswer {
+    /// The answer still has this removed address.
     Has(IpAddr),
+    /// The answer has none of the removed addresses.
     Removed,
     /// No reply, an error, or an answer without authority.
     NoAnswer,
 }
 
+/// What is known about one address of a name server.
 struct ServerProgress {
     server: NameServer,
+    /// Whether it has ever answered, before the drain or during it.
     has_answered: bool,
     state: RemovalState,
 }
@@ -41,8 +45,11 @@ struct ServerProgress {
 /// What a name server's latest answers in a row add up to.
 #[derive(Clone, Copy, PartialEq)]
 enum RemovalState {
+    /// Its last answer still had this removed address.
     Has(IpAddr),
+    /// This many answers in a row have lacked the removed addresses. It is 0 before the first question.
     Removed { times: u32 },
+    /// It has stopped answering. The times are those of the first and of the latest unanswered question.
     Unresponsive { since: Duration, latest: Duration },
 }
 
@@ -76,11 +83,12 @@ impl Spread {
         };
     }
 
+    /// The name servers that have not confirmed the removal yet.
     pub fn unconfirmed(&self) -> Vec<NameServer> {
         self.servers.iter().filter(|it| !it.has_confirmed()).map(|it| it.server.clone()).collect()
     }
 
-    /// Says which server is still waited for.
+    /// A message about a name server that is still waited for, or `None` if the wait is over. `name` is the DNS name.
     pub fn obstacle(&self, name: &str) -> Option<String> {
         for ServerProgress { server, state, .. } in &self.servers {
             if let RemovalState::Has(addr) = state {

@@ -17,7 +17,9 @@ const DATAGRAM_MAX: usize = 512;
 /// for only once.
 #[derive(Default)]
 pub struct Transport {
+    /// The servers that have answered neither over UDP nor over TCP. They are not asked again.
     unresponsive: Vec<SocketAddr>,
+    /// The servers that have answered only over TCP. They are not asked over UDP again.
     tcp_only: Vec<SocketAddr>,
 }
 
@@ -67,6 +69,7 @@ impl Transport {
     }
 }
 
+/// Sends the question to all servers over UDP, and repeats it to those that do not reply within `timeout`.
 fn by_udp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> RawReplies {
     let mut waiting: Vec<_> =
         servers.iter().filter_map(|&server| Some((server, udp_socket(server)?))).collect();
@@ -101,6 +104,7 @@ fn read_datagram(socket: &UdpSocket, deadline: Instant) -> Option<Vec<u8>> {
     Some(buffer[..length].to_vec())
 }
 
+/// Sends the question to all servers over TCP. Connecting and reading may each take `timeout`.
 fn by_tcp(servers: &[SocketAddr], question: &[u8], timeout: Duration) -> RawReplies {
     let mut streams: Vec<_> =
         servers.iter().filter_map(|&server| Some((server, begin_connection(server)?))).collect();
@@ -122,6 +126,7 @@ fn begin_connection(server: SocketAddr) -> Option<TcpStream> {
     Some(stream)
 }
 
+/// Reads one message from a TCP stream, where two bytes with its length come first.
 fn read_frame(stream: &TcpStream, deadline: Instant) -> Option<Vec<u8>> {
     let length = u16::from_be_bytes(read_bytes(stream, 2, deadline)?.try_into().ok()?);
     read_bytes(stream, length.into(), deadline)
@@ -145,6 +150,7 @@ fn senders(received: &RawReplies) -> Vec<SocketAddr> {
     received.iter().map(|(server, _)| *server).collect()
 }
 
+/// The servers that are not among `others`.
 fn without(servers: &[SocketAddr], others: &[SocketAddr]) -> Vec<SocketAddr> {
     servers.iter().copied().filter(|server| !others.contains(server)).collect()
 }

@@ -17,11 +17,15 @@ use crate::driver::disk::files;
 
 /// The default of `DNS_TTL` in the shipped handlers.
 const TTL_DEFAULT: u32 = 60;
-/// The time for all look-ups of [`ttls`]. The child that calls it has a minute in all.
+/// The time for all look-ups of [`ttls`] together. It must stay well below the minute that the daemon gives the child
+/// process in which they run.
 const TTLS_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Returns a function that says for how long visitors keep a removed address of an app. It loads the file only if it is
-/// called. Without an answer, `DNS_TTL` counts.
+/// Returns a function that takes an app's name, and says for how many seconds visitors keep a removed address of that
+/// app.
+///
+/// The configuration at `path` is loaded only at the first call. If no name server answers, the handler's setting
+/// `DNS_TTL` is used. The result is 0 if the configuration is invalid, or no shared handler publishes the app.
 pub fn ttls(path: &Path) -> impl FnMut(&str) -> u32 {
     let config = LazyCell::new(|| files::load(path).ok());
     let deadline = Instant::now() + TTLS_TIME_MAX;

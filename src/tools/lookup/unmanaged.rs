@@ -1,7 +1,7 @@
 //! Finds what a name's failover leaves out: records that no handler updates, and addresses that none publishes.
 //!
 //! For example, with `DNS_TYPES=A` the handler leaves a name's AAAA records alone, so visitors with IPv6 keep going to a
-//! dead server. This file finds only such definite faults, for the daemon's regular audit of DNS and for `why`. The set-up
+//! dead server. This file finds only such definite faults, for the daemon's regular test of DNS and for `why`. The set-up
 //! also warns about records that may be intended, such as those for mail.
 
 use core::fmt;
@@ -13,10 +13,11 @@ use super::{DnsClient, Managed, managed};
 use crate::collections::sorted_set;
 use crate::safety::Waiver;
 
+/// Something that a name's failover leaves out. `addrs` is never empty.
 pub enum Unmanaged {
     /// The name has records of the type that `DNS_TYPES` leaves out.
     Records { name: String, addrs: Vec<IpAddr> },
-    /// The name's HTTPS record has addresses of the servers.
+    /// The name's HTTPS record has addresses of the servers in its `ipv4hint` or `ipv6hint`, which no handler updates.
     Hints { name: String, addrs: Vec<IpAddr> },
     /// The servers have addresses of the type that `DNS_TYPES` leaves out.
     Addresses(Vec<IpAddr>),
@@ -39,10 +40,13 @@ impl DnsClient {
         if comparison.is_proxied || name.config.agent.safety.without.contains(&Waiver::AllRecords) {
             return Ok(None);
         }
+        // `owner` is the name that has the records: the target of the CNAME, if there is one. `updaters` has an entry
+        // for each handler that updates the name or that target.
         let owner = comparison.answer.alias.as_ref().unwrap_or(&name.name);
         let mut updaters = managed(name.config);
         updaters.retain(|other| other.name == name.name || other.name == *owner);
 
+        // First: records of a type that none of those handlers writes.
         for kind in [A, AAAA] {
             if updaters.iter().any(|updater| updater.kinds().has(kind)) {
                 continue;
@@ -53,9 +57,11 @@ impl DnsClient {
             }
         }
 
+        // Second: the servers' addresses in an HTTPS record.
         let mut hints = match self.addresses_in(comparison, owner, HTTPS) {
             Some(hints) => hints,
-            // Old name servers refuse this type.
+            // There was time for an answer, but none came. Old name servers refuse this type, so that counts as no
+            // record.
             None if self.has_time() => Vec::new(),
             None => return Err(NoAnswer),
         };
@@ -64,6 +70,7 @@ impl DnsClient {
             return Ok(Some(Unmanaged::Hints { name: owner.clone(), addrs: hints }));
         }
 
+        // Third: the servers' addresses of a type that no handler publishes.
         let left_out = sorted_set(known.iter().copied().filter(|&addr| !is_written(name, addr)).collect());
         Ok(if left_out.is_empty() { None } else { Some(Unmanaged::Addresses(left_out)) })
     }
@@ -88,7 +95,8 @@ impl DnsClient {
     }
 }
 
-/// Whether any handler of the name's app takes addresses of this type. One that writes no DNS records takes both.
+/// Whether any handler of the name's apps publishes addresses of the same type as `addr`. A handler without
+/// `DNS_TYPES`, such as one that does not write to DNS at all, counts for both types.
 fn is_written(name: &Managed<'_>, addr: IpAddr) -> bool {
     name.config.agent.handlers.iter().any(|handler| {
         let has_app = name.handler.apps.iter().any(|app| handler.has_app(app));

@@ -48,8 +48,8 @@ impl<'a> Watched<'a> {
             }
             self.removed.extend(removed_addresses(self.name.config, why, app));
 
-            // The first answer was taken for a proxy's if it had no address from the file. The daemon knows more addresses,
-            // and one of those in the answer shows that there is no proxy.
+            // `before.is_proxied` was a guess, made because the answer had no address from the configuration. The
+            // daemon may know more of the servers' addresses. If the answer has one of those, there is no proxy.
             if app.addresses.iter().any(|known| self.before.addresses.contains(&known.address)) {
                 self.before.is_proxied = false;
             }
@@ -83,13 +83,14 @@ impl<'a> Watched<'a> {
         let mut confirmed_kinds = 0;
         for (_, reply) in by_kind.iter().flatten().filter(|(from, _)| *from == server) {
             if let Some((addr, ttl)) = reply.addresses().find(|(addr, _)| self.removed.contains(addr)) {
-                // This name server may have been unresponsive before the removal, so its TTL is not counted yet.
+                // This name server may not have answered before the removal, and then its TTL is missing from `before`.
                 self.before.ttl = self.before.ttl.max(ttl.into());
                 return RemovalAnswer::Has(addr);
             }
             confirmed_kinds += usize::from(reply.is_authoritative);
         }
 
+        // The removal is confirmed only by an authoritative answer to every question.
         if confirmed_kinds == by_kind.len() { RemovalAnswer::Removed } else { RemovalAnswer::NoAnswer }
     }
 
@@ -108,7 +109,8 @@ impl<'a> Watched<'a> {
 fn removed_addresses(config: &Config, why: &Why, app: &WhyApp) -> Vec<IpAddr> {
     let own = app.addresses.iter().filter(|entry| entry.node == why.node);
     let mut addrs: Vec<IpAddr> = own.filter_map(|entry| entry.address.parse().ok()).collect();
-    // The daemon has shortened its reply, which may then lack this server. So the file's addresses are added.
+    // `short` is set if the daemon has shortened its reply, which may then lack this server. So this server's addresses
+    // from the configuration are added.
     if why.short.is_some() {
         let in_file = config.servers.iter().find(|server| *server.name == *why.node);
         addrs.extend(in_file.map_or(&config.agent.publish[..], |server| server.addresses(&app.name)));

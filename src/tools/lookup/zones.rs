@@ -27,6 +27,7 @@ impl DnsClient {
         if public.is_empty() { self.primary(name) } else { public }
     }
 
+    /// The public servers of the zone that holds `name`. It tries the name itself, and then each domain above it.
     pub(super) fn public_servers_of(&mut self, name: &str) -> Vec<NameServer> {
         for zone in parents(name) {
             let hosts = self.public_hosts(zone);
@@ -42,13 +43,15 @@ impl DnsClient {
         let primary = self.primary(name);
         let mut servers = Vec::new();
 
+        // Go up from the name to the first domain that has name servers. That is its zone.
         for zone in parents(&name.name) {
             let mut hosts = [self.hosts_listed_by(&primary, zone), self.public_hosts(zone)].concat();
             if hosts.is_empty() {
                 continue;
             }
 
-            // A resolver's list may be old, and the zone's own may differ from its parent's.
+            // A resolver's list may be out of date, and the zone's own list may differ from the delegation. So the
+            // servers found so far are asked for their list, and the delegation is added too.
             let known = self.with_addresses(&hosts, &primary);
             hosts.extend(self.hosts_listed_by(&known, zone));
             hosts.extend(self.delegation(zone));
@@ -87,7 +90,7 @@ impl DnsClient {
         None
     }
 
-    /// The hosts to which the parent zone refers.
+    /// The host names in the zone's delegation, from one of the parent zone's servers.
     fn delegation(&mut self, zone: &str) -> Vec<String> {
         let Some((_, parent)) = zone.split_once('.') else { return Vec::new() };
 
@@ -100,18 +103,21 @@ impl DnsClient {
         Vec::new()
     }
 
+    /// Asks these servers for the zone's NS records, and returns the host names in them.
     fn hosts_listed_by(&mut self, servers: &[NameServer], zone: &str) -> Vec<String> {
         self.ask(servers, zone, NS).iter().flat_map(|(_, reply)| hosts_in(&reply.records)).collect()
     }
 }
 
-/// Whether the reply proves that `name` is not a zone, by a CNAME or by the SOA of a domain above it (RFC 2308, 3). A
-/// denial that a local forwarder, such as systemd-resolved, makes up has no SOA.
+/// Whether the reply proves that `name` is not a zone. It does if it has a CNAME, or the SOA record of a domain above
+/// `name` (RFC 2308, 3). An empty reply alone is no proof, because a local forwarder such as systemd-resolved may have
+/// made it up.
 fn denies_zone(reply: &Reply, name: &str) -> bool {
     let is_below = parents(name).iter().skip(1).any(|&zone| reply.zone.as_deref() == Some(zone));
     is_below || reply.records.iter().any(|record| matches!(record.data, Data::Alias(_)))
 }
 
+/// The host names in the NS records, in lower case and without the final dot.
 fn hosts_in(records: &[Record]) -> Vec<String> {
     let mut hosts = Vec::new();
     for record in records {

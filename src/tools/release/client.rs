@@ -28,17 +28,19 @@ pub struct TurnClient<'a> {
 }
 
 impl TurnClient<'_> {
+    /// Asks the daemon for the turn. The obstacle is the reason why it is not granted yet.
     pub fn take_turn(&self, request: &Request) -> Obstacle {
         Ok(reply_to(self.socket, request)?.value["waiting"].as_str().map(Into::into))
     }
 
-    /// Renews the turn's lease for `time`. The daemon does what `lapse` says if the lease runs out. `serves` says that this
-    /// server, as a primary, may still take the visitors that its standby hands over.
+    /// Renews the turn's lease for `time`. `lapse` tells the daemon what to do if the lease runs out. `serves` matters
+    /// only on a primary, and says that it may still take the visitors that its standby hands over.
     pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Lease, Failure> {
         let request =
             Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
         let kept = match reply_to(self.socket, &request) {
-            // A daemon of version 0.4 has no leases.
+            // A daemon of version 0.4 has no leases, and refuses the request. The turn then counts as held while its
+            // status lists it.
             Err(failure) if failure.code == exit::REFUSED => {
                 TurnKept { is_held: !self.turns()?.is_empty(), needed: None }
             }
@@ -51,6 +53,7 @@ impl TurnClient<'_> {
         })
     }
 
+    /// Gives the turn back before the command has run.
     pub fn cancel_turn(&self) -> Result<(), Failure> {
         reply_to(self.socket, &Request::CancelTurn { app: self.app.clone() }).map(drop)
     }
@@ -60,7 +63,8 @@ impl TurnClient<'_> {
         reply_to(self.socket, &Request::EndTurn { app: self.app.clone(), reason: failure }).map(drop)
     }
 
-    /// Tells the daemon the number of the new release. A failure is ignored, because deploy tells it again.
+    /// Tells the daemon the number of the new release, if deploy has given one. A failure is ignored, because deploy
+    /// sends the number again itself.
     pub fn note_release(&self) {
         if let Some(number) = release_number() {
             let _ = reply_to(self.socket, &Request::Release { number });
@@ -74,20 +78,23 @@ impl TurnClient<'_> {
             |name: &String| overrides.iter().any(|entry| entry.was_down && entry.app.as_ref() == Some(name));
         apps.retain(|app| {
             // An old copy is shown as down only because it is kept out of DNS, so it counts as working.
-            self.covers(&app.name)
-                && app.state != NOT_SERVED
-                && (app.state != AppState::Down || app.copy == Some(CopyState::KeptOut.into()))
-                && !was_down(&app.name)
+            let is_old_copy = app.copy == Some(CopyState::KeptOut.into());
+            let works = app.state != NOT_SERVED && (app.state != AppState::Down || is_old_copy);
+            self.covers(&app.name) && works && !was_down(&app.name)
         });
         Ok(apps.into_iter().map(|app| app.name).collect())
     }
 
-    /// The apps that were out before the turn, each with the time since DNS had this server.
+    /// The apps for which this server was out of DNS before the turn, each with the time since it left DNS. `working`
+    /// is the result of [`Self::working_apps`].
     pub fn apps_that_left(&self, working: &[String]) -> Result<Vec<(String, Duration)>, Failure> {
         let Status { node, mut apps, .. } = self.status()?;
         apps.retain(|app| {
-            let is_out = app.instances.iter().any(|instance| instance.node == node && !instance.published);
-            is_out && app.publish.is_some() && self.covers(&app.name) && !working.contains(&app.name)
+            // `publish` is the desired set, and `published` says whether an instance is in it.
+            let is_unwanted =
+                app.instances.iter().any(|instance| instance.node == node && !instance.published);
+            let is_out = is_unwanted && app.publish.is_some();
+            is_out && self.covers(&app.name) && !working.contains(&app.name)
         });
         Ok(apps
             .into_iter()
@@ -95,18 +102,20 @@ impl TurnClient<'_> {
             .collect())
     }
 
-    /// Whether this server is in maintenance for any of the apps. With `--force`, it may be for none.
+    /// Whether this server is in maintenance for any of the apps. With `--force`, a turn can be granted although the
+    /// server is not put into maintenance.
     pub fn is_out(&self, apps: &[String]) -> Result<bool, Failure> {
         Ok(self.status()?.apps.iter().any(|app| apps.contains(&app.name) && app.state == AppState::Maint))
     }
 
-    /// Names a check that has not passed since the command ended, which was `age` ago.
+    /// Says which check has not passed since the command ended. That end was `age` ago.
     pub fn failing_check(&self, apps: &[String], age: Duration) -> Obstacle {
         for app in self.status()?.apps.iter().filter(|app| apps.contains(&app.name)) {
             for check in &app.checks {
                 // Both times are in whole seconds. The extra second makes sure that the result is from after the command.
                 let is_fresh = check.last_secs_ago.is_some_and(|ago| ago + 1 < age.as_secs());
-                if !is_fresh || check.last_passed != Some(true) || check.state != AppState::Up {
+                let has_passed = is_fresh && check.last_passed == Some(true) && check.state == AppState::Up;
+                if !has_passed {
                     let last = check.last.as_deref().unwrap_or("no result");
                     return Ok(Some(format!("{} is not up after the command: {last}", app.name)));
                 }
@@ -117,6 +126,7 @@ impl TurnClient<'_> {
 
     /// Says why this server is not published again yet.
     pub fn not_back(&self, apps: &[String]) -> Obstacle {
+        // The daemon ends the turn once the checks have stayed up.
         if !self.turns()?.is_empty() {
             return Ok(Some("the checks do not stay up; see `picored status`".into()));
         }
@@ -131,12 +141,15 @@ impl TurnClient<'_> {
         Ok(None)
     }
 
+    /// The daemon's overrides that belong to a turn and concern this turn's apps. They include those that an earlier,
+    /// failed turn has left.
     pub fn turns(&self) -> Result<Vec<Override>, Failure> {
         let mut overrides = self.status()?.overrides;
         overrides.retain(|entry| entry.turn && entry.app.as_deref().is_none_or(|app| self.covers(app)));
         Ok(overrides)
     }
 
+    /// The daemon's reply to `why`, reduced to these apps.
     pub fn why(&self, apps: &[String]) -> Result<Why, Failure> {
         let mut why: Why =
             reply_to(self.socket, &Request::Why { app: self.app.clone() })?.require("apps")?.parse()?;

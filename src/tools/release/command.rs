@@ -33,10 +33,12 @@ impl RunningCommand {
         Self { program: command[0].clone(), child, copiers }
     }
 
+    /// The ID of the command's process group, unless it has failed to start.
     pub fn process_group(&self) -> Option<u32> {
         self.child.as_ref().ok().map(Child::id)
     }
 
+    /// Says whether the command still runs, has succeeded or has failed.
     pub fn progress(&mut self) -> Progress {
         let Some(exit) = self.exit() else { return Progress::Pending(String::new()) };
         clock::wait_until(OUTPUT_WAIT, &mut || self.copiers.iter_mut().all(has_ended));
@@ -69,6 +71,7 @@ fn has_ended(child: &mut Child) -> bool {
     !matches!(child.try_wait(), Ok(None))
 }
 
+/// Starts the command in a process group of its own, and adds the processes that copy its output to `copiers`.
 fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
     let output = pipe_to(io::stdout().into(), copiers)?;
     let errors = if log::has_separate_errors() {
@@ -87,8 +90,11 @@ fn spawn(words: &[String], copiers: &mut Vec<Child>) -> io::Result<Child> {
     command.spawn()
 }
 
-/// Starts a copier to the log, and returns the pipe to it. The command does not get the log itself: `>/dev/stderr` would
-/// empty the log, and a full disk would fail the command's writes. After a failed write, the second `cat` drains the pipe.
+/// Starts a `cat` that copies from a new pipe to the log, and returns the pipe's end for writing.
+///
+/// The command does not write to the log directly, for two reasons. A `>/dev/stderr` in it would truncate the log, and
+/// a full disk would make its writes fail. If the first `cat` cannot write, a second one discards the rest, so that the
+/// command goes on.
 fn pipe_to(log: Stdio, copiers: &mut Vec<Child>) -> io::Result<PipeWriter> {
     let (reader, writer) = io::pipe()?;
     let script = "command -p cat || command -p cat >/dev/null";

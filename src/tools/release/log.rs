@@ -13,18 +13,23 @@ use crate::text::rfc3339;
 
 /// The worker's variable with the path of its log.
 pub const LOG_PATH: &str = "PICORED_TURN_LOG";
+/// The start of each log's file name.
 const PREFIX: &str = "maint-run-";
+/// How many logs are kept in a folder.
 const FILES_MAX: usize = 20;
 
+/// One log file, as the viewer has created it.
 pub struct TurnLog {
     pub path: PathBuf,
+    /// The handle that becomes the worker's standard output or standard error.
     pub writer: File,
     /// The viewer's handle on the same file. It starts after the heading with the command line.
     pub reader: File,
 }
 
 impl TurnLog {
-    /// Creates the log in the first folder that has room, because the command may be the one that clears a full disk.
+    /// Creates the log in the first of the `folders` where that succeeds. A full disk must not prevent the turn,
+    /// because the command may be the one that frees space. `command` goes into the heading.
     pub fn create(folders: &[&Path], extension: &str, command: &[String]) -> io::Result<Self> {
         let time = rfc3339(clock::unix_now()).replace(':', "");
         let name = format!("{PREFIX}{time}-{}.{extension}", std::process::id());
@@ -50,6 +55,7 @@ impl TurnLog {
     }
 }
 
+/// Deletes all but the newest [`FILES_MAX`] logs. Their names sort by time.
 fn remove_oldest(folder: &Path) {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
@@ -61,8 +67,8 @@ fn remove_oldest(folder: &Path) {
     }
 }
 
-/// Whether standard error goes elsewhere than standard output, as in a cron line. If not, both share one log, which keeps
-/// their order.
+/// Whether standard error goes elsewhere than standard output, as in a cron line with `>/dev/null`. Each then gets its
+/// own log. Otherwise both share one, which keeps their lines in order.
 pub fn has_separate_errors() -> bool {
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     rustix::fs::fstat(io::stdout()).map(identity) != rustix::fs::fstat(io::stderr()).map(identity)

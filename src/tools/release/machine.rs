@@ -5,8 +5,8 @@
 //! until the visitors have left this server, and the *command* is the operator's program that runs after it.
 //!
 //! Until the command begins, the turn is cancelled if a wait fails, the caller goes away, or a site needs this server. Once
-//! the command has begun, only its result counts. If it fails and there is a command that undoes it, that one leads through
-//! `Running` and `Checking` once more.
+//! the command has begun, only its result counts. If the command or the checks fail, and the caller has given an *undo*
+//! command, the turn goes through `Running` and `Checking` once more for the undo.
 
 use core::time::Duration;
 
@@ -16,13 +16,14 @@ use crate::control::Lapse;
 use crate::text::duration;
 use crate::time::Instant;
 
+/// The state of one turn.
 pub struct Machine {
     state: TurnState,
     /// When the current state began.
     entered: Instant,
     /// When the wait for the turn began.
     started: Instant,
-    /// Since when the server has been needed without a break.
+    /// Since when the daemon has been saying, without a break, that a site cannot do without this server.
     needed_since: Option<Instant>,
     /// Whether the command reboots the server. The worker then ends without waiting for the checks.
     reboots: bool,
@@ -66,8 +67,9 @@ impl Machine {
         now.since(self.entered)
     }
 
-    /// Whether this server, if it is a site's primary, may still take the visitors that its standby hands over. That ends
-    /// [`QUICK_DRAIN`] before the end of the drain, so that the requests that are running can finish before the command.
+    /// Whether this server, if it is a site's primary, may still take the visitors that its standby hands over. It may
+    /// until [`QUICK_DRAIN`] before the end of the drain. That last stretch lets the running requests finish before the
+    /// command starts.
     pub fn may_serve(&self, now: Instant, times: Times) -> bool {
         match self.state {
             TurnState::Draining(Drain::Caches) => self.time_in_state(now) + QUICK_DRAIN < times.drain,
@@ -75,7 +77,8 @@ impl Machine {
         }
     }
 
-    /// What the daemon is to do if this process dies now.
+    /// What the daemon is to do if the worker dies now: cancel the turn, fail it and keep the server out, or let the
+    /// server return as soon as its apps are up.
     pub fn lapse(&self) -> Lapse {
         match self.state {
             TurnState::Waiting | TurnState::Draining(_) | TurnState::Copying => Lapse::Cancel,
@@ -86,6 +89,7 @@ impl Machine {
         }
     }
 
+    /// Takes what the worker has seen in this round, moves to the next state if that is due, and returns the step.
     pub fn handle_observation(&mut self, now: Instant, times: Times, seen: TurnObservation) -> TurnStep {
         if let Some(why) = self.why_cancel(now, &seen) {
             return TurnStep::End(TurnOutcome::Cancelled(why));
@@ -96,6 +100,7 @@ impl Machine {
         step
     }
 
+    /// Chooses the step, without changing anything.
     fn next_step(&self, now: Instant, times: Times, seen: &TurnObservation) -> TurnStep {
         match &seen.progress {
             Progress::Done => self.advance(now, times, seen),
@@ -109,6 +114,7 @@ impl Machine {
         }
     }
 
+    /// Changes the state as the step says.
     fn apply(&mut self, now: Instant, step: &TurnStep) {
         match step {
             TurnStep::Stay | TurnStep::End(_) => {}
@@ -116,6 +122,7 @@ impl Machine {
             TurnStep::Enter(state) => self.enter(now, *state),
             TurnStep::Undo(_) => {
                 self.enter(now, TurnState::Running);
+                // The undo does not reboot, and is not undone in turn.
                 self.reboots = false;
                 self.can_undo = false;
             }
@@ -187,10 +194,12 @@ impl Machine {
         self.state == TurnState::Running && !self.has_alarmed && self.time_in_state(now) >= COMMAND_ALARM
     }
 
+    /// Whether the current state has used up its time.
     fn is_overdue(&self, now: Instant, times: Times) -> bool {
         let spent = self.time_in_state(now);
         match self.state {
             TurnState::Waiting => spent >= times.wait,
+            // `wait` covers the wait for the turn and the removal together.
             TurnState::Draining(Drain::Provider) => {
                 spent >= REMOVAL_MIN && now.since(self.started) >= times.wait
             }
@@ -205,7 +214,8 @@ impl Machine {
 
 /// After this time, a command that still runs raises an alarm. It is not stopped, because it may be a long migration.
 pub const COMMAND_ALARM: Duration = Duration::from_secs(600);
-/// How long the server may be needed before the turn is cancelled. A peer refutes a false suspicion within this time.
+/// How long the server may be needed before the turn is cancelled. It may be needed only because a peer is falsely
+/// suspected, and that peer refutes the suspicion within this time.
 const NEEDED_MAX: Duration = Duration::from_secs(3);
 /// The least time that the handlers get to remove the addresses, even if `--wait` is used up.
 const REMOVAL_MIN: Duration = Duration::from_secs(30);

@@ -1,8 +1,10 @@
-//! `maint run`: takes this server's turn, waits until its visitors have gone, runs a command, and returns to DNS.
+//! `maint run`: takes this server's turn, waits until its visitors have gone, runs a command, and returns the server to
+//! DNS.
 //!
-//! It is two processes. The *worker* does all of that in a session of its own, and writes to a log. The one that the
-//! operator has started, the *viewer*, only shows that log. So whatever ends the viewer, from Control-C to a lost
-//! connection, never reaches the command. To the worker all of these are the same: its caller is gone.
+//! It is two processes. The *worker* does all of that in a Unix session of its own, and writes to a log. The *viewer*
+//! is the process that the operator has started, and only shows that log. So Control-C or a lost connection ends the
+//! viewer, but never reaches the command. The worker only notices that the viewer is gone, and cancels the turn if the
+//! command has not begun.
 
 mod caller;
 mod client;
@@ -24,7 +26,8 @@ use crate::tools::commands::client::Failure;
 use caller::CallerWatch;
 pub use options::{QUICK_DRAIN, TurnOptions, WAIT_DEFAULT, is_reboot};
 
-/// Runs the viewer, or the worker if the viewer has started this process. `file` is the configuration.
+/// Runs the viewer, or the worker if the viewer has started this process. `file` is the configuration, and `turn` the
+/// request that asks the daemon for the turn.
 pub fn run(socket: &Path, file: &Path, turn: Request, options: &TurnOptions) -> Result<u8, Failure> {
     match CallerWatch::in_worker() {
         Some(caller) => worker::run(socket, file, turn, options, caller),

@@ -9,7 +9,9 @@ pub const QUICK_DRAIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq)]
 pub struct TurnOptions {
+    /// The operator's program and its arguments.
     pub command: Vec<String>,
+    /// The app that the turn is for. `None` means all apps.
     pub app: Option<String>,
     /// How long to wait for the turn.
     pub wait: Duration,
@@ -25,7 +27,8 @@ pub struct TurnOptions {
     pub any_page: bool,
 }
 
-/// Whether the command is one that reboots, so that it needs no `--reboot`.
+/// Whether the last word of the command is `reboot`, as in `apt upgrade && /sbin/reboot`. Such a command needs no
+/// `--reboot`.
 pub fn is_reboot(command: &[String]) -> bool {
     let line = command.join(" ");
     line.trim_end().rsplit([' ', '/', ';', '&']).next() == Some("reboot")

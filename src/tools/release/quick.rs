@@ -21,20 +21,23 @@ pub struct Quick {
     awaited: Vec<String>,
     /// The published apps whose visitors no other server can take.
     pub unprotected: Vec<String>,
-    /// How long nginx's file cache may hide the mark from some workers. A test request reaches only one worker, so this time
-    /// has to be waited out.
+    /// How long nginx's file cache may hide a new mark from some of nginx's worker processes. A test request reaches
+    /// only one of them, and so proves nothing before this time has passed.
     pub delay: Duration,
 }
 
 impl Quick {
+    /// Sorts the `apps` into those whose visitors can be handed over, and those that are unprotected.
     pub fn new(status: &Status, apps: &[String]) -> Self {
         let is_published =
             |app: &App| status.handlers.iter().any(|handler| handler.app.as_ref() == Some(&app.name));
         let mut quick = Self::default();
 
         for app in status.apps.iter().filter(|app| apps.contains(&app.name)) {
-            // With `--force`, or if all servers fail some requests, there may be no server that takes over.
+            // Usually the turn is granted only if another server can take the visitors. There may be none with
+            // `--force`, or if all servers fail some requests.
             let has_taker = app.instances.iter().any(|other| other.takes_over);
+            // `hand_over` is the result of the daemon's last test of the hand-over.
             if app.hand_over.known().is_some_and(Protection::works) && has_taker {
                 quick.awaited.push(app.name.clone());
             } else if is_published(app) {
@@ -46,6 +49,7 @@ impl Quick {
 
     /// Says why the command must still wait, if it must. `spent` is the time since the turn began.
     pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
+        // The plan lists the sites that have the hand-over, and its tester sends the test requests.
         if let Ok(Some(plan)) = HandOverPlan::read(config) {
             let mut tester = plan.tester();
             for site in plan.sites.iter().filter(|site| self.awaited.contains(&site.app)) {
@@ -58,6 +62,7 @@ impl Quick {
                 ));
             }
 
+            // Stop waiting for each app whose test request is handed over now.
             self.awaited
                 .retain(|app| !plan.sites.iter().any(|site| site.app == *app && tester.hands_over(site)));
         }

@@ -14,22 +14,26 @@ use crate::driver::children::trampoline;
 use crate::driver::os::console::print;
 use crate::tools::standby::{BeforeCommand, before_command};
 
-/// Runs `picored copy` for one app after the other. It runs as a child process, because the worker has to renew its lease.
+/// Runs `picored copy` for one app after the other. Each copy is a child process, so that `maint run` can keep telling
+/// the daemon meanwhile that it is alive.
 pub struct StandbyCopies<'a> {
+    /// The path of the configuration.
     file: &'a Path,
-    /// The apps that are still to be copied, in reverse order.
+    /// The remaining apps in reverse order, each with the decision whether to copy or to skip it.
     waiting: Vec<BeforeCommand>,
     /// The app that is being copied.
     running: Option<(String, Child)>,
 }
 
 impl<'a> StandbyCopies<'a> {
+    /// Lists the apps of which this server is a standby, or only `app`. It starts no copy yet.
     pub fn new(config: &Config, file: &'a Path, app: Option<&str>) -> Self {
         let mut waiting = before_command(config, file, app);
         waiting.reverse();
         Self { file, waiting, running: None }
     }
 
+    /// Starts the next copy if the last has ended, and says whether all are done. It does not block.
     pub fn progress(&mut self) -> Progress {
         loop {
             if let Some((app, child)) = &mut self.running {

@@ -45,10 +45,12 @@ pub enum Progress {
     /// The work is not done yet, for this reason.
     Pending(String),
     Done,
+    /// The work has failed, for this reason.
     Failed(String),
 }
 
-/// The daemon's answer when the worker renews its lease on the turn.
+/// The daemon grants the turn as a *lease*, which the worker renews in each round to show that it is alive. This is the
+/// daemon's answer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Lease {
     /// This server has the turn.
@@ -63,7 +65,8 @@ pub enum Lease {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Caller {
     Present,
-    /// The caller has sent no heartbeat since the last look, so its connection may be cut.
+    /// A caller such as `scripts/deploy` keeps writing to standard input, as a *heartbeat*. None has come since the
+    /// last round, so its connection may be cut.
     NoHeartbeat,
     Gone,
 }
@@ -83,9 +86,9 @@ pub enum TurnStep {
 /// How a turn has ended.
 #[derive(Debug, PartialEq)]
 pub enum TurnOutcome {
-    /// The command has not begun, and the server returns.
+    /// The turn was given up before the command began, and the server returns to DNS.
     Cancelled(String),
-    /// The server stays out.
+    /// The command or the checks after it have failed, and the server stays out of DNS.
     Failed(String),
     /// The command has started a reboot, after which the server returns by itself.
     Rebooting,

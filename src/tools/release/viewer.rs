@@ -19,8 +19,11 @@ use crate::driver::os::console::{complain, without_number};
 use crate::driver::os::exit;
 use crate::tools::commands::client::{self, Failure};
 
+/// The pause between two looks at the log: 50 ms.
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
+/// Runs the viewer, and returns the exit code. The log goes into the folder of the state file, or else into that of the
+/// control socket, or else into the temporary folder.
 pub fn run(socket: &Path, file: &Path, options: &TurnOptions) -> Result<u8, Failure> {
     let state = client::named(file).state;
     let temporary = std::env::temp_dir();
@@ -32,6 +35,7 @@ pub fn run(socket: &Path, file: &Path, options: &TurnOptions) -> Result<u8, Fail
     })
 }
 
+/// Creates the logs, starts the worker, and copies the logs to the terminal until the worker ends.
 fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
     let mut output = TurnLog::create(folders, "log", command)?;
     let mut errors =
@@ -47,6 +51,7 @@ fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
         .spawn()?;
 
     loop {
+        // Look for the exit before reading the log, so that the last lines are shown too.
         let ended = worker.try_wait()?;
         show_news(&mut output, &mut io::stdout());
         if let Some(errors) = &mut errors {
@@ -55,7 +60,7 @@ fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
 
         if let Some(signal) = ended.and_then(|status| status.signal()) {
             complain(&format!("the turn's process was ended by signal {signal}; see `picored status`"));
-            return Ok(128 + signal as u8);
+            return Ok(128 + signal as u8); // as a shell reports a signal
         }
         if let Some(code) = ended.and_then(|status| status.code()) {
             return Ok(code as u8);
@@ -66,6 +71,7 @@ fn view(folders: &[&Path], command: &[String]) -> io::Result<u8> {
     }
 }
 
+/// Copies what was added to the log since the last call.
 fn show_news(log: &mut TurnLog, to: &mut dyn Write) {
     let mut buffer = [0; 8192];
     while let Ok(length @ 1..) = log.reader.read(&mut buffer) {

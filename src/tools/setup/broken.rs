@@ -15,6 +15,7 @@ objects! {
     /// What the checks of a server's daemon say with the old file.
     #[derive(Serialize)]
     pub struct CheckResults {
+        /// Whether a daemon has answered. If not, both sets are empty.
         has_daemon: bool,
         /// The apps with a check whose last result was a failure.
         failing: BTreeSet<String>,
@@ -22,10 +23,11 @@ objects! {
         working: BTreeSet<String>,
     }
 
-    /// One server before the set-up. `install` knows only its own.
+    /// One server before the set-up. deploy has one of these for each server, and `install` only one for the server
+    /// that it runs on.
     pub struct ServerBefore {
         pub name: String,
-        /// Whether this set-up retires the server.
+        /// Whether this set-up removes the server from the cluster.
         pub is_leaving: bool,
         pub checks: CheckResults,
         /// What `doctor` has found with the new file, if it has run.
@@ -70,11 +72,12 @@ pub fn excused(server: &ServerBefore, all: &[ServerBefore]) -> BTreeSet<String> 
     for app in all.iter().flat_map(|other| &other.checks.failing) {
         let working = Vec::from_iter(all.iter().filter(|other| other.checks.working.contains(app)));
         let is_excused = if server.checks.has_daemon {
-            // A set-up that retires a site's last working server does break that site.
+            // A failing app is not excused if it works only on servers that this set-up removes. The set-up itself
+            // would then break the site.
             let loses_last_server = !working.is_empty() && working.iter().all(|other| other.is_leaving);
             server.checks.failing.contains(app) && !loses_last_server
         } else {
-            // A new server is excused only from an app that works nowhere.
+            // A new server has no earlier results. An app may fail on it only if that app works on no server.
             working.is_empty()
         };
         if is_excused {
@@ -84,6 +87,7 @@ pub fn excused(server: &ServerBefore, all: &[ServerBefore]) -> BTreeSet<String> 
     apps
 }
 
+/// The apps whose check has failed in `doctor`, although the daemon's last check has passed.
 fn unnoticed(server: &ServerBefore) -> BTreeSet<String> {
     let failed =
         server.findings.iter().filter(|one| one.test == Test::Check && one.verdict == DoctorVerdict::Fail);

@@ -3,8 +3,8 @@
 //! An app's `copy` lists the folders and databases that its standbys get from its primary. Two apps *overlap* if both list
 //! the same data, such as /srv and /srv/shop. With different primaries, one app's copy would overwrite the other's writes.
 //!
-//! Version 0.9 gave each further site the first site's list. The daemon must still start with such a file, so an overlap is
-//! only a warning. `install` and deploy refuse a file that brings a new one.
+//! Files from version 0.9 may have overlaps, because that version gave every added site the same list as the first site. The
+//! daemon must still start with such a file, so an overlap is only a warning. `install` and deploy refuse a file that adds one.
 
 use std::path::Path;
 
@@ -40,7 +40,8 @@ pub fn notes(config: &Config) -> Vec<Problem> {
         notes.push(Problem::unplaced(&format!("apps.{}.copy", overlap.app), overlap.text()));
     }
 
-    // If no app has `copy`, the operator copies the data in some other way.
+    // Warn about the apps that have standbys but no `copy`, provided that another app has one. If none has, the
+    // operator copies the data in some other way.
     let uncopied = with_copying(config, Copying::Unknown).map(|app| app.check.name.to_string());
     let names = Vec::from_iter(uncopied);
     let has_any_copy = with_copying(config, Copying::Made).next().is_some();
@@ -63,6 +64,7 @@ fn with_copying(config: &Config, copying: Copying) -> impl Iterator<Item = &AppC
     served.filter(move |app| app.policy.has_read_only_standby() && app.policy.copying() == copying)
 }
 
+/// All overlaps, in the order of the apps.
 fn overlaps(config: &Config) -> Vec<Overlap<'_>> {
     let mut found = Vec::new();
     let mut listed: Vec<(&str, &str)> = Vec::new();
@@ -87,6 +89,7 @@ fn share_data(one: &str, other: &str) -> bool {
     }
 }
 
+/// The path in an entry for a folder or an SQLite file. Other databases have none.
 fn path_of(entry: &str) -> Option<&Path> {
     match Data::parse(entry)? {
         Data::Folder(path) | Data::Sqlite(path) => Some(Path::new(path)),

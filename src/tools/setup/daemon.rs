@@ -11,6 +11,7 @@ use crate::control::{Member, Members, Request, Status};
 use crate::membership::State;
 use crate::tools::commands::client;
 
+/// The pause between two attempts of [`retry`].
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Sends a request and parses the reply. Returns `None` if no daemon answers.
@@ -22,11 +23,12 @@ pub fn status() -> Option<Status> {
     ask(&Request::Status { verbose: true })
 }
 
+/// The daemon's member list, which is empty if no daemon answers.
 pub fn members() -> Vec<Member> {
     ask::<Members>(&Request::Members).unwrap_or_default().members
 }
 
-/// The other members that run picored, and have not left.
+/// The other members that run picored, and have not left. A member without a version is a Serf agent.
 pub fn peers() -> Vec<Member> {
     let mut members = members();
     members.retain(|member| !member.is_self && member.version.is_some() && member.state != State::Left);

@@ -15,9 +15,10 @@ use crate::membership::{State, Target};
 use crate::tags::Name;
 use crate::tools::host::file::Files;
 
-/// The folder that contains the new program and handlers during the tests. deploy-here has the same path.
+/// The folder that contains the new program and handlers during the tests. The script `scripts/lib/deploy-here` uses
+/// the same path.
 pub const UNPACKED: &str = "/etc/picored/.deploy/release/";
-/// The file with the list of [`LastRun`] that an interrupted run has left to do.
+/// The file that lists each [`LastRun`] that an interrupted or failed set-up has left to do.
 pub const LAST_RUNS: &str = "/etc/picored/.deployed/departures";
 /// The file with the names of the handlers that have yet to send a test alert.
 pub const UNTESTED_ALERTS: &str = "/etc/picored/.deployed/untested";
@@ -25,7 +26,8 @@ pub const UNTESTED_ALERTS: &str = "/etc/picored/.deployed/untested";
 const STAND_IN_KEYS: &str = r#"["AAECAwQFBgcICQoLDA0ODw=="]"#;
 
 objects! {
-    /// The state of one server before the change. The strings come from the shell function `facts` in deploy-here.
+    /// The state of one server before the change. The strings come from the shell function `facts` in
+    /// `scripts/lib/deploy-here`.
     #[derive(Serialize)]
     pub struct Facts {
         pub host_name: String,
@@ -33,8 +35,9 @@ objects! {
         pub program: String,
         /// The digest of the archive that deploy has installed. It is empty if something else was installed since.
         pub release: String,
+        /// The user that picored runs as.
         pub user: String,
-        /// The kind of supervisor that runs picored now, or empty.
+        /// The kind of supervisor, such as systemd or cron, that runs picored now, or empty.
         pub supervisor: String,
         /// The kinds of supervisor that run on this server, separated by spaces.
         pub offered: String,
@@ -58,6 +61,7 @@ objects! {
         pub untested_alerts: Vec<String>,
     }
 
+    /// What DNS answers for one name.
     #[derive(Serialize)]
     pub struct DnsAnswer {
         /// The name's addresses, or `None` if a proxy hides them.
@@ -83,6 +87,7 @@ pub struct LastRun {
     pub name: ManagedName,
     /// The addresses that the name keeps, each with the name of its server.
     pub kept: BTreeMap<String, String>,
+    /// The addresses that the run takes out of DNS.
     pub removed: Vec<String>,
     /// The text of the old file.
     pub config: String,
@@ -99,8 +104,10 @@ impl Facts {
         self.parse(&self.files, &self.name())
     }
 
-    /// Parses the configuration in `files` for the server `node`. A secret that `files` lack is taken from this server.
-    /// One that is missing or invalid gets a stand-in, because `doctor` reports it later.
+    /// Parses the configuration in `files`, as the server `node` would.
+    ///
+    /// A file of secrets that is not in `files` is taken from this server's installed files. If it is missing there
+    /// too, or is invalid, a made-up content is used. That is no error here, because `doctor` reports it later.
     pub fn parse(&self, files: &Files, node: &str) -> Option<Config> {
         let settings = settings_in(files);
         let stand_in = |path: &str| if settings["keys_file"] == path { STAND_IN_KEYS } else { "" }.to_owned();
@@ -108,16 +115,21 @@ impl Facts {
             |path: &str| files.get(path).or(self.files.get(path)).cloned().unwrap_or_else(|| stand_in(path));
 
         let text = files.get(CONFIG)?;
+        // `Ok(())` says that the file's permissions allow it to hold keys. If parsing fails with the real secrets, it
+        // is repeated with made-up ones.
         let parsed = Config::parse(text, node, Ok(()), &mut |path| Ok(real(path)));
         parsed.or_else(|_| Config::parse(text, node, Ok(()), &mut |path| Ok(stand_in(path)))).ok()
     }
 
-    /// Whether picored has this node name on the server, or would take it from the host name.
+    /// Whether this server is the node `name`. If no daemon runs and the node's name is just the host name, `name` may
+    /// differ from it in case, or by a missing domain.
     pub fn is_called(&self, name: &str) -> bool {
         let own = self.name();
-        own == name || (self.status.is_none() && own == self.host_name && Target::are_alike(name, &own))
+        let is_only_host_name = self.status.is_none() && own == self.host_name;
+        own == name || (is_only_host_name && Target::are_alike(name, &own))
     }
 
+    /// The node's name: that of the running daemon, or else the file's `node`, or else the host name.
     fn name(&self) -> String {
         let running = self.status.as_ref().map(|status| status.node.clone());
         running.or(self.settings()["node"].as_str().map(Into::into)).unwrap_or(self.host_name.clone())

@@ -1,11 +1,11 @@
 //! Tests this server's hand-over at the end of a set-up, and has the daemon test it too.
 //!
-//! Our test gives the operator a report, but the daemon acts only on its own test. The next one may be ten minutes away, so
-//! a reload makes it test at once. If its result still differs from ours after a while, the site is *disputed* and gets a
-//! fault.
+//! The test in this file gives the operator a report, but the daemon acts only on the result of its own test. The
+//! daemon's next test may be ten minutes away, so it is reloaded, which makes it test at once. If its result still
+//! differs after a while, the site is *disputed*, and the report shows a fault for it.
 //!
-//! The *plan* is the file that describes the sites that can be handed over. A site's `protection` is the result of its test,
-//! and is `Off` if the web server lacks picored's line.
+//! The *plan* is the file that describes the sites that can be handed over. A site's `protection` is the result of its
+//! test, and is `Off` if the web server lacks picored's line.
 
 use core::time::Duration;
 use std::fs;
@@ -22,13 +22,15 @@ use crate::tools::web::{HandOverPlan, HandOverReport, OperatorAdvice, SharedSite
 
 /// How long a daemon that has just started may take to set its marks.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
-/// How long the daemon's own test may take. It also gets time in proportion to ours.
+/// How long the daemon's own test may take, in addition to three times as long as the test in this file has taken.
 const DAEMON_TEST_TIME: Duration = Duration::from_secs(20);
 
 objects! {
     /// What the caller of [`test`] knows.
     pub struct HandOverTest {
+        /// This server's name.
         pub node: String,
+        /// Advice for the operator, which is only passed on to the report.
         pub advice: OperatorAdvice,
         /// Whether to reload the daemon even if no site has picored's line, so that it tests the relay again.
         pub must_reload: bool,
@@ -50,6 +52,8 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
 
     let had_worked = forget_sites_without_line(&plan, &report);
     let is_used = report.sites.iter().any(|site| site.protection != Protection::Off);
+    // The reload is skipped only if nothing could change: no site has or has just lost picored's line, and the daemon
+    // agrees with the report already.
     if must_reload || had_worked || is_used || ask_daemon(&report).is_err() {
         daemon::ask::<IgnoredAny>(&Request::Reload);
         if !awaits_peer && let Err(apps) = daemon::retry(patience, || ask_daemon(&report)) {
@@ -59,26 +63,30 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
     report
 }
 
+/// Waits until [`has_role`] is true for all sites, or for [`SETTLE_TIME_MAX`].
 fn wait_for_standby_marks(plan: &HandOverPlan) {
     let _ = daemon::retry(SETTLE_TIME_MAX, || {
         if plan.sites.iter().all(|site| has_role(plan, site)) { Ok(()) } else { Err(()) }
     });
 }
 
-/// Whether the test of this site can begin. If only another server may take its writes, the daemon must first have set the
-/// mark that says whether this server is read-only or has become the primary.
+/// Whether the test of this site can begin. `only_writer` is the primary that the configuration names, if the site has
+/// read-only standbys. If that is another server, the daemon must first have set one of two marks: that this server is
+/// read-only, or that it has become the primary.
 fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
     site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
         || plan.is_marked_read_only(site)
         || plan.is_marked_primary(site)
 }
 
-/// A file in `worked/` records that a site's hand-over has once worked, so that the loss of picored's line raises an alarm.
-/// This deletes that file for each site that lacks the line, because the set-up tells the operator about those sites anyway.
-/// Returns whether there was such a file.
+/// Deletes the file in `worked/` of each site that lacks picored's line, and returns whether there was any.
+///
+/// Such a file records that the site's hand-over has once worked, so that the daemon raises an alarm if the line
+/// disappears. After a set-up that alarm is needless, because the report already tells the operator about those sites.
 fn forget_sites_without_line(plan: &HandOverPlan, report: &HandOverReport) -> bool {
     let folder = plan.marks.join("worked");
-    // The daemon's user owns the marks, and must not lead root to another folder.
+    // The daemon's user owns the folder of the marks. It must not be able to make root delete files elsewhere through a
+    // link.
     if folder.is_symlink() {
         return false;
     }

@@ -21,6 +21,7 @@ impl Failure {
         Self { code, text, is_gone: false }
     }
 
+    /// A failure with the exit code for an error of the operating system.
     pub fn system(text: String) -> Self {
         Self::new(exit::SYSTEM, text)
     }

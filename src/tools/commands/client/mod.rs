@@ -26,7 +26,7 @@ pub use reply::Reply;
 
 /// The default wait for a line. The daemon never blocks, so a longer silence means that it is stuck.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
-/// The wait for a reply that depends on a running handler.
+/// The wait for a reply that comes only once a running handler has ended.
 pub const END_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The pause between two attempts to reach a daemon that is restarting.
 pub const RESTART_POLL: Duration = Duration::from_millis(50);
@@ -51,7 +51,8 @@ impl<'a> Connection<'a> {
     /// may be restarting.
     pub fn begin(socket: &'a Path, request: &Request) -> Result<(Self, Reply), Failure> {
         let start = std::time::Instant::now();
-        // The first failure by a closed connection. After it, a missing socket is retried too.
+        // Set once the daemon has closed a connection. From then on a missing socket is retried too, because a
+        // restarting daemon has none for a moment.
         let mut first_failure = None;
         loop {
             let failure = match Self::begin_once(socket, request) {
@@ -71,9 +72,10 @@ impl<'a> Connection<'a> {
         }
     }
 
+    /// Sends the request and reads the first line, without a retry.
     fn begin_once(socket: &'a Path, request: &Request) -> Result<(Self, Reply), Failure> {
         let mut connection = Self::ask(socket, request)?;
-        // Version 0.1.0 runs the handler before it replies.
+        // A daemon of version 0.1.0 sends its first line only after the tested handler has ended.
         if matches!(request, Request::TestHandler { .. }) {
             connection.set_timeout(Some(END_TIMEOUT))?;
         }
@@ -84,7 +86,7 @@ impl<'a> Connection<'a> {
     /// Connects, and sends the request.
     fn ask(socket: &'a Path, request: &Request) -> Result<Self, Failure> {
         let line = request.to_line();
-        // The daemon would close the connection without an explanation.
+        // The daemon closes the connection without an explanation if a request is too long, so that is reported here.
         if line.len() >= REQUEST_MAX {
             let text = format!(
                 "the command is too long: the request has {} bytes and must be under {REQUEST_MAX}",
@@ -108,17 +110,22 @@ impl<'a> Connection<'a> {
         set.map_err(|error| self.failed(&error))
     }
 
+    /// The failure for an error while reading the reply.
     fn failed(&self, error: &io::Error) -> Failure {
         Failure::of(error, "read from", self.socket, self.timeout)
     }
 
-    /// Waits for the next line. Returns false as soon as standard output is closed, as in `events -f | head`.
+    /// Waits until the daemon sends more, and returns true. It returns false as soon as standard output is closed, as
+    /// in `events -f | head`.
     pub fn wait_for_line(&self) -> bool {
         let output = io::stdout();
         let mut both =
             [PollFd::new(self.stream.get_ref(), PollFlags::IN), PollFd::new(&output, PollFlags::empty())];
+        // Unless data is buffered already, wait for the socket or the output. A signal interrupts `poll`, which is then
+        // repeated.
         while self.stream.buffer().is_empty() && poll(&mut both, None) == Err(Errno::INTR) {}
-        !both[1].revents().intersects(PollFlags::ERR | PollFlags::HUP)
+        let is_output_closed = both[1].revents().intersects(PollFlags::ERR | PollFlags::HUP);
+        !is_output_closed
     }
 
     /// Returns the next line without its newline, or `None` at the end.

@@ -16,7 +16,9 @@ use crate::limits::CONFIG_FILE_MAX;
 
 /// The paths that identify a configuration's daemon.
 pub struct DaemonPaths {
+    /// The control socket.
     pub control: PathBuf,
+    /// The state file.
     pub state: PathBuf,
 }
 
@@ -25,6 +27,7 @@ pub struct DaemonPaths {
 pub fn named(config: &Path) -> DaemonPaths {
     let bytes = head_of(config, CONFIG_FILE_MAX).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
+    // Some editors begin a file with a byte order mark.
     let text = text.trim_start_matches('\u{feff}');
     let found = json::read::<Value>(text).ok().filter(Value::is_object);
     let path = |key: &str, default: &str| {
@@ -65,6 +68,7 @@ pub fn require_config(config: &Path) -> Result<(), String> {
 /// Finds the string value of a top-level `key` in text that is not valid JSON. The same key may also occur deeper, for
 /// example in `tags`, so the braces are counted and the least deeply nested match wins.
 fn find_string_value(text: &str, key: &str) -> Option<String> {
+    // The number of open braces, and the end of the string that is being skipped. Braces in a string do not count.
     let mut depth = 0i32;
     let mut in_string_until = 0;
     // The least deeply nested match so far, as its depth and its value.
@@ -72,7 +76,8 @@ fn find_string_value(text: &str, key: &str) -> Option<String> {
     let quoted = format!("\"{key}\"");
     for (at, symbol) in text.match_indices(['{', '}', '"']) {
         let rest = &text[at..];
-        // Look at every quote, because a missing one turns the strings inside out.
+        // Try the key at every quote, even one that seems to be inside a string. If the edit has lost a quote, all
+        // later strings are mistaken for the text between strings, and the other way round.
         if let Some(value) = leading_value(rest, &quoted)
             && found.as_ref().is_none_or(|(before, _)| depth < *before)
         {
@@ -85,7 +90,8 @@ fn find_string_value(text: &str, key: &str) -> Option<String> {
             _ => in_string_until = at + leading_string(rest).map_or(0, |(_, length)| length),
         }
     }
-    // Each brace that is never closed may have put the key one level deeper.
+    // A top-level key is at depth 1. But `depth` is now the number of braces that were never closed, and each of them
+    // may have made the key seem one level deeper.
     let top_level_max = 1 + depth.max(0);
     let (found_depth, value) = found?;
     if found_depth <= top_level_max { Some(value) } else { None }

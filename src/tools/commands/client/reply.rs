@@ -12,6 +12,7 @@ use crate::encoding::json;
 pub struct Reply {
     /// The text as it was received, which `--json` prints.
     pub line: String,
+    /// The same line, parsed. It is always a JSON object.
     pub value: Value,
 }
 
@@ -24,7 +25,8 @@ impl Reply {
         }
     }
 
-    /// Rejects a reply that lacks `field`. Use this where the field's default would look like success.
+    /// Rejects a reply that lacks `field`. [`Self::parse`] gives a missing field its default, which may look like
+    /// success: a missing `code` would become 0.
     pub fn require(self, field: &str) -> Result<Self, Failure> {
         if self.value[field].is_null() {
             return Err(invalid(&format!("missing field `{field}`")));

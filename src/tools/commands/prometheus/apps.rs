@@ -10,30 +10,33 @@ use crate::safety::ranking::site::SiteState;
 /// Adds the metrics about the apps on this server.
 pub fn add_instances(out: &mut Metrics, status: &Status) {
     let (mut up, mut maintenance, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut days, mut ages) = (Vec::new(), Vec::new());
+    let (mut certificate_days, mut copy_ages) = (Vec::new(), Vec::new());
     for app in &status.apps {
         let own = own_instance(status, app).cloned().unwrap_or_default();
         if app.state != NOT_SERVED {
+            // `withdrawn_by` is set if the maintenance was ordered on another node.
             let is_in_maintenance = app.state == AppState::Maint || own.withdrawn_by.is_some();
             up.push(Series::flag(vec![&app.name], app.state == AppState::Up));
             maintenance.push(Series::flag(vec![&app.name], is_in_maintenance));
+            // `published` says whether the instance is in the desired set.
             wanted.push(Series::flag(vec![&app.name], own.published));
         }
-        days.push(Series::new(vec![&app.name], app.certificate_days));
-        ages.push(Series::new(vec![&app.name], own.copy_age_secs));
+        certificate_days.push(Series::new(vec![&app.name], app.certificate_days));
+        copy_ages.push(Series::new(vec![&app.name], own.copy_age_secs));
     }
 
     out.add("app_up", "Whether the app is up here.", &["app"], up);
     out.add("app_maintenance", "Whether the app is in maintenance here.", &["app"], maintenance);
     out.add("app_wanted", "Whether this server should be published.", &["app"], wanted);
-    out.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
-    out.add("app_copy_age_seconds", "The age of this standby's copy of the data.", &["app"], ages);
+    out.add("app_certificate_days", "Days until the certificate here expires.", &["app"], certificate_days);
+    out.add("app_copy_age_seconds", "The age of this standby's copy of the data.", &["app"], copy_ages);
 }
 
-/// Adds the sites' states and this server's verdicts. Every possible state has a series, so that none appears or
-/// vanishes. An older daemon reports none of these.
+/// Adds the sites' states, and the verdict and strain of each instance on this server. Every possible value has a
+/// series of 0 or 1, so that no series appears or vanishes when the value changes.
 pub fn add_states(out: &mut Metrics, status: &Status) {
     let (mut states, mut verdicts, mut strains) = (Vec::new(), Vec::new(), Vec::new());
+    // `site` is the state of the app on all servers together. It is empty if the daemon is too old to send it.
     for app in status.apps.iter().filter(|app| !app.site.is_empty()) {
         for state in SiteState::ALL {
             states.push(Series::flag(vec![&app.name, state.as_str()], app.site == state));
@@ -57,6 +60,8 @@ pub fn add_states(out: &mut Metrics, status: &Status) {
 
 /// Adds the figures of each site for the last day, 30 days and 90 days.
 pub fn add_uptime(out: &mut Metrics, report: &UptimeReport<'_>) {
+    // `figures.site` is the visitors' uptime. Only an app that a handler publishes has one, and only for such an app is
+    // the lost time reported.
     let site = by_period(report, |figures| figures.site);
     let server = by_period(report, |figures| figures.average_server);
     let lost = by_period(report, |figures| figures.site.and(Some(figures.lost_ms as f64 / 1e3)));

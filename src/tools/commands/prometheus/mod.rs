@@ -1,8 +1,10 @@
 //! `status --prometheus`: this node's figures in Prometheus's text format.
 //!
-//! Every node reports itself, so a sum over all nodes counts nothing twice. Only its runner reports a handler's last run.
-//! The sites' states and uptime are the exception: all nodes report the same. This file has the metrics about the node and its
-//! handlers, and `apps.rs` those about the apps.
+//! Each node reports only its own figures, so a sum over all nodes counts nothing twice. For that reason, a handler's
+//! last run is reported only by the node that runs the handler. The sites' states and uptime are the exception: all
+//! nodes report the same.
+//!
+//! This file has the metrics about the node and its handlers, and `apps.rs` those about the apps.
 
 mod apps;
 mod format;
@@ -29,6 +31,7 @@ pub fn text(status: Option<(&Status, &UptimeReport<'_>)>) -> String {
 
 /// Adds the metrics about this node's place in the cluster.
 fn add_cluster(out: &mut Metrics, status: &Status) {
+    // As is usual in Prometheus, `info` is always 1, and its labels carry the information.
     let info = Series::flag(vec![&status.node, &status.cluster, &status.version], true);
     let has_quorum = status.quorum.as_ref().map(|quorum| quorum.has.into());
     let members =
@@ -36,13 +39,15 @@ fn add_cluster(out: &mut Metrics, status: &Status) {
 
     out.add("info", "The names and the version.", &["node", "cluster", "version"], vec![info]);
     out.one("status", "0 is OK, 1 is degraded, 2 is critical.", Some(status.code.into()));
+    // `waiting` is the reason why this node may make no changes.
     out.one("may_act", "Whether this node may make changes.", Some(status.waiting.is_none().into()));
     out.one("quorum", "Whether this node has quorum.", has_quorum);
     out.one("witnesses_answering", "Witnesses that answer this node.", witnesses_answering(status));
     out.add("members", "Members as this node sees them.", &["state"], members.into());
 }
 
-/// A daemon of version 0.3 or earlier has this number only in the text `witness`, as in `2/3`.
+/// The number of witnesses that answer this node. A daemon of version 0.3 or earlier sends it only in the text
+/// `witness`, as in `2/3`.
 fn witnesses_answering(status: &Status) -> Option<u64> {
     status.witnesses_answering.or_else(|| status.witness.as_ref()?.split('/').next()?.parse().ok())
 }
@@ -60,6 +65,7 @@ fn add_daemon(out: &mut Metrics, status: &Status) {
     out.one("bad_messages_total", "Invalid gossip messages, as with a wrong key.", bad_messages);
 }
 
+/// Adds the metrics about each handler and its last run.
 fn add_handlers(out: &mut Metrics, status: &Status) {
     let runner = by_handler(status, |handler| Some(is_runner(status, handler).into()));
     let failures = by_handler(status, |handler| Some(handler.failures_in_a_row.into()));
@@ -85,7 +91,7 @@ fn by_handler(status: &Status, number: impl Fn(&Handler) -> Option<u64>) -> Vec<
     all
 }
 
-/// Whether this node runs the handler.
+/// Whether this node runs the handler. Every node does, unless the handler's `where` setting, here `place`, is `one`.
 fn is_runner(status: &Status, handler: &Handler) -> bool {
     handler.place != Where::One || handler.runner.as_ref() == Some(&status.node)
 }

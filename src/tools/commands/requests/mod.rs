@@ -31,6 +31,7 @@ pub fn ask(socket: &Path, request: &Request, json: bool, config: &Path) -> u8 {
         Request::Maint { to: Switch::On, app, node, .. } => {
             withdraw::withdraw(socket, request, Withdrawn { app: app.as_deref(), node: node.as_deref() })
         }
+        // After forcing an app down, warn if a safety rule keeps its address in DNS anyway.
         Request::App { app, to: ForceTo::Down, .. } => show_reply(socket, request, json).inspect(|_| {
             if let Some(text) = withdraw::stays_published(socket, app) {
                 complain(&text);
@@ -63,6 +64,7 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
             let status: Status = reply.parse()?;
             (screen::status(&status, *verbose, colour), status.code)
         }
+        // `sync` succeeds if this node runs at least one of the jobs.
         Request::Sync { .. } => {
             let synced: Synced = reply.parse()?;
             (render::synced(&synced, &[], colour), exit::done_if(synced.jobs.iter().any(|job| job.here)))
@@ -79,7 +81,8 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
     Ok(print_then(&if json { reply.line + "\n" } else { text }, code))
 }
 
-/// Gives the daemon the number of a release. Prints nothing, and fails unless the number has reached the state file.
+/// Tells the daemon the number of the release that this server has got. Prints nothing, and fails if the daemon cannot
+/// write that number to its state file.
 fn store_release(socket: &Path, request: &Request) -> Result<u8, Failure> {
     reply_to(socket, request)?;
 
@@ -90,7 +93,8 @@ fn store_release(socket: &Path, request: &Request) -> Result<u8, Failure> {
     }
 }
 
-/// Reports a failure of `status`. Nagios expects it on the first line of standard output.
+/// Reports that `status` has failed, and returns the exit code. Without `--json`, the text goes to the first line of
+/// standard output, where Nagios expects it.
 pub fn no_status(text: &str, json: bool) -> u8 {
     if json {
         complain(text);

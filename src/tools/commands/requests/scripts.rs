@@ -14,8 +14,10 @@ use crate::tools::commands::client::{Failure, reply_to};
 use crate::tools::commands::{prometheus, uptime};
 use crate::tools::history_files;
 
-/// `picored holds`: succeeds if the app is active on this server, so that a cron job can run on one server only. It prints
-/// only if it gets no usable answer. cron then mails the error, and the operator learns that the job is not running.
+/// `picored holds`: succeeds if the app is active on this server, so that a cron job can run on one server only.
+///
+/// It prints nothing for a yes or a no. If the daemon gives neither, it prints an error, which cron mails. So the
+/// operator learns that the job is not running.
 pub fn holds(socket: &Path, app: String) -> u8 {
     match ask_why(socket, app).map(|why| why.apps.first().and_then(|app| app.holds)) {
         Ok(Some(holds)) => return exit::done_if(holds),
@@ -25,10 +27,11 @@ pub fn holds(socket: &Path, app: String) -> u8 {
     exit::REFUSED
 }
 
-/// Succeeds if this server is the app's primary. Only a known standby gets [`exit::REFUSED`], because a script may then
-/// overwrite this server's data.
+/// Succeeds if this server is the app's primary. It returns [`exit::REFUSED`] only if the server is known to be a
+/// standby, because a script may then overwrite this server's data. If the role is unknown, it returns
+/// [`exit::NO_DAEMON`].
 ///
-/// The site's user may not open the control socket. For such a user, `by_marks` gives the answer instead, from the
+/// The site's own user has no permission to open the control socket. Then `by_marks` gives the answer instead, from the
 /// marks that the daemon writes for the web server.
 pub fn is_primary(socket: &Path, app: &str, by_marks: &dyn Fn() -> Result<bool, String>) -> u8 {
     match ask_why(socket, app.into()) {
@@ -36,6 +39,7 @@ pub fn is_primary(socket: &Path, app: &str, by_marks: &dyn Fn() -> Result<bool, 
             Some(primary) => return exit::done_if(*primary == why.node),
             None => complain("no primary is known, or \"publish_max\" is not 1; see `picored status`"),
         },
+        // This exit code includes a lack of permission for the socket.
         Err(failure) if failure.code == exit::SYSTEM => match by_marks() {
             Ok(is_primary) => return exit::done_if(is_primary),
             Err(why) => complain(&why),
@@ -49,16 +53,18 @@ fn ask_why(socket: &Path, app: String) -> Result<Why, Failure> {
     reply_to(socket, &Request::Why { app: Some(app) })?.parse()
 }
 
-/// Prints the metrics. It succeeds whatever the status is, so that a cron line can move the output into place with
-/// `&&`.
+/// Prints the metrics. It succeeds even if the cluster has problems or no daemon runs, so that a cron line such as
+/// `picored status --prometheus > new && mv new metrics` always updates its file.
 pub fn prometheus(socket: &Path, config: &Path) -> u8 {
     let reply = reply_to(socket, &Request::Status { verbose: true });
     match reply.and_then(|reply| reply.require("code")?.parse::<Status>()) {
         Ok(status) => {
+            // `pending` is the part of the uptime history that the daemon has not written to the file yet.
             let pending = uptime::pending(socket, config).unwrap_or_default();
             let history = history_files::read(&pending).inspect_err(|why| complain(why)).unwrap_or_default();
             print(&prometheus::text(Some((&status, &UptimeReport::new(&history, pending.now)))))
         }
+        // An error such as a lack of permission does not show that the daemon is down, so it gives no metrics.
         Err(failure) if failure.code == exit::SYSTEM => finish(Err(failure)),
         Err(_) => print(&prometheus::text(None)),
     }

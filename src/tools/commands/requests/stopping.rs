@@ -22,7 +22,8 @@ pub fn wait_for_exit(socket: &Path, request: &Request) -> Result<u8, Failure> {
     connection.set_timeout(Some(END_TIMEOUT))?;
     loop {
         print(&render::done(&reply.parse()?));
-        // `leave` fails if an address stays published, because the operator has to remove it.
+        // The reply to `leave` lists this server's addresses that stay published. The command fails if there are any,
+        // because the operator has to remove them by hand.
         let code = exit::done_if(reply.value["published"].as_array().is_none_or(Vec::is_empty));
         // Both the end of the stream and a reset mean that the daemon has exited.
         match connection.line() {
@@ -44,7 +45,8 @@ pub fn restart(socket: &Path, request: &Request, timeout: Duration) -> Result<u8
             Err(failure) if failure.code == exit::NO_DAEMON && start.elapsed() < timeout => {
                 std::thread::sleep(RESTART_POLL);
             }
-            // The new process is running but still waits for its address.
+            // The new process is running, but refuses requests while it waits for its network address to become
+            // available.
             Err(failure) if failure.code == exit::REFUSED => return Err(failure),
             Err(Failure { text, .. }) => {
                 let secs = timeout.as_secs();

@@ -1,4 +1,4 @@
-//! The commands whose reply has many lines, which arrive result time: `events`, `ping` and `join`.
+//! The commands whose reply has many lines, which arrive over time: `events`, `ping` and `join`.
 //!
 //! The first line says how many follow. Each function prints them and returns the exit code.
 
@@ -14,9 +14,9 @@ use crate::text::visible;
 use crate::tools::commands::client::{Connection, Failure, Reply, TIMEOUT};
 use crate::tools::commands::screen;
 
-/// The wait for each line of `join`. Another client's join may run first.
+/// The wait for each line of `join`. It allows for two joins, because another client's may run first.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2 * JOIN_TIME_MAX.as_secs() + TIMEOUT.as_secs());
-/// The wait for each line of `ping`. Concurrent clients may have to take turns.
+/// The wait for each line of `ping`. It allows for the pings of all other clients that the daemon may serve first.
 const PING_TIMEOUT: Duration =
     Duration::from_secs(TRYING_CLIENTS_MAX as u64 * PING_TIME_MAX.as_secs() + TIMEOUT.as_secs());
 
@@ -31,6 +31,7 @@ pub fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Res
     let mut out = io::stdout().lock();
     while !follow || connection.wait_for_line() {
         let Some(line) = connection.line()? else {
+            // With `follow`, the lines end only when the daemon goes away.
             return Ok(if follow { exit::NO_DAEMON } else { exit::DONE });
         };
         let text = match json {
@@ -44,7 +45,8 @@ pub fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Res
     Ok(exit::DONE)
 }
 
-/// Prints each JSON line as it arrives, or one table at the end, even if the reply is incomplete.
+/// Has the daemon ping the members. With `json`, each result is printed as it arrives. Otherwise one table is printed
+/// at the end, even if the reply broke off.
 pub fn ping(socket: &Path, request: &Request, json: bool) -> Result<u8, Failure> {
     let mut all: Vec<Pinged> = Vec::new();
     let result = each_line(socket, request, PING_TIMEOUT, &mut |reply| {

@@ -20,6 +20,7 @@ pub fn append(out: &mut String, status: &Status) {
     }
     labelled(out, "members", &format!("{} known: {}", members.known, counts.join(", ")));
     labelled(out, "quorum", &quorum_text(status));
+    // `witness` is a count such as `2/3`.
     if let Some(witness) = &status.witness {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
@@ -33,14 +34,16 @@ pub fn node(out: &mut String, status: &Status) {
     labelled(out, "node", &[&status.node, " at ", &status.address, ", cluster ", &status.cluster].concat());
 }
 
+/// The text of the line about the quorum, such as `yes: 3 of 3 alive`. It counts the voters.
 pub fn quorum_text(status: &Status) -> String {
     let Some(quorum) = &status.quorum else { return "not checked".into() };
     let has = if quorum.has { "yes" } else { "no" };
     format!("{has}: {} of {} alive", quorum.alive, quorum.electorate)
 }
 
-/// Appends the line about the hand-over. It is left out while no site's web server includes picored's file.
+/// Appends the line about the hand-over. It is left out unless at least one site has the hand-over, working or not.
 pub fn hand_over(out: &mut String, status: &Status) {
+    // `app.hand_over` is what the last test of the hand-over has found on this server.
     let any = |protection: Protection| status.apps.iter().any(|app| app.hand_over == protection);
     let has_fault = any(Protection::Partly) || any(Protection::Broken);
 
@@ -70,7 +73,8 @@ pub fn copies(out: &mut String, status: &Status) {
     }
 }
 
-/// Appends a line that says whether the safety rules let this node make changes.
+/// Appends a line that says whether the safety rules let this node make changes. `waiting` is the reason why they do
+/// not.
 pub fn safety(out: &mut String, waiting: Option<&str>) {
     match waiting {
         Some(why) => labelled(out, "safety", &["this node makes no changes: ", why].concat()),

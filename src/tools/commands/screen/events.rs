@@ -9,6 +9,7 @@ use crate::tools::commands::table::{Tone, WIDTH, wrap};
 pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
     let tone = Tone::from(&event.level);
     let (time, name) = (visible(or_dash(&event.time)), visible(&event.event));
+    // The longest level, `error`, has 5 letters.
     let level = tone.paint(&padded(&visible(&event.level), 5), colour);
     let message = visible(&event.message);
     if !is_terminal {
@@ -17,6 +18,7 @@ pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
 
     // A terminal gets the time without fractions of a second.
     let time = time.split_once('.').map_or(time.to_string(), |(seconds, _)| [seconds, "Z"].concat());
+    // Further lines are indented past the time and the level.
     let indent = columns(&time) + " error ".len();
     let lines = wrap(&[&name, ": ", &*message].concat(), WIDTH.saturating_sub(indent));
     [&time, " ", &level, " ", &lines.join(&["\n", &" ".repeat(indent)].concat()), "\n"].concat()

@@ -24,6 +24,7 @@ pub fn append(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     }
 }
 
+/// The table with a row for each handler and app.
 fn table(status: &Status, verbose: bool) -> Table {
     let mut table = Table::new(if verbose {
         &["HANDLER", "APP", "MODE", "RUNS ON", "PHASE", "LAST RUN HERE"]
@@ -35,19 +36,23 @@ fn table(status: &Status, verbose: bool) -> Table {
         if verbose {
             table.cell(&[&*handler.mode, "/", &handler.place].concat());
         }
+        // `place` is the handler's `where` setting. Only with `one` does it need a runner, and otherwise each node runs
+        // it.
         let without_runner = if handler.place == Where::One { "nobody" } else { "each" };
         table.cell(handler.runner.as_deref().unwrap_or(without_runner));
         table.toned(phase_text(&handler.phase), Tone::from(&handler.phase));
         if verbose {
             last_run_cell(&mut table, handler);
         } else {
+            // `said` is what the handler last said that it changed, or why it fails.
             table.cell(handler.said.as_deref().unwrap_or("-"));
         }
     }
     table
 }
 
-/// The name of a handler's phase, as the operator sees it.
+/// The name of a handler's phase, as the operator sees it. `StandsBack` means that the handler has failed on this node,
+/// which leaves the work to the others.
 pub fn phase_text(phase: &Word<Phase>) -> &str {
     if *phase == Phase::StandsBack { "failed here" } else { phase }
 }
@@ -55,6 +60,7 @@ pub fn phase_text(phase: &Word<Phase>) -> &str {
 /// Adds the cell about the handler's last run on this node, such as `ok 5s ago`.
 fn last_run_cell(table: &mut Table, handler: &Handler) {
     let Some(run) = &handler.last_run else { return table.cell("never") };
+    // A run that has not ended is shown with the time for which it has been running.
     let Some(ended) = run.ended_secs_ago else {
         return table.cell(&["for ", &secs(run.started_secs_ago)].concat());
     };
@@ -73,7 +79,7 @@ fn last_run_cell(table: &mut Table, handler: &Handler) {
     table.toned(&format!("{exit} {when}{streak}"), Tone::Bad);
 }
 
-/// Appends what the table has no column for: the handler's last message, and what it waits for.
+/// Appends what the table has no column for: why the handler is waiting, and with `verbose` its last message.
 fn notes(out: &mut String, handler: &Handler, verbose: bool) {
     let job = match &handler.app {
         Some(app) => format!("{} for {app}", handler.name),

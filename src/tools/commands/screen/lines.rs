@@ -58,6 +58,7 @@ pub fn or_dash(text: &str) -> &str {
     if text.is_empty() { "-" } else { text }
 }
 
+/// Formats a number of seconds, as in `3m12s`.
 pub fn secs(secs: u64) -> String {
     duration(Duration::from_secs(secs))
 }
@@ -67,7 +68,8 @@ pub fn state_text(state: &str, forced: bool) -> String {
     [state, if forced { "!" } else { "" }].concat()
 }
 
-/// Sums up entries that consist of a name and a state, as in `63 up, shop down`.
+/// Sums up entries of the form `NAME STATE` or `NAME=STATE`. A state that several have is counted, and one that only
+/// one has is named, as in `63 up, shop down`. The result is cut to two lines.
 pub fn counted(entries: &[String]) -> String {
     let (mut states, mut parts) = (Vec::new(), Vec::new());
     for entry in entries {

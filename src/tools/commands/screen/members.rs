@@ -33,7 +33,8 @@ pub fn members(members: &Members, colour: bool) -> String {
     out
 }
 
-/// The cell with a member's apps and their maintenance. A Serf agent has no version, and shows its tags instead.
+/// The cell with a member's apps and their maintenance. For a Serf agent, which is recognized by having no version, it
+/// shows the tags.
 fn apps_and_tags(member: &Member) -> String {
     let mut entries = Vec::new();
     for app in &member.apps {
@@ -42,6 +43,7 @@ fn apps_and_tags(member: &Member) -> String {
     if entries.len() > alike::LISTED_MAX {
         entries = vec![counted(&entries)];
     }
+    // Maintenance that was ordered on another node, which is `held_by`.
     for maint in &member.maint {
         entries.push([&maint.apps, "=maint by ", &maint.held_by].concat());
     }
@@ -64,7 +66,7 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
         table.cell(&pinged.node);
         table.word(&pinged.state);
         round_trip_cell(&mut table, pinged.udp_ms, "");
-        // Without relays, no indirect ping was sent.
+        // `relays` are the members that were asked to ping it for this node. Without any, no indirect ping was sent.
         match pinged.relays[..] {
             [] => table.cell("-"),
             _ => round_trip_cell(&mut table, pinged.indirect_ms, &via),
@@ -78,7 +80,7 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
     out
 }
 
-/// Adds the cell with the time that one kind of ping took.
+/// Adds the cell with the time that one kind of ping took, followed by `via`.
 fn round_trip_cell(table: &mut Table, ms: Option<f64>, via: &str) {
     match ms {
         Some(ms) => table.toned(&[&three_digits(ms), " ms", via].concat(), Tone::Good),
@@ -90,11 +92,11 @@ fn round_trip_cell(table: &mut Table, ms: Option<f64>, via: &str) {
 fn three_digits(ms: f64) -> String {
     // Integer arithmetic avoids linking several kilobytes of float formatting.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    let whole = |times: f64| (ms * times).round_ties_even() as u64;
+    let scaled = |factor: f64| (ms * factor).round_ties_even() as u64;
     match ms {
-        ..10.0 => format!("{}.{:02}", whole(100.0) / 100, whole(100.0) % 100),
-        10.0..100.0 => format!("{}.{}", whole(10.0) / 10, whole(10.0) % 10),
-        _ => whole(1.0).to_string(),
+        ..10.0 => format!("{}.{:02}", scaled(100.0) / 100, scaled(100.0) % 100),
+        10.0..100.0 => format!("{}.{}", scaled(10.0) / 10, scaled(10.0) % 10),
+        _ => scaled(1.0).to_string(),
     }
 }
 

@@ -24,6 +24,7 @@ pub fn append(out: &mut String, status: &Status, verbose: bool) {
     let (recent, most) = (late.recent_max_ms, late.max_ms);
     let late = format!("longest delay {recent} ms in the last minutes, {most} ms since the start{often}");
     labelled(out, "loop", &late);
+    // The score says how much this node doubts its own network.
     if status.health_score > 0 {
         labelled(out, "health", &format!("{} of 7 (0 is best)", status.health_score));
     }

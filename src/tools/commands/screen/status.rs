@@ -10,14 +10,16 @@ use crate::control::{App, Status};
 use crate::text::{alike, columns, visible};
 use crate::tools::commands::table::{Table, Tone};
 
-/// The most servers, apps and handlers together that plain `status` lists. If there are more, it only counts them.
+/// The most servers, apps and handlers together that plain `status` lists in tables. With more, it shows the overview.
 const ROWS_MAX: usize = 16;
-/// The columns that are left for the names of a site's servers, beside the longest name of an app.
+/// The widest list of a site's servers in the short form, in columns. It leaves room for a long name of an app on the
+/// same line. A wider list is replaced by the number of servers.
 const NAMES_WIDTH_MAX: usize = 30;
 
 /// Formats `status`, with the most urgent information first. The first line is the summary for Nagios.
 pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     let mut out = String::new();
+    // The code is 0 if all is healthy, 1 if degraded, and 2 if critical.
     let tone = match status.code {
         0 => Tone::Good,
         1 => Tone::Warning,
@@ -25,7 +27,7 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     };
     push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
 
-    // An older daemon lists no servers.
+    // The short form needs the list of servers, which an older daemon does not send.
     let is_healthy = status.problems.is_empty() && !status.servers.is_empty();
     let rows = status.servers.len() + status.apps.len() + status.handlers.len();
     if !verbose && is_healthy && status.apps.len() <= alike::LISTED_MAX {
@@ -44,6 +46,7 @@ pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
 }
 
+/// Appends the full form: the problems, the tables, and the lines about the cluster and the process.
 fn full_form(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     // A single problem is already in the first line.
     if status.problems.len() > 1 {
@@ -87,7 +90,8 @@ fn short_form(out: &mut String, status: &Status, colour: bool) {
     overview::footer(out, status);
 }
 
-/// Names the published servers, or counts them if that would take a second line. Then names those that are held out.
+/// The cell with the app's published servers. It names them, or counts them if the names might not fit on the line. It
+/// also names the servers that are *held out*: they have returned, and wait for their hold to end.
 fn published_text(status: &Status, app: &App) -> String {
     let published = status.servers.iter().filter(|server| server.published.contains(&app.name));
     let names: Vec<&str> = published.map(|server| &*server.node).collect();
@@ -101,14 +105,16 @@ fn published_text(status: &Status, app: &App) -> String {
     if held.is_empty() { text } else { format!("{text}; held out: {}", alike::few(&held)) }
 }
 
-/// Sums up which servers can take over, as in `2 can take over, par1 cannot take over`.
+/// Sums up which servers could take over running the shared handlers, as in `2 can take over, par1 cannot take over`.
 fn takeover_text(status: &Status) -> String {
     let mut entries = Vec::new();
     for server in &status.servers {
         let ability = match server.takes_over {
+            // `is_retested` says that the server tests those handlers regularly with dry runs.
             Some(true) if server.is_retested => "can take over",
             Some(true) => "can take over (not tested)",
             Some(false) => "cannot take over",
+            // There are no such handlers, so the state of the member is shown.
             None => &server.state,
         };
         entries.push([&server.node, " ", ability].concat());

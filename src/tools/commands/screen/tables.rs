@@ -19,6 +19,8 @@ pub fn servers(out: &mut String, status: &Status, colour: bool) {
             [_] if server.apps.len() == 1 => table.toned("yes", Tone::Good),
             apps => table.toned(&apps.join(", "), Tone::Good),
         }
+        // Whether the server could take over running the shared handlers. `obstacle` says why not, and `takes_over` is
+        // `None` if there are no such handlers. `is_retested` says that the server tests them regularly with dry runs.
         match (server.takes_over, &server.obstacle) {
             (_, Some(obstacle)) => table.toned(&["no: ", obstacle].concat(), Tone::Bad),
             (Some(_), None) if server.is_retested => table.toned("yes", Tone::Good),
@@ -26,7 +28,7 @@ pub fn servers(out: &mut String, status: &Status, colour: bool) {
             (None, None) => table.cell("-"),
         }
     }
-    // An older daemon lists none.
+    // An older daemon lists no servers.
     if !status.servers.is_empty() {
         push_table(out, &table, colour);
     }
@@ -45,6 +47,7 @@ pub fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
         let age = if app.state == NOT_SERVED { "-".into() } else { secs(app.since_secs) };
         table.row(&[&age, &app.summary]);
         table.toned(or_dash(&app.site), Tone::from(&app.site));
+        // `publish` is the desired set, or `None` while that is unknown.
         table.cell(&match app.publish.as_deref() {
             None => "-".into(),
             Some([]) => "nothing".into(),
@@ -72,6 +75,7 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
             if let Some(strain) = &instance.strain {
                 state = [&state, " (", strain, ")"].concat();
             }
+            // The other node on which an operator has ordered this maintenance.
             if let Some(by) = &instance.withdrawn_by {
                 state = [&state, " (maint by ", by, ")"].concat();
             }
@@ -79,6 +83,7 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
             table.word(&instance.member);
             table.toned(&state, Tone::from(&instance.state));
             table.row(&[if instance.verdict.is_empty() { "-" } else { &instance.verdict }]);
+            // `published` says whether the instance is in the desired set.
             table.row(&[if instance.published { "yes" } else { "no" }, &instance.addrs.join(" ")]);
         }
     }
@@ -111,6 +116,7 @@ pub fn overrides(out: &mut String, status: &Status, colour: bool) {
         let set_by = [by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat();
         table.row(&[entry.app.as_deref().unwrap_or("all apps"), &entry.node]);
         table.word(&entry.state);
+        // The override of a turn whose command has failed does not end by itself.
         let ends_in = match entry.for_secs {
             Some(left) if !entry.failed => secs(left),
             _ => "never".into(),

@@ -1,8 +1,8 @@
-//! Finds the process that really gets a site's connections. It opens one, and looks for the other end in each network.
-//! So it need not know Docker's NAT, and an nginx inside an application's container does not mislead it.
+//! Finds the *front*: the process that really gets a site's connections.
 //!
-//! A *network* is a network namespace: the host has one, and so has each container. The process that is found is the
-//! *front*.
+//! It opens a connection to the site's address, and looks for the other end of that connection in each *network*. A
+//! network is a network namespace: the host has one, and so has each container. This way it need not understand
+//! Docker's NAT. Nor is it misled by an nginx in an application's container that never gets the visitors' connections.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -47,12 +47,14 @@ pub fn find(addr: SocketAddr, known: &[&str]) -> Front {
     }
 }
 
+/// The address to which this docker-proxy forwards, from its command line.
 fn container_behind(proxy: &Process) -> Option<SocketAddr> {
     let words = proxy.arguments();
     let addr = option(&words, "-container-ip")?.parse().ok()?;
     Some(SocketAddr::new(addr, option(&words, "-container-port")?.parse().ok()?))
 }
 
+/// Like [`find`], but it does not look behind docker-proxy.
 fn find_directly(addr: SocketAddr, known: &[&str]) -> Front {
     let Ok(connection) = TcpStream::connect_timeout(&addr, TIMEOUT) else { return Front::Nobody };
     let Ok(own_end) = connection.local_addr() else { return Front::Hidden };
@@ -64,13 +66,14 @@ fn find_directly(addr: SocketAddr, known: &[&str]) -> Front {
     found.map_or(Front::Hidden, Front::Found)
 }
 
-/// All processes, grouped by network namespace. The host's comes first, so that no container can imitate its loopback
-/// connections.
+/// All processes, grouped by network. Within a group, the `known` programs come first. The host's network is the first
+/// group, so that a container cannot pass off a loopback connection of its own as ours.
 fn networks(known: &[&str]) -> Vec<Vec<Process>> {
     let own = fs::read_link("/proc/self/ns/net").unwrap_or_default();
     let mut processes = Process::all();
     processes.sort_by_key(|process| !known.contains(&&*process.name));
 
+    // The key begins with `false` for the host's network, which therefore sorts first.
     let mut networks: BTreeMap<(bool, PathBuf), Vec<Process>> = BTreeMap::new();
     for process in processes {
         if let Ok(network) = fs::read_link(process.path("ns/net")) {
@@ -82,11 +85,13 @@ fn networks(known: &[&str]) -> Vec<Vec<Process>> {
 
 /// Finds the one of these processes that listens for our connection from `own_end`. They all share one network namespace.
 fn listener(processes: &[Process], own_end: SocketAddr) -> Option<FrontListener> {
-    let member = processes.iter().find(|process| process.path("net/tcp").exists())?;
-    let (mut listeners, accepted): (Vec<_>, Vec<_>) = tcp_sockets(member)
+    // The processes all see the same table of sockets, so it is read from any that is still there.
+    let any_process = processes.iter().find(|process| process.path("net/tcp").exists())?;
+    let (mut listeners, accepted): (Vec<_>, Vec<_>) = tcp_sockets(any_process)
         .filter(|socket| socket.is_listening || socket.remote == own_end)
         .partition(|socket| socket.is_listening);
 
+    // The server's end of our connection. It shows the real address and port, after any NAT.
     let other_end = accepted.first()?.local;
     let takes_any =
         |socket: &Socket| socket.local.ip().is_unspecified() && socket.local.port() == other_end.port();
@@ -98,12 +103,14 @@ fn listener(processes: &[Process], own_end: SocketAddr) -> Option<FrontListener>
     Some(FrontListener { place: process.place().ok()?, process, port: other_end.port() })
 }
 
+/// Whether the process has this socket open.
 fn holds(process: &Process, socket: &Socket) -> bool {
     let wanted = PathBuf::from(format!("socket:[{}]", socket.inode));
     let mut files = fs::read_dir(process.path("fd")).into_iter().flatten().flatten();
     files.any(|file| fs::read_link(file.path()).is_ok_and(|target| target == wanted))
 }
 
+/// All TCP sockets in this process's network.
 fn tcp_sockets(process: &Process) -> impl Iterator<Item = Socket> {
     let tables = ["net/tcp", "net/tcp6"].map(|table| sockets::read(&process.path(table)));
     tables.into_iter().flatten().flatten()

@@ -22,11 +22,15 @@ use open::{open_below, open_without_waiting};
 pub use pattern::is_pattern;
 use pattern::matches;
 
+/// The largest file that [`Place::text`] reads.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// The most paths that a pattern may match.
 const ENTRIES_MAX: usize = 20_000;
 /// The most symbolic links that one path may lead through, as in Linux.
 const LINKS_MAX: usize = 40;
 
+/// The file system that a web server sees. All paths given to its methods are paths as that web server would write
+/// them.
 #[derive(Clone, Default)]
 pub enum Place {
     #[default]
@@ -46,6 +50,7 @@ impl Place {
         matches!(self, Self::Container(_))
     }
 
+    /// Opens a file or a folder for reading.
     pub fn open(&self, path: &Path) -> io::Result<File> {
         match self {
             Self::Host => open_without_waiting(path),
@@ -58,7 +63,7 @@ impl Place {
         !self.open(path.as_ref()).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
-    /// Whether the host's folder is at the same path here.
+    /// Whether `folder` is the same folder in this place as on the host, as with a bind mount at the same path.
     pub fn shares(&self, folder: &str) -> bool {
         self.open(folder.as_ref()).is_ok_and(|own| is_same(&own, folder.as_ref()))
     }
@@ -76,7 +81,8 @@ impl Place {
         Ok(String::from_utf8_lossy(&bytes).into())
     }
 
-    /// The paths that match a shell pattern, sorted. A part without wildcards is not looked up.
+    /// The paths that match a shell pattern, sorted. A component without wildcards is appended without testing that it
+    /// exists.
     pub fn matching(&self, pattern: &Path) -> io::Result<Vec<PathBuf>> {
         let mut paths = vec![PathBuf::new()];
         for part in pattern {
@@ -97,6 +103,8 @@ impl Place {
         Ok(paths)
     }
 
+    /// The names in `folder` that match `pattern`, except hidden ones. It returns one more than [`ENTRIES_MAX`] if
+    /// there are too many, so that the caller notices.
     fn entries(&self, folder: &Path, pattern: &OsStr) -> io::Result<Vec<OsString>> {
         let entries = match self.open(folder).and_then(|folder| fs::read_dir(link_to(&folder))) {
             Err(error) if is_missing(&error) => return Ok(Vec::new()),
@@ -110,6 +118,7 @@ impl Place {
     }
 }
 
+/// Whether the error says that the path does not exist.
 pub fn is_missing(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }

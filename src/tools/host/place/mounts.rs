@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use super::process::Process;
 use super::{Place, is_same, link_to, open_shared_folder};
 
-/// A line of `mountinfo`.
+/// A line of `/proc/PID/mountinfo`, which describes one mount.
 struct MountInfo {
+    /// The device number, which identifies the file system.
     device: String,
     /// The mounted folder, from the root of its file system.
     source: PathBuf,
+    /// Where it is mounted.
     target: PathBuf,
 }
 
@@ -21,11 +23,15 @@ pub fn on_host(process: &Process, place: &Place, folder: &Path) -> Option<PathBu
         return folder.canonicalize().ok();
     }
     let wanted = place.open(folder).ok()?;
-    let host = mounts("/proc/self/mountinfo".as_ref());
+    let host_mounts = mounts("/proc/self/mountinfo".as_ref());
 
-    let mut own = mounts(&process.path("mountinfo"));
-    own.retain(|mount| mount.target != Path::new("/"));
-    let mut candidates = own.iter().flat_map(|own| host.iter().filter_map(|host| own.path_in(host, folder)));
+    let mut container_mounts = mounts(&process.path("mountinfo"));
+    // The container's root is left out, because its files are lost with the container.
+    container_mounts.retain(|mount| mount.target != Path::new("/"));
+    // Translate the path through each pair of mounts, and take the first result that really is the same folder.
+    let mut candidates = container_mounts
+        .iter()
+        .flat_map(|inner| host_mounts.iter().filter_map(|outer| inner.path_in(outer, folder)));
     candidates
         .find(|path| open_shared_folder(path).is_ok_and(|found: File| is_same(&found, &link_to(&wanted))))
 }
@@ -33,6 +39,7 @@ pub fn on_host(process: &Process, place: &Place, folder: &Path) -> Option<PathBu
 impl MountInfo {
     fn parse(line: &str) -> Option<Self> {
         let [_, _, device, source, target, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+        // The kernel writes a space as `\040`.
         let [source, target] = [source, target].map(|field| PathBuf::from(field.replace(r"\040", " ")));
         Some(Self { device: device.into(), source, target })
     }
@@ -48,6 +55,7 @@ impl MountInfo {
     }
 }
 
+/// Reads a `mountinfo` file.
 fn mounts(table: &Path) -> Vec<MountInfo> {
     String::from_utf8_lossy(&fs::read(table).unwrap_or_default())
         .lines()

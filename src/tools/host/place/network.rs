@@ -17,6 +17,7 @@ const OWN: &str = "/proc/self/ns/net";
 pub struct Network(File);
 
 impl Network {
+    /// The namespace of this process.
     pub fn own() -> io::Result<Self> {
         Self::at(OWN.as_ref())
     }
@@ -28,7 +29,7 @@ impl Network {
 
     /// Runs `work` in this network, in a short-lived thread. A socket that it opens stays in this network.
     pub fn enter<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-        // Entering takes a capability, even if nothing changes.
+        // Entering a namespace needs a privilege even if the process is in it already, so that case is skipped.
         if is_same(&self.0, OWN.as_ref()) {
             return work();
         }

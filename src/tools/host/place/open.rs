@@ -12,10 +12,11 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags, open, openat, readlinkat};
 use rustix::io::Errno;
 
-/// Opens a folder or a regular file below `root`. It follows links itself, because the kernel would resolve an absolute one
-/// from the host's root.
+/// Opens a folder or a regular file below `root`, through at most `links_left` symbolic links. It follows the links
+/// itself, because the kernel would resolve an absolute one from the host's root.
 pub fn open_below(root: &File, path: &Path, mut links_left: usize) -> io::Result<File> {
-    // The folders from `root` down to the current part, and the parts that are left, the next one last.
+    // `opened` has the folders from `root` down to the current one. `rest` has the parts of the path that are still to
+    // be opened, as a stack.
     let mut opened = Vec::<File>::new();
     let mut rest = reversed_parts(path);
 
@@ -42,15 +43,18 @@ pub fn open_below(root: &File, path: &Path, mut links_left: usize) -> io::Result
             return Err(ErrorKind::InvalidInput.into());
         }
     }
+    // A file that was opened with `PATH` cannot be read, so it is opened again.
     open_without_waiting(&link_to(opened.last().unwrap_or(root)))
 }
 
+/// The names and the `..` of a path, with the last one first.
 fn reversed_parts(path: &Path) -> Vec<OsString> {
     let parts = path.components().filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));
     parts.rev().map(|part| part.as_os_str().into()).collect()
 }
 
-/// Opens a folder of the host in which a container can write. It follows no link.
+/// Opens a folder of the host in which a container can write. It fails at any symbolic link, because the container may
+/// have put it there.
 pub fn open_shared_folder(path: &Path) -> io::Result<File> {
     open_below(&File::open("/")?, path, 0)
 }

@@ -21,7 +21,9 @@ pub fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
         let [byte, rest_of_name @ ..] = name else { return pattern.is_empty() };
 
         match (after_match(pattern, *byte), last_star) {
+            // The next byte matches, so go on with both.
             (Some(rest), _) => (pattern, name) = (rest, rest_of_name),
+            // It does not match. Let the last star take one more byte of the name, and try again from there.
             (None, Some((rest, [_, later @ ..]))) => {
                 last_star = Some((rest, later));
                 (pattern, name) = (rest, later);
@@ -34,6 +36,7 @@ pub fn matches(mut pattern: &[u8], mut name: &[u8]) -> bool {
 /// The rest of the pattern, if it begins with something that matches this byte.
 fn after_match(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (&first, rest) = pattern.split_first()?;
+    // `end` is the position of the `]` if the pattern begins with a set. Anything else is decided here.
     let end = match rest.iter().position(|next| *next == b']') {
         Some(end) if first == b'[' => end,
         _ if first == b'?' || first == byte => return Some(rest),

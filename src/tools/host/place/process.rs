@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::Place;
 use super::network::Network;
 
+/// How much of a program's file [`Process::find_in_program`] searches.
 const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 /// The most bytes after a delimiter that [`Process::find_in_program`] looks at.
 const PIECE_BYTES_MAX: u64 = 200;
@@ -25,6 +26,7 @@ pub struct Process {
 }
 
 impl Process {
+    /// All processes, except zombies.
     pub fn all() -> Vec<Self> {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         entries.filter_map(|entry| Self::with_pid(entry.file_name().to_str()?.parse().ok()?)).collect()
@@ -32,6 +34,7 @@ impl Process {
 
     fn with_pid(pid: i32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        // The line is `PID (NAME) STATE PARENT …`, and the name may itself contain parentheses.
         let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
         let mut fields = rest.split(' ');
         let is_zombie = fields.next()? == "Z";
@@ -41,15 +44,18 @@ impl Process {
         Some(Self { pid, parent: fields.next()?.parse().ok()?, name: name.into() })
     }
 
+    /// The path of an entry in this process's folder in `/proc`.
     pub fn path(&self, entry: &str) -> PathBuf {
         format!("/proc/{}/{entry}", self.pid).into()
     }
 
+    /// Whether the process runs on the host or in a container.
     pub fn place(&self) -> io::Result<Place> {
         Place::at(&self.path("root"))
     }
 
-    /// The master process if this is one of its workers, or else this process.
+    /// The master process if this is one of its workers, or else this process. A worker has the same name as its
+    /// parent.
     pub fn master(self) -> Self {
         Self::with_pid(self.parent).filter(|parent| parent.name == self.name).unwrap_or(self)
     }
@@ -72,6 +78,7 @@ impl Process {
         self.variables().iter().find_map(|one| Some(one.strip_prefix(name)?.strip_prefix('=')?.into()))
     }
 
+    /// Reads an entry in `/proc` whose strings each end with a NUL.
     fn list(&self, entry: &str) -> Vec<String> {
         let bytes = fs::read(self.path(entry)).unwrap_or_default();
         String::from_utf8_lossy(&bytes).split_terminator('\0').map(String::from).collect()
@@ -96,7 +103,10 @@ impl Process {
         self.network()?.enter(|| TcpStream::connect_timeout(&addr, timeout))
     }
 
-    /// Searches the program's file for a `delimiter` that is followed by `start`, and returns the text up to the next one.
+    /// Searches the process's executable file for a text, such as the version that was compiled in.
+    ///
+    /// The file is split at each `delimiter`. This finds the first piece that begins with `start`, and returns the rest
+    /// of that piece, including its closing delimiter.
     pub fn find_in_program(&self, delimiter: u8, start: &str) -> Option<String> {
         let mut program = BufReader::new(File::open(self.path("exe")).ok()?.take(PROGRAM_BYTES_MAX));
         let mut piece = Vec::new();
@@ -105,6 +115,7 @@ impl Process {
             if let Some(rest) = piece.strip_prefix(start.as_bytes()) {
                 return Some(String::from_utf8_lossy(rest).into());
             }
+            // The piece was too long to be read whole, so skip the rest of it.
             if piece.last() != Some(&delimiter) {
                 program.skip_until(delimiter).ok()?;
             }

@@ -8,15 +8,18 @@ use std::path::Path;
 /// The state of a listening TCP socket.
 const LISTENING: &str = "0A";
 
+/// One line of a table.
 pub struct Socket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub is_listening: bool,
+    /// The number by which a process's descriptor refers to the socket, as in `socket:[1234]`.
     pub inode: u64,
     /// The number of datagrams that the socket had no room for. It has no meaning for TCP.
     pub drops: u64,
 }
 
+/// The sockets in the table at this path.
 pub fn read(table: &Path) -> io::Result<impl Iterator<Item = Socket> + use<>> {
     let lines = BufReader::new(File::open(table)?).lines().map_while(Result::ok);
     Ok(lines.filter_map(|line| Socket::parse(&line)))
@@ -31,12 +34,14 @@ impl Socket {
             remote: address(remote)?,
             is_listening: state == LISTENING,
             inode: inode.parse().ok()?,
+            // The tables for UDP and raw sockets have this in their 13th column.
             drops: fields.get(12).and_then(|drops| drops.parse().ok()).unwrap_or(0),
         })
     }
 }
 
-/// The kernel prints an address as words of 32 bits, in the machine's byte order.
+/// Parses `ADDRESS:PORT` in hex. The kernel prints the address as words of 32 bits in the machine's byte order, so
+/// 127.0.0.1:80 is `0100007F:0050` on x86.
 fn address(text: &str) -> Option<SocketAddr> {
     let (words, port) = text.split_once(':')?;
     let mut bytes = Vec::new();

@@ -1,7 +1,10 @@
-//! What the worker knows about DNS during a turn, and how long it must therefore wait for the last visitors.
+//! What the worker of `maint run` knows about DNS during a turn, and how long it must therefore wait for the last
+//! visitors.
 //!
-//! The apps that work leave DNS during the turn, and their name servers are watched. An app that was already down may have
-//! left DNS just before, so that resolvers still have this server's address for it. The wait covers both.
+//! The apps that work leave DNS during the turn, and their name servers are watched. An app that was already down may
+//! have left DNS just before, so that resolvers still have this server's address for it. The wait covers both.
+//!
+//! Each TTL gets a `MARGIN` of a few seconds, for caches that round up and for requests that are under way.
 
 use core::time::Duration;
 

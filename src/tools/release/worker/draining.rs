@@ -14,14 +14,16 @@ use crate::tools::commands::published;
 use crate::tools::release::client::Obstacle;
 use crate::tools::release::turn::Lease;
 
-/// The longest rest of the daemon between two passes.
+/// The time after which the daemon has certainly applied the safety rules to the turn. It is the daemon's longest rest
+/// between two passes.
 const DECISION_TIME: Duration = Duration::from_secs(2);
 /// The longest wait of `--quick` for the hand-over, after the web server's own delay.
 const HAND_OVER_MAX: Duration = Duration::from_secs(15);
 
 impl Worker<'_> {
-    /// Names an address that the provider still has. If a safety rule keeps it there, `lease` becomes
-    /// [`Lease::ServerNeeded`], which soon cancels the turn.
+    /// Says which of this server's addresses the provider still has. `lease` is the daemon's answer to whether this
+    /// server still has the turn. If a safety rule keeps the address, this replaces it with [`Lease::ServerNeeded`],
+    /// which soon cancels the turn.
     pub(super) fn still_published(
         &mut self,
         spent: Duration,
@@ -48,8 +50,10 @@ impl Worker<'_> {
 
     /// Says which name server still answers with this server's address.
     pub(super) fn still_answered(&mut self, spent: Duration) -> Obstacle {
+        // There is nothing to watch with `--drain`, or if the server stays published.
         let Some(zones) = &mut self.dns.zones else { return Ok(None) };
         let obstacle = zones.still_answered(&self.daemon.why(&self.apps)?);
+        // A wait of a few seconds is normal, and gets no message.
         if spent >= MARGIN
             && let Some(why) = &obstacle
         {
@@ -61,6 +65,8 @@ impl Worker<'_> {
     /// The wait of `--quick`: says why the web server does not hand the visitors over yet.
     pub(super) fn not_handed_over(&mut self, spent: Duration) -> Obstacle {
         let obstacle = self.quick.obstacle(self.file, spent);
+        // `quick.delay` is the time for which the web server's cache may hide the mark. The operator is told about that
+        // wait at once.
         if spent < self.quick.delay
             && let Some(why) = &obstacle
         {

@@ -24,7 +24,8 @@ const REBOOT_WAIT: Duration = Duration::from_secs(120);
 impl Worker<'_> {
     /// Asks the daemon for the turn, and says why it is not granted yet.
     pub(super) fn ask_for_turn(&mut self) -> Obstacle {
-        // The beginning of the turn starts a new test of the hand-over. If that fails, the turn is cancelled.
+        // Note before the turn begins which apps can be handed over, by the daemon's last test. The wait of `--quick`
+        // then tests the hand-over again, and cancels the turn if it does not work.
         if self.options.is_quick {
             self.quick = Quick::new(&self.daemon.status()?, &self.daemon.working_apps()?);
         }
@@ -41,6 +42,8 @@ impl Worker<'_> {
         self.has_lease = true;
         self.choose_apps()?;
         self.has_failed_before = self.daemon.turns()?.iter().any(|turn| turn.failed);
+        // Prepare to compare the home pages before and after the command. If an earlier turn has failed, this server's
+        // page may be broken already, so the other servers' pages are visited too.
         if !self.options.any_page {
             self.comparison = PageComparison::new(self.config, &self.apps, self.has_failed_before);
         }
@@ -48,13 +51,16 @@ impl Worker<'_> {
         if !self.daemon.is_out(&self.apps)? {
             self.dns.zones = None;
         }
+        // An app that left DNS shortly before the turn may still get visitors. With `--drain`, the operator has given a
+        // fixed time to wait instead.
         if self.options.drain.is_none() {
             self.dns.note_apps_that_left(self.config, self.daemon.apps_that_left(&self.apps)?);
         }
         Ok(())
     }
 
-    /// Finds the apps that work now, and looks up their names in DNS.
+    /// Finds the apps that work now. If they have changed, it looks up their names in DNS to learn the TTL, unless
+    /// `--drain` gives the time to wait.
     pub(super) fn choose_apps(&mut self) -> Result<(), Failure> {
         let apps = self.daemon.working_apps()?;
         if self.options.drain.is_none() && apps != self.apps {
@@ -72,12 +78,16 @@ impl Worker<'_> {
             return Ok(Lease::NotGranted);
         }
 
+        // A reboot ends this process, so the lease must last until the reboot begins.
         let may_reboot = self.options.reboots && self.machine.state() == TurnState::Running;
         let time = if may_reboot { reboot_wait() } else { Duration::from_secs(LEASE_SECS) };
-        // The daemon knows only the checks, so it must be told to fail the turn if the home page has a fault.
+        // If this process dies after the command, the daemon lets the server return once its checks pass. The daemon
+        // knows nothing of a fault of the home page, so in that case it is told to fail the turn.
         let lapse = if self.comparison.has_fault { Lapse::Fail } else { self.machine.lapse() };
+        // Whether this server, if it is a primary, may still take the visitors that its standby hands over.
         let may_serve = self.machine.may_serve(clock::now(), self.times());
         Ok(match self.daemon.keep_turn(time, lapse, may_serve)? {
+            // `--force` goes on even if a site needs this server.
             Lease::ServerNeeded(_) if self.options.force => Lease::Granted,
             lease => lease,
         })

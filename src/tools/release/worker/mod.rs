@@ -50,12 +50,14 @@ pub fn run(
     options: &TurnOptions,
     caller: CallerWatch,
 ) -> Result<u8, Failure> {
+    // In a session of its own, this process gets no signal from the operator's terminal.
     let _ = rustix::process::setsid();
     let mut config = files::load(file).map_err(|error| Failure::new(exit::CONFIGURATION, error.text("")))?;
-    // `load` drops these to save the daemon's memory.
+    // `load` drops the entries of `nodes` to save the daemon's memory, but the worker needs them.
     config.servers = files::load_parts(file).map(|(whole, _)| whole.servers).unwrap_or_default();
 
     let daemon = TurnClient { socket, app: options.app.clone(), run: std::process::id().into() };
+    // Tell the daemon by which number it will know this worker, and whether the command is a release from deploy.
     if let Request::TakeTurn { run, release, .. } = &mut request {
         *run = Some(daemon.run);
         *release = release_number().is_some() || switched_folder().is_some();
@@ -81,12 +83,13 @@ pub fn run(
         wait_messages: WaitMessages::default(),
         exit_code: exit::REFUSED,
     };
-    // This refuses an unknown TTL at once, and not after the wait.
+    // This looks up the TTLs. If one is unknown, the command fails now, and not after the long wait for the turn.
     worker.choose_apps()?;
     let outcome = worker.take_turn();
     worker.finish(outcome)
 }
 
+/// Everything that the worker knows about its turn.
 struct Worker<'a> {
     config: &'a Config,
     /// The path of the configuration.
@@ -114,9 +117,11 @@ struct Worker<'a> {
     dns: DnsWait<'a>,
     /// The wait of `--quick`, which is for the hand-over instead of DNS.
     quick: Quick,
+    /// The copies of the primaries' data, once the state `Copying` has begun.
     standby_copies: Option<StandbyCopies<'a>>,
 
     // For the command and its tests.
+    /// The operator's command, once it has started.
     command: Option<RunningCommand>,
     /// Whether the release has failed, so that `command` is now the one that undoes it.
     is_undoing: bool,
@@ -125,6 +130,7 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
+    /// Runs round after round, until the machine ends the turn.
     fn take_turn(&mut self) -> TurnOutcome {
         loop {
             let seen = self.observe();
@@ -146,11 +152,13 @@ impl Worker<'_> {
     fn observe(&mut self) -> TurnObservation {
         let (progress, lease) = match self.work() {
             Ok(seen) => seen,
+            // Before the command, any error cancels the turn. The lease is unknown after an error, and `Granted` keeps
+            // the machine from drawing conclusions from it.
             Err(failure) if self.machine.state().is_before_command() => {
                 self.exit_code = failure.code;
                 (Progress::Failed(failure.text), Lease::Granted)
             }
-            // The command may have stopped the daemon, which its supervisor starts again.
+            // Later errors are waited out. The command may have stopped the daemon, which its supervisor starts again.
             Err(failure) => (Progress::Pending(failure.text), Lease::Granted),
         };
         TurnObservation { progress, lease, caller: self.caller.look(clock::now()) }
@@ -167,12 +175,15 @@ impl Worker<'_> {
             TurnState::Draining(Drain::Provider) => self.still_published(spent, &mut lease)?,
             TurnState::Draining(Drain::NameServers) => self.still_answered(spent)?,
             TurnState::Draining(Drain::Caches) => {
+                // The machine times this wait itself. Meanwhile the home pages are recorded, for the comparison after
+                // the command.
                 while self.comparison.visit_before() {
                     lease = self.renew_lease();
                 }
                 None
             }
             TurnState::Copying => return Ok((self.copy_data(), lease?)),
+            // The lease no longer matters once the command runs, so an error in renewing it is ignored.
             TurnState::Running => return Ok((self.run_command(), Lease::Granted)),
             TurnState::Checking => return Ok((self.check(spent)?, lease?)),
             TurnState::Returning => self.daemon.not_back(&self.apps)?,
@@ -186,6 +197,7 @@ impl Worker<'_> {
         self.standby_copies.get_or_insert_with(start).progress()
     }
 
+    /// How long each state may last, by what is known so far.
     fn times(&self) -> Times {
         Times {
             wait: self.options.wait,
@@ -195,7 +207,8 @@ impl Worker<'_> {
         }
     }
 
-    /// The rest between two rounds. It is longer in the states whose requests grow with the number of sites.
+    /// The rest between two rounds. It is longer in the states that keep asking about every site, because those
+    /// requests cost more with many sites.
     fn pause(&self) -> Duration {
         match self.machine.state() {
             TurnState::Waiting
@@ -207,7 +220,8 @@ impl Worker<'_> {
     }
 }
 
-/// How long the checks may take to pass after the command. That is as long as after a boot.
+/// How long the checks may take to pass after the command. They get as long as after a boot: the app's `grace`, and
+/// then the time for `rise` passes in a row.
 fn checks_time(config: &Config) -> Duration {
     let mut longest = Duration::ZERO;
     for app in &config.agent.apps {

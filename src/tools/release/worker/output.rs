@@ -40,6 +40,7 @@ impl Worker<'_> {
         let is_unexplained = self.wait_messages.last.is_empty();
         let is_long = self.machine.time_in_state(clock::now()) >= LONG_WAIT;
 
+        // A running command has its own message.
         if is_unexplained && is_long && self.machine.state() != TurnState::Running {
             self.wait_messages.show(why);
         }
@@ -50,6 +51,7 @@ impl Worker<'_> {
         match state {
             TurnState::Draining(Drain::Provider) => {
                 say("it is this server's turn");
+                // The daemon lists the turn as overrides, which note the apps that were down when it began.
                 let turns = self.daemon.turns().unwrap_or_default();
                 let down: Vec<String> =
                     turns.into_iter().filter(|turn| turn.was_down).filter_map(|turn| turn.app).collect();
@@ -58,6 +60,7 @@ impl Worker<'_> {
                 }
             }
             TurnState::Draining(Drain::Caches) if self.options.is_quick => {
+                // These apps have no working hand-over, or no server to hand over to.
                 if !self.quick.unprotected.is_empty() {
                     let apps = self.quick.unprotected.join(", ");
                     say(&format!(
@@ -72,6 +75,7 @@ impl Worker<'_> {
                 }
                 say(&format!("waiting {} for the last visitors", duration(self.times().drain)))
             }
+            // The command that has just ended was the undo of a failed release.
             TurnState::Checking if self.is_undoing => say("waiting for the checks"),
             TurnState::Checking => say("the command has succeeded; waiting for the checks"),
             TurnState::Returning => say("ending the maintenance"),

@@ -37,21 +37,26 @@ impl Worker<'_> {
             self.wait_messages
                 .show(&format!("the command is still running; `kill -- -{group}` on this server stops it"));
         }
+        // Prepare the comparison of the home pages, which `check` makes.
         if progress == Progress::Done {
             self.comparison.handle_command_end(switched_folder().as_ref());
         }
         progress
     }
 
-    /// Reports a command that may hang as a failure, so that the operator gets an alert. It may still succeed.
+    /// Tells the daemon that the turn has failed, because the command has run for so long that it may hang. That sends
+    /// the operator an alert. The command goes on, and if it succeeds after all, so does the turn.
     pub(super) fn report_slow_command(&self) {
         let why = format!("its command still runs after {}", duration(COMMAND_ALARM));
         let _ = self.daemon.end_turn(Some(why));
     }
 
-    /// Tests the checks, the home pages and the private files. If all pass, it tells the daemon that the turn has succeeded.
+    /// Tests the sites after the command: their health checks, their home pages, and that visitors cannot download
+    /// private files. If all pass, it tells the daemon that the turn has succeeded. `spent` is the time since the
+    /// command ended.
     pub(super) fn check(&mut self, spent: Duration) -> Result<Progress, Failure> {
-        // The undo has restored the state that an earlier turn left broken, so the server must not return.
+        // An earlier turn had failed and left this server broken. The undo has only restored that broken state, so the
+        // server must not return.
         if self.is_undoing && self.has_failed_before {
             return Ok(Progress::Failed("the release has failed, and so had the turn before it".into()));
         }
@@ -64,7 +69,8 @@ impl Worker<'_> {
             return Ok(Progress::Pending(why));
         }
 
-        // The command has tested this too, but an application that serves its own files has only started since.
+        // deploy's command has tested the private files too. But an application that serves its files itself may have
+        // started only after that test, so it is repeated.
         if tests_private_files()
             && !self.is_undoing
             && let Some(folder) = switched_folder()
@@ -80,7 +86,8 @@ impl Worker<'_> {
         Ok(Progress::Done)
     }
 
-    /// Makes the visits that are left after the command, and renews the lease between them. Stops at the first fault.
+    /// Compares the remaining home pages with what they were before the command, and returns the first fault. Between
+    /// two visits it tells the daemon that this process is alive.
     fn home_page_fault(&mut self) -> Result<Option<String>, Failure> {
         loop {
             match self.comparison.visit_after() {
@@ -91,7 +98,8 @@ impl Worker<'_> {
         }
     }
 
-    /// Starts the undo. It reports the failure at once, so that it is mailed even if the server returns.
+    /// Starts the undo. It first reports the failure to the daemon, so that the operator gets an alert even if the undo
+    /// succeeds and the server returns.
     pub(super) fn undo(&mut self, why: String) {
         say(&format!("going back to the release before: {why}"));
         let _ = self.daemon.end_turn(Some(why));

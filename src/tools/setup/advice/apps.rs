@@ -12,13 +12,16 @@ use crate::delivery::Mode;
 use crate::driver::net::advertise;
 use crate::safety::{AppPolicy, Verify};
 
+/// Adds the warnings about each app that has checks.
 pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
     let own = own_address(config);
     for app in config.agent.apps.iter().filter(|app| !app.check.checks.is_empty()) {
         let name = &app.check.name;
         let mut handlers = config.agent.handlers.iter();
+        // A handler with the mode `serf` needs no list of apps.
         let has_handler = handlers.any(|handler| handler.mode == Mode::Serf || handler.apps.contains(name));
-        // An app with `publish_max` may exist only for `picored holds`.
+        // `backup` is set for an app with `publish_max`. Such an app needs no handler, because it may exist only so
+        // that `picored holds` picks one server for a cron job.
         if !has_handler && app.policy.backup.is_none() {
             let text = "has no handler, so nothing happens when it fails; add it to a handler's \"apps\"";
             notes.push(Problem::unplaced(&format!("apps.{name}"), text.into()));
@@ -28,6 +31,7 @@ pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
     }
 }
 
+/// Warns about each check that asks another server, or that uses plain HTTP in a doubtful way.
 fn warn_of_checks(config: &Config, own: Option<SocketAddr>, app: &check::Config, notes: &mut Vec<Problem>) {
     let is_published =
         config.agent.handlers.iter().any(|handler| handler.mode.publishes() && handler.has_app(&app.name));
@@ -71,9 +75,10 @@ fn names_no_site(http: &HttpTarget) -> bool {
     [&*host_of(http.addr), "localhost", "localhost:80", &http.addr.to_string()].contains(&&*http.host)
 }
 
+/// Warns if the app's `verify` sends plain HTTP to port 443.
 fn warn_of_verify(app: &check::Config, policy: &AppPolicy, notes: &mut Vec<Problem>) {
     let lacks_tls = matches!(policy.verify.as_deref(), Some(Verify::Http { port: 443, tls: None, .. }));
-    // The default `verify` is made from the check, which has had its own warning.
+    // By default, `verify` is derived from a check. If a check uses port 443, the warning about that check is enough.
     let checks_port_443 =
         app.checks.iter().filter_map(|check| check.target.addr()).any(|addr| addr.port() == 443);
     if lacks_tls && !checks_port_443 {
@@ -82,10 +87,10 @@ fn warn_of_verify(app: &check::Config, policy: &AppPolicy, notes: &mut Vec<Probl
     }
 }
 
-/// Whether `ip` is certainly another server's.
+/// Whether `ip` is certainly another server's: `join` lists it, and lists this server under a different address.
 fn is_other_server(config: &Config, own: Option<SocketAddr>, ip: IpAddr) -> bool {
     let join = &config.agent.membership.join;
-    // Behind NAT, `join` may list this server under a different address.
+    // If `join` lacks this server's own address, the server may be behind NAT, and `ip` may be its public address.
     own.is_some_and(|own| advertise::is_joined(join, own.ip()) && own.ip() != ip)
         && advertise::is_joined(join, ip)
 }

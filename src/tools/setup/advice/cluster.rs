@@ -9,6 +9,7 @@ use crate::driver::net::advertise;
 use crate::membership;
 use crate::safety::MinUp;
 
+/// Adds the warnings about the cluster.
 pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
     let own = own_address(config);
     warn_of_empty_join(config, notes);
@@ -16,9 +17,12 @@ pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
     warn_of_min_up(config, count_servers(config, own), notes);
 }
 
+/// Warns if the file names no other server, although a handler publishes addresses.
 fn warn_of_empty_join(config: &Config, notes: &mut Vec<Problem>) {
-    let member = &config.agent.membership;
-    let is_alone = member.join.is_empty() && member.members.iter().all(|name| **name == *member.node);
+    let membership = &config.agent.membership;
+    // `members` is the setting that lists the names of the expected servers.
+    let is_alone =
+        membership.join.is_empty() && membership.members.iter().all(|name| **name == *membership.node);
     if is_alone && config.agent.handlers.iter().any(|handler| handler.mode.publishes()) {
         let text = "is empty: this server assumes it is the only one, and its handlers remove all other addresses \
              from DNS; list all servers";
@@ -26,6 +30,7 @@ fn warn_of_empty_join(config: &Config, notes: &mut Vec<Problem>) {
     }
 }
 
+/// Warns about each witness that is a server of this cluster.
 fn warn_of_witnesses(config: &Config, own: Option<SocketAddr>, notes: &mut Vec<Problem>) {
     for (index, witness) in config.agent.safety.witness.iter().enumerate() {
         if let Some(addr) = witness.addr().filter(|addr| is_in_cluster(config, own, addr.ip())) {
@@ -39,6 +44,8 @@ fn warn_of_witnesses(config: &Config, own: Option<SocketAddr>, notes: &mut Vec<P
     }
 }
 
+/// Warns about each app whose `min_up`, the least number of servers that must be up, is not met once a single server
+/// fails.
 fn warn_of_min_up(config: &Config, servers: usize, notes: &mut Vec<Problem>) {
     if servers <= 1 {
         return;
@@ -69,13 +76,13 @@ fn is_in_cluster(config: &Config, own: Option<SocketAddr>, ip: IpAddr) -> bool {
 
 /// The number of servers that the file names, including this one.
 fn count_servers(config: &Config, own: Option<SocketAddr>) -> usize {
-    let member = &config.agent.membership;
-    let joins_itself = member.join.iter().any(|target| match target {
+    let membership = &config.agent.membership;
+    let joins_itself = membership.join.iter().any(|target| match target {
         membership::Target::Addr(addr) => own == Some(*addr),
         membership::Target::Name { host, .. } => {
-            **host == *member.node || membership::Target::are_alike(host, &member.node)
+            **host == *membership.node || membership::Target::are_alike(host, &membership.node)
         }
     });
-    let joined = if joins_itself { member.join.len() } else { member.join.len() + 1 };
-    joined.max(member.members.len())
+    let joined = if joins_itself { membership.join.len() } else { membership.join.len() + 1 };
+    joined.max(membership.members.len())
 }

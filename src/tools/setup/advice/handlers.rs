@@ -13,6 +13,7 @@ const VARIABLE_MIN: usize = 5;
 /// How many of a handler's variables are checked. Each one is compared with every word of the script.
 const VARIABLES_MAX: usize = 100;
 
+/// Adds the warnings about each handler.
 pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
     for handler in &config.agent.handlers {
         let path = format!("handlers.{}", handler.name);
@@ -20,6 +21,8 @@ pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
             let text = "handles only app events but has no app, so it never runs";
             notes.push(Problem::unplaced(&path, text.into()));
         }
+        // With `retest`, each server regularly makes a dry run of the handler, which would show a wrong API key early.
+        // It is advised only for the handlers that come with picored, because those are known to support dry runs.
         if handler.retest.is_none() && handler.mode.publishes() && plan::is_shipped(handler) {
             let text =
                 "is not set, so a wrong key on a standby shows only when it has to take over; set \"1d\"";
@@ -63,7 +66,8 @@ fn why_never_refuses(config: &Config, fence: &delivery::Config) -> Option<&'stat
     None
 }
 
-/// Warns about a variable that the handler's script does not mention if it mentions a similar one.
+/// Warns about a probable typo in the name of a variable: the handler's script does not contain that name, but contains
+/// a similar one.
 fn warn_of_mistyped_variables(handler: &delivery::Config, notes: &mut Vec<Problem>) {
     let Some(program) = handler.run.first() else { return };
     let words = files::words_of(Path::new(&**program));
@@ -71,8 +75,10 @@ fn warn_of_mistyped_variables(handler: &delivery::Config, notes: &mut Vec<Proble
         if name.len() < VARIABLE_MIN || words.contains(&**name) {
             continue;
         }
+        // Only words with an underscore are taken for names of variables.
         let mentioned = words.iter().filter(|word| word.len() >= VARIABLE_MIN && word.contains('_'));
         if let Some(near) = units::nearest(name, mentioned.map(String::as_str)) {
+            // `secrets` has the names of the variables that come from `env_file`.
             let part = if handler.secrets.contains(name) { "env_file" } else { "env" };
             let text = format!("{program} does not use {name}; did you mean {near}?");
             notes.push(Problem::unplaced(&format!("handlers.{}.{part}", handler.name), text));

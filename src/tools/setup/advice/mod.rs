@@ -14,6 +14,7 @@ use std::path::Path;
 use crate::config::{Config, Problem, fold};
 use crate::driver::net::advertise;
 
+/// All warnings about this configuration.
 pub fn notes(config: &Config) -> Vec<Problem> {
     let mut notes = Vec::new();
     cluster::warn(config, &mut notes);
@@ -22,6 +23,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     if let Some(why) = config.log.file.as_deref().and_then(|file| why_log_cannot_open(Path::new(file))) {
         notes.push(Problem::unplaced("log.file", why));
     }
+    // A mistake that many sites or servers share is reported only once.
     fold(&mut notes);
     notes
 }

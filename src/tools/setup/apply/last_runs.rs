@@ -26,18 +26,20 @@ use crate::tools::setup::plan::work::Work;
 const OLD_CONFIG: &str = "/etc/picored/.deploy/earlier.json";
 /// The daemon's state folder. Its owner is the user that picored runs as.
 const STATE_FOLDER: &str = "/var/lib/picored";
-/// How long failed runs are retried.
+/// For how long failed runs are retried.
 const LAST_RUN_PATIENCE: Duration = Duration::from_secs(15);
-/// The pause before such a retry.
+/// The pause before failed runs are retried.
 const LAST_RUN_PAUSE: Duration = Duration::from_secs(7);
 
-/// Runs the old handlers once more for the DNS names that have left the file. A run that fails stays in [`LAST_RUNS`].
+/// Runs the old handlers once more for the DNS names that the new file no longer has. `work` is the set-up's plan for
+/// this server. A run that fails is noted in the file [`LAST_RUNS`], so that the next set-up tries it again.
 pub fn finish_names(work: &Work) -> Result<StepReport, String> {
     let mut left = work.last_runs.clone();
     let mut done = StepReport::default();
 
     let _ = retry(LAST_RUN_PATIENCE, || {
-        // Only the faults of the last attempt are reported.
+        // Faults are left from the previous attempt, so this is a retry. They are dropped, because only those of the
+        // last attempt are reported.
         if !done.faults.is_empty() {
             done.faults.clear();
             std::thread::sleep(LAST_RUN_PAUSE);
@@ -70,6 +72,7 @@ pub fn finish_names(work: &Work) -> Result<StepReport, String> {
 /// Makes a handler's last run in a child process, as the daemon's user.
 fn perform(run: &LastRun, program: &str) -> Result<(), String> {
     let owner = owner_of(STATE_FOLDER.as_ref());
+    // `run.config` is the text of the old file, and `run.kept` has the addresses that the name is to keep.
     write_private(OLD_CONFIG.as_ref(), &run.config, owner)?;
 
     let mut command = Command::new(program);

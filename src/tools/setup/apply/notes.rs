@@ -1,7 +1,10 @@
 //! The files in which a set-up notes what is still to do after the change, so that an interruption loses nothing.
 //!
-//! One lists the handler runs for the DNS names that have left the file, and another the test alerts. The next set-up's
-//! survey finds them. A step that has finished writes its note again, with only what has failed.
+//! `LAST_RUNS` lists the final handler runs for the DNS names that the new configuration no longer has.
+//! `UNTESTED_ALERTS` lists the handlers that must send a test alert. The next set-up reads both. When a step has
+//! finished, it writes its file again, with only the entries that have failed.
+//!
+//! This file also sets the flag in the state file that keeps an untested new server out of DNS.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -27,8 +30,9 @@ pub fn note(work: &Work) -> Result<(), String> {
         return Ok(());
     }
 
-    // No other server could test this one's web port. The flag in the state file keeps it out of DNS until a peer has
-    // reached it. `OF_NEWCOMER` is a whole state file with that flag.
+    // No other server could test this one's web port. So the flag `is_newcomer` is set in the state file, which keeps
+    // the server out of DNS until a peer has reached it. If there is no valid state file, `OF_NEWCOMER` is written: a
+    // whole state file with only that flag.
     let path = Path::new(&work.state_file);
     let saved = fs::read_to_string(path).ok().filter(|text| Saved::parse(text).is_ok());
     let text = saved.map_or(OF_NEWCOMER.into(), |text| with_member(&text, "is_newcomer", "true"));
@@ -49,7 +53,8 @@ pub fn write_note(path: &str, entries: &[impl Serialize]) -> Result<(), String> 
     }
 }
 
-/// Writes a private file. It replaces the file instead of overwriting it, because the undo keeps a link to the old one.
+/// Writes a file that only its owner may read. It renames a new file into place instead of overwriting the old one,
+/// because the set-up keeps a hard link to the old one in order to undo the change.
 pub fn write_private(path: &Path, text: &str, owner: Owner) -> Result<(), String> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path));
     let written =

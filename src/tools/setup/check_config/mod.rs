@@ -1,7 +1,7 @@
 //! `check-config`: lists all problems in the configuration, or summarises a valid one.
 //!
 //! It runs on the servers, and also on the operator's workstation, which need not be listed in `nodes`, nor have the programs
-//! and the secrets. `summary` words the usual output, and `effective` that of `--show`.
+//! and the secrets. `summary.rs` makes the usual output, and `effective.rs` that of `--show`.
 
 mod effective;
 mod secrets;
@@ -55,19 +55,22 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
 
 /// Loads the file. Returns it with the problems that do not stop the parser, such as wrong permissions or a missing program.
 fn load(path: &Path) -> Result<(Config, Vec<Problem>), LoadError> {
-    // The first attempt does without the secrets. Only a server loads the file again, as the daemon would.
+    // The first attempt makes up the content of any file of secrets that this machine lacks. On a workstation, that is
+    // the result. On a server, the file is loaded again with the real secrets, as the daemon would load it.
     let first_attempt =
         files::load_parts_from(path, &mut Disk::Direct, &|secret| secrets::read_or_make_up(path, secret));
+    // `unlisted` is set if `nodes` does not list this machine, and holds the complaint about that.
     let is_workstation = match &first_attempt {
         Ok((config, _)) => config.unlisted.is_some() && !is_on_server(path, config),
         Err(_) => path != Path::new(CONFIG_DEFAULT),
     };
+    // The two lists have the problems with the programs: those that are unsafe, and those that are unusable.
     let (mut config, [mut problems, unusable]) =
         if is_workstation { first_attempt? } else { files::load_parts(path)? };
     problems.extend(unusable);
 
-    // `unlisted` is the complaint that `nodes` lacks this machine. It replaces the other problems, and on a workstation it
-    // is only a warning.
+    // If `nodes` lacks this machine, the other problems are dropped. On a server that lack is the only error, and on a
+    // workstation it is only a warning.
     if let Some(unlisted) = config.unlisted.take() {
         problems = Vec::new();
         if is_on_server(path, &config) {
@@ -89,7 +92,8 @@ fn error_text(error: LoadError) -> String {
     format!("{}\n", LoadError { path: typed(&error.path.to_string_lossy()).into(), ..error })
 }
 
-/// Adds the warnings that the daemon does not log.
+/// Adds the warnings that only `check-config` and `doctor` give. `config.notes` already has those that the daemon logs
+/// too.
 pub fn add_notes(config: &mut Config, path: &Path) {
     config.notes.extend(unused_keys::notes(path));
     config.notes.extend(logs_nowhere(config));
@@ -120,8 +124,8 @@ pub fn check_for(socket: &Path, path: &Path) -> (String, u8) {
     check_as_owner(socket, path).unwrap_or_else(|| check_config(path, false))
 }
 
-/// Runs `check-config` in a child process as the owner of `socket`. Returns `None` unless this process is root and the
-/// daemon is not.
+/// If this process is root and the daemon is not, runs `check-config` in a child process as the owner of `socket`.
+/// Otherwise it returns `None`.
 fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
     let owner = socket.metadata().ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())?;
     let mut command = Command::new(trampoline());

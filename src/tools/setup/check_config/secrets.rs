@@ -9,15 +9,17 @@ use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::encoding::json;
 use crate::tools::setup::init;
 
-/// The internal command for `scripts/deploy`: `__list FILE`.
+/// The internal command `__list FILE`, with which `scripts/deploy` calls [`list`].
 pub const LIST: &str = "__list";
 
-/// Reads a file of secrets, or makes up its content if this machine does not have the file.
+/// Reads the file of secrets at the path `secret`, or makes up its content if this machine does not have it. `path` is
+/// the configuration.
 pub fn read_or_make_up(path: &Path, secret: &str) -> Result<String, String> {
     if Path::new(secret).exists() { files::read_secret(secret) } else { stand_in(path, secret) }
 }
 
-/// Makes up valid content for the file `secret`, which the configuration at `path` names.
+/// Makes up valid content for the file `secret`, which the configuration at `path` names. That is a random key for the
+/// `keys_file`, and nothing for a handler's `env_file`.
 pub fn stand_in(path: &Path, secret: &str) -> Result<String, String> {
     let file = json::read::<serde_json::Value>(&files::read_config(path)?.0).unwrap_or_default();
     let has_keys = file["keys_file"].as_str() == Some(secret);
@@ -33,6 +35,8 @@ pub fn list(path: &Path) -> Result<String, String> {
         secrets += &format!("secret {secret}\n");
         stand_in(path, secret)
     };
+    // "host" is a stand-in for the node's default name, and `Ok(())` says that the file's permissions allow it to hold
+    // keys.
     let config = Config::parse(&text, "host", Ok(()), &mut note_secret).map_err(|problems| {
         LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
     })?;

@@ -15,18 +15,19 @@ use crate::tools::commands::client;
 const ADVICE: &str =
     "If the address has changed, correct it in \"nodes\" and deploy, or install on each server";
 
-/// Reports this server's addresses that do not lead to it.
+/// Reports this server's configured addresses that do not lead to it.
 ///
-/// An address that is on no interface may have changed, or may be behind NAT. Only the running daemon can tell which, so
-/// only an address that it reports as *lost* is a failure. With `is_staged`, the file is not installed yet and may be the
-/// repair, so even that is only a note.
+/// An address that is on none of this machine's interfaces may be out of date, or may be behind NAT. Only the running
+/// daemon can tell which, and it lists the out-of-date ones as *lost*. So only a lost address is a failure. With
+/// `is_staged`, even that is only a note, because the file is about to be installed and may be the repair.
 pub fn own(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: bool) {
     report.begin(Test::Address, "");
     let configured = configured(config);
     let lost = lost_addresses(path).unwrap_or_default();
 
     for &addr in &configured {
-        // The public address that this machine has in place of `addr`, unless the file lists that one too.
+        // If this machine no longer has the public address `addr`, `successor` is the public address that it has
+        // instead. That is ignored if the file lists it too.
         let successor = advertise::public_successor(addr).filter(|new| !configured.contains(new));
         let instead = successor.map(|new| format!(", which has {new}")).unwrap_or_default();
 
@@ -37,7 +38,7 @@ pub fn own(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: b
             } else {
                 report.fail(&text, &format!("{ADVICE}. Otherwise check the interface and the firewalls."));
             }
-        } else if successor.is_some() && is_silent(config, addr) {
+        } else if successor.is_some() && fails_verify(config, addr) {
             report.note(&format!("{addr} does not answer, and is not on this server{instead}. {ADVICE}"));
         }
     }
@@ -59,8 +60,9 @@ fn lost_addresses(config: &Path) -> Option<Vec<String>> {
     Some(reply.parse::<Status>().ok()?.lost_addresses)
 }
 
-/// Whether the first app that has a `verify` fails that test at `addr`.
-fn is_silent(config: &Config, addr: IpAddr) -> bool {
+/// Whether the request that the peers use to verify this server fails at `addr`. It is taken from the first app that
+/// has a `verify`. Without one, the answer is false.
+fn fails_verify(config: &Config, addr: IpAddr) -> bool {
     let mut served = config.agent.apps.iter().filter(|app| app.check.is_served());
     let verify = served.find_map(|app| app.policy.verify.as_ref());
     verify.is_some_and(|verify| !blocking::attempt(&verify.target(addr), PROBE_TIMEOUT).passed())

@@ -12,7 +12,8 @@ use crate::driver::blocking;
 use crate::tools::standby::awaits_first_copy;
 use crate::tools::visit::PublishedFolder;
 
-/// Runs each app's checks. Returns the apps that had no failure.
+/// Runs each app's checks, and returns the apps that had no failure. `broken_apps` are those that were broken before
+/// the set-up.
 pub fn all<'a>(
     report: &mut DoctorReport,
     config: &'a Config,
@@ -56,17 +57,20 @@ fn run_checks(report: &mut DoctorReport, app: &check::Config) -> bool {
     report.failures == failures_before
 }
 
+/// What to tell the operator about a failed check.
 fn advice_for(outcome: &Outcome) -> &'static str {
     match outcome {
+        // Nothing listens at the port.
         Outcome::Closed(_) => "Start the web server or the app, and let it listen there.",
+        // The status is fine, but the page lacks the expected text.
         Outcome::Mismatch(..) => "Look at the page. If it is fine, correct the check.",
         Outcome::Wrong(_) => "Repair the app, or check a page that answers 2xx without a redirect.",
         _ => "Correct that. Until then, this server would not be published.",
     }
 }
 
-/// Tests an app that was broken before the deploy, so a failure is only a note. `failed` is the number of such apps
-/// that have failed so far.
+/// Runs the checks of an app that was broken before the set-up, and returns whether all pass now. A failure is only a
+/// note. `failed` is the number of such apps that have failed so far.
 fn is_repaired(report: &DoctorReport, app: &check::Config, failed: usize) -> bool {
     if failed >= FAILURES_MAX {
         report.note("not tried, because it was broken before");
@@ -85,8 +89,8 @@ fn is_repaired(report: &DoctorReport, app: &check::Config, failed: usize) -> boo
     true
 }
 
-/// Reports the app's version. An unreadable one is only a note, because it stops no failover and the next release may
-/// bring the file.
+/// Reads what the app's `version` setting points to, by which picored notices an old copy, and reports it. If it cannot
+/// be read, that is only a note: failover works without it, and the next release may bring the missing file.
 fn read_version(report: &mut DoctorReport, app: &check::Config) {
     let Some(target) = &app.version else { return };
 
@@ -95,6 +99,7 @@ fn read_version(report: &mut DoctorReport, app: &check::Config) {
         report
             .note(&format!("cannot read \"version\", so an old copy would go unnoticed: {}", outcome.text()));
     } else if let Some(id) = PublishedFolder::of(app).and_then(|folder| folder.current()) {
+        // The app is released with `deploy --publish`, which gives each release an ID.
         report.ok(&format!("release {id}"));
     } else {
         report.ok(outcome.text());

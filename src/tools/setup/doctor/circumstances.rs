@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 /// The state of the set-up that runs `doctor`.
 pub struct Circumstances {
-    /// Set by `install`. Unlike deploy, it cannot make the other servers listen at their gossip ports, so a closed port
-    /// there need not be a fault.
+    /// Set if `install` runs the tests, which works on this server alone. deploy makes all other servers listen at
+    /// their gossip ports first, but `install` cannot. So a closed port on another server need not be a fault.
     pub is_alone: bool,
     /// The apps that fail with the old file too. Their failure is only a note.
     pub broken_apps: Vec<String>,

@@ -9,7 +9,8 @@ use crate::config::Config;
 use crate::driver::disk::files::{self, LoadErrorKind};
 use crate::tools::setup::check_config;
 
-/// Returns `None` if the other tests cannot go on. `user` is the one that the daemon will run as.
+/// Loads the configuration at `path`, and reports its problems and warnings. Returns `None` if the other tests cannot
+/// go on. `user` is the one that the daemon will run as.
 pub fn load(
     report: &mut DoctorReport,
     path: &Path,
@@ -26,7 +27,7 @@ pub fn load(
             return None;
         }
     };
-    // `unlisted` is the complaint that `nodes` lacks this machine.
+    // `unlisted` is set if `nodes` does not list this machine, and holds the complaint about that.
     if let Some(unlisted) = config.unlisted.take() {
         report.fail(&format!("\"nodes\" {}", unlisted.text), "");
         return None;
@@ -37,6 +38,7 @@ pub fn load(
     for problem in problems.iter().flatten() {
         report.fail(problem.to_string().trim(), "");
     }
+    // deploy has yet to install the programs, so the permissions of their future folder are tested.
     if let Some(folder) = &circumstances.install_folder {
         host::install_folder(report, &config, folder);
     }
@@ -47,6 +49,7 @@ pub fn load(
     Some(config)
 }
 
+/// Reports why the file cannot be loaded.
 fn report_load_error(report: &mut DoctorReport, path: &Path, error: LoadErrorKind, user: &str) {
     let texts = match error {
         LoadErrorKind::Unreadable(why) => vec![format!("{}: {why}", path.display())],

@@ -1,8 +1,11 @@
-//! Tests the copy of the data, and keeps a new file from promoting a standby that lacks writes.
+//! Tests the copy of the data, and refuses a new file that would make a standby the primary although it lacks recent
+//! writes.
 //!
-//! A server's *role* is primary or standby. A daemon that knows the roles promotes a standby in an orderly way, and
-//! `copy_findings` covers that case. One that does not would simply follow the new file's `prefer`, and the writes that were
-//! not copied yet would be lost. So such a file fails while the old primary still works.
+//! The first server in an app's `prefer` setting is its primary, so a new file can change the primary. What happens
+//! then depends on the running daemon. One that keeps track of the *roles*, primary and standby, promotes the standby
+//! in an orderly way, and `copy_findings` tests that. One that does not would simply switch to the new server, and the
+//! writes that were not copied yet would be lost. With such a daemon, the new file fails the test as long as the old
+//! primary still works.
 
 use std::path::Path;
 
@@ -35,6 +38,7 @@ fn test_without_role(report: &mut DoctorReport, config: &Config) {
 
     for app in config.agent.apps.iter().filter(|app| app.policy.has_read_only_standby()) {
         let name = app.check.name.to_string();
+        // This request only asks, and changes nothing. A daemon that knows no roles refuses it.
         let ask_role = Request::Copy {
             app: name.clone(),
             step: CopyStepName::Ask,
@@ -43,13 +47,15 @@ fn test_without_role(report: &mut DoctorReport, config: &Config) {
             number: None,
         };
         if reply_to(socket, &ask_role).is_ok() {
-            continue; // The daemon knows the roles, so `readiness` has judged the file.
+            continue; // The daemon knows the roles, so `copy_findings` has judged the file.
         }
         let Ok(why) =
             reply_to(socket, &Request::Why { app: Some(name) }).and_then(|reply| reply.parse::<Why>())
         else {
             continue;
         };
+        // `live` is the app as the running daemon sees it. `old` is its primary now, and `new` the one that the new
+        // file names.
         let Some(live) = why.apps.first() else { continue };
         let (Some(old), Some(new)) = (live.primary.as_deref(), app.policy.named_primary()) else { continue };
         if old == new {

@@ -14,6 +14,7 @@ use crate::safety::ranking::backup::Backup;
 /// The addresses for `app`, sorted. `status` is that of the daemon, if one runs.
 pub fn for_app(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
     let mut known_apps = status.iter().flat_map(|status| &status.apps);
+    // The app in the daemon's status, provided that the daemon knows its desired set, `publish`.
     let published_app = known_apps.find(|known| known.name == app && known.publish.is_some());
     let instances = published_app.map_or(&[][..], |app| &app.instances);
 
@@ -26,13 +27,15 @@ pub fn for_app(config: &Config, status: Option<&Status>, app: &str) -> Vec<Addre
     };
 
     let configured = config.agent.apps.iter().find(|known| *known.check.name == *app);
+    // `backup` is set for an app with `publish_max`, which limits the number of published servers.
     if let Some(backup) = configured.and_then(|app| app.policy.backup.as_ref()) {
         keep_preferred(&mut set, backup);
     }
     addresses::sorted(set)
 }
 
-/// The addresses of the file's servers, except those that the daemon keeps out of DNS now.
+/// The addresses of the file's servers, except those that the daemon has left out of its desired set.
+/// `instance.published` says whether an instance is in that set.
 fn from_nodes(config: &Config, instances: &[Instance], app: &str) -> Vec<Address> {
     let mut set = Vec::new();
     for server in &config.servers {
@@ -45,6 +48,7 @@ fn from_nodes(config: &Config, instances: &[Instance], app: &str) -> Vec<Address
     set
 }
 
+/// The addresses of the instances in the daemon's desired set.
 fn from_daemon(instances: &[Instance]) -> Vec<Address> {
     let mut set = Vec::new();
     for instance in instances.iter().filter(|instance| instance.published) {
@@ -65,7 +69,7 @@ fn address(node: &str, addr: IpAddr) -> Address {
     Address { addr, node: node.into() }
 }
 
-/// Keeps the addresses of at most `publish_max` servers, and chooses those in `prefer` first.
+/// Keeps the addresses of at most `publish_max` servers. The servers in the app's `prefer` setting are chosen first.
 fn keep_preferred(set: &mut Vec<Address>, backup: &Backup) {
     let preferred = backup.prefer.iter().map(|node| &**node);
     let mut chosen: Vec<Box<str>> = Vec::new();

@@ -66,6 +66,7 @@ pub fn all(report: &mut DoctorReport, config: &Config, options: DryRunOptions<'_
     }
 }
 
+/// Runs the handler for `app` with the addresses in `set`, and reports the result.
 fn dry_run(
     report: &mut DoctorReport,
     config: &Config,
@@ -97,15 +98,16 @@ fn dry_run(
     }
 }
 
-/// Reports a finished dry run, with the one line of its `output` that matters.
+/// Reports a finished dry run with one line of its `output`. That is the last line, except for a successful alert.
 fn report_result(report: &mut DoctorReport, mode: Mode, app: &str, exit: Exit, output: &str) {
     let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
     match exit {
-        // The rest of an alert's output is the message.
+        // A handler for alerts says in its first line what it would do. The message itself follows.
         Exit::Code(0) if mode == Mode::Event => {
             report.ok(lines.next().unwrap_or("passed").trim_end_matches(':'))
         }
         Exit::Code(0) => report.plan(app, lines.next_back().unwrap_or("passed")),
+        // The handler has asked to be run later, because of the provider's rate limit.
         exit if retry_after(&exit, output).is_some() => {
             report.untested(app, lines.next_back().unwrap_or_default())
         }

@@ -19,12 +19,13 @@ pub fn name_servers(report: &mut DoctorReport, config: &Config, is_staged: bool)
 
     for handler in &config.agent.handlers {
         report.begin(Test::Handler, &handler.name);
-        // This tag names records that get no failover. A staged file is part of a set-up, which has its own notes about
-        // those.
+        // This tag names the handler's records that get no failover. It is skipped for a staged file, because the
+        // set-up prints its own notes about those.
         if !is_staged && let Some(records) = announced(&members, Name::Unmanaged(&handler.name)) {
             report.note(&records);
         }
 
+        // This tag says how the name servers' answers keep differing from the published set.
         let Some(fault) = announced(&members, Name::DnsDiffers(&handler.name)) else { continue };
         let text = format!("its runs succeed, but {fault}");
         if is_staged {

@@ -14,11 +14,14 @@ use crate::driver::disk::files;
 use crate::tools::commands::client;
 use crate::tools::host::{program, users};
 
-/// Reports the supervisor, and switches this process to the daemon's user. `named` is the value of `--user`. Returns
-/// the user that the tests now run as, or `None` if the switch has failed.
+/// Reports the *supervisor*, the cron line or service that starts picored, and switches this process to the daemon's
+/// user. `named` is the value of `--user`. Returns the user that the tests now run as, or `None` if the switch has
+/// failed.
 pub fn become_user(report: &mut DoctorReport, config: &Path, named: Option<&str>) -> Option<String> {
     let supervised = supervisor(report);
     report.begin(Test::User, "");
+    // The daemon's user is taken from `--user`, or else from the owner of a running daemon's socket, or else from the
+    // supervisor. If none of them tells, it is the current user.
     let running = client::named(config).control.metadata().ok().and_then(|it| users::user_name(it.uid()));
     let own = users::user_name(geteuid().as_raw()).unwrap_or_default();
     let user = named.map(str::to_owned).or(running).or(supervised).unwrap_or(own.clone());
@@ -40,6 +43,7 @@ pub fn become_user(report: &mut DoctorReport, config: &Path, named: Option<&str>
 
 /// Reports what starts picored. Returns the user that it starts picored as, if it names one.
 fn supervisor(report: &mut DoctorReport) -> Option<String> {
+    // `crontabs` prints `USER FILE` for each crontab with a matching line.
     if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
         let advice = "Install and start cron, or picored will not come back after a reboot.";
         if ask("cron_runs && echo yes") != "yes" {
@@ -54,6 +58,7 @@ fn supervisor(report: &mut DoctorReport) -> Option<String> {
         }
         return Some(user.into());
     }
+    // `enabled_service` prints `KIND PATH` if systemd or another service manager starts picored.
     let enabled = ask("enabled_service");
     let Some((_kind, service)) = enabled.split_once(' ') else {
         report.note("no cron line or enabled service starts picored, so it may not come back after a reboot");
@@ -77,7 +82,8 @@ fn ask(command: &str) -> String {
     program::script_output(&script).lines().next().unwrap_or_default().into()
 }
 
-/// Checks the permissions of the folder into which deploy will install the programs.
+/// Checks the permissions of the folder into which deploy will install the programs. That matters only if the daemon
+/// runs as root, and the configuration uses one of picored's own programs.
 pub fn install_folder(report: &mut DoctorReport, config: &Config, folder: &Path) {
     let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
 
@@ -97,6 +103,7 @@ pub fn rights(report: &mut DoctorReport, config: &Config, user: &str) {
     let folder = |file: &str| Path::new(file).parent().unwrap_or(Path::new("/")).to_owned();
     let mut paths = vec![("state", folder(&config.state)), ("control", folder(&config.control))];
     paths.extend(config.log.file.as_deref().map(|file| ("log.file", file.into())));
+    // Keep the paths that cannot be written.
     paths.retain(|(_, path)| {
         path.ancestors().find(|it| it.exists()).is_none_or(|it| access(it, Access::WRITE_OK).is_err())
     });

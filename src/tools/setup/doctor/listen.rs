@@ -28,10 +28,12 @@ pub fn run(path: &Path, is_staged: bool) -> u8 {
     let _ = tcp.set_nonblocking(true);
     let _ = udp.set_read_timeout(Some(PING_TIME_MAX));
     while start.elapsed() < LISTEN_MAX {
-        // The answer is shorter than any ping, so it is of no use for a flood.
+        // Answer any datagram of at least two bytes with one byte. The answer is shorter than the request, so nobody
+        // can use this to amplify a flood.
         if let Ok((2.., from)) = udp.recv_from(&mut [0; 2]) {
             let _ = udp.send_to(b"!", from);
         }
+        // Accept and close the waiting TCP connections, up to 64 in one round.
         tcp.incoming().take(64).map_while(Result::ok).for_each(drop);
     }
     exit::DONE

@@ -42,8 +42,8 @@ pub const TRY_HANDLER: &str = "__try-handler";
 pub struct DoctorOptions {
     /// The user that the daemon will run as. By default it is looked up.
     pub user: Option<String>,
-    /// Set by `scripts/deploy` to test a file that is not installed yet. `FILE.new` then stands in for each file of
-    /// secrets, and all other servers must be listening.
+    /// Set by a set-up to test a file that is not installed yet. For each file of secrets, `FILE.new` is then read
+    /// where it exists.
     pub is_staged: bool,
     /// Set by `--listen`: `doctor` tests nothing, and only answers at the gossip port.
     pub listens: bool,
@@ -56,14 +56,19 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
     }
     let mut report = DoctorReport::new(json);
     let circumstances = Circumstances::from_environment();
+    // What to expect at the other servers' gossip ports. For a staged file, deploy has made them all listen. `install`
+    // works alone, and knows nothing about them.
     let peers = match options.is_staged {
         false => PeerState::Installed,
         true if circumstances.is_alone => PeerState::Unknown,
         true => PeerState::Listening,
     };
-    // deploy tests the relay and the hand-over by itself, once it has written them.
+    // The tests of the relay and the hand-over. They are prepared before this process gives up root, which they need to
+    // read some files. A staged file skips them, because the set-up tests both once it has written the web server's
+    // files.
     let web = if options.is_staged { None } else { Some(WebCheckup::prepare()) };
-    // The supervisor's files may be readable only by root.
+    // All further tests run as the daemon's user. `become_user` first looks for what starts picored, because those
+    // files may be readable only by root.
     if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
         && let Some(config) = config_file::load(&mut report, path, options.is_staged, &user, &circumstances)
     {
@@ -90,6 +95,7 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
     report.finish()
 }
 
+/// Runs [`TRY_HANDLER`], and returns the exit code. It prints its results as JSON.
 pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
     let [path, name] = [args.next(), args.next()].map(Option::unwrap_or_default);
     let mut report = DoctorReport::new(true);

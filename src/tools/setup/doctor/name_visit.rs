@@ -8,7 +8,9 @@ use crate::driver::blocking;
 
 /// Why a visit to a DNS name has failed, with the text of the error.
 pub enum NameFault {
+    /// The TLS handshake has failed, as with a certificate that lacks the name.
     Certificate(String),
+    /// The server has answered, but not with a good home page.
     Page(String),
     NoAnswer(String),
 }
@@ -22,7 +24,7 @@ pub fn visit(request: &HttpTarget, name: &str) -> Result<(), NameFault> {
             outcome => return Err(NameFault::NoAnswer(outcome.text().into())),
         }
     }
-    // No page is known under a wildcard.
+    // A wildcard such as `*.example.com` has no home page to request.
     if name.starts_with('*') {
         return Ok(());
     }

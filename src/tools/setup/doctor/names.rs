@@ -1,8 +1,11 @@
 //! Tries each of a site's DNS names at this server's web server.
 //!
-//! A name may serve anything, or no website at all, so a fault is often only a note. For a staged file, it is a failure only
-//! if the set-up would make things worse: the name works better on another server, and DNS does not send its visitors here
-//! yet. For the installed file, it is a failure if another server does better, or if the certificate is at fault.
+//! A name need not be meant for this web server, or for a website at all, so a fault is often only a note. It is a
+//! failure in these cases:
+//!
+//! - For a staged file, if the set-up would make things worse: the name works better on another server, and DNS does
+//!   not send its visitors here yet.
+//! - For the installed file, if the name works better on another server, or if the certificate is at fault.
 
 use core::net::IpAddr;
 
@@ -21,6 +24,8 @@ const OTHERS_MAX: usize = 3;
 pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config], is_staged: bool) {
     let mut tester = NameTester { config, is_staged, client: DnsClient::default(), unanswering: Vec::new() };
     for app in passed {
+        // `request` is that of the app's first check for one of the site's names. It gives the address, the port and
+        // the TLS settings.
         let Some((_, request)) = app.site_check() else { continue };
         report.begin(Test::Name, &app.name);
 
@@ -41,6 +46,7 @@ pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]
     }
 }
 
+/// What the tests of all names share.
 struct NameTester<'a> {
     config: &'a Config,
     is_staged: bool,
@@ -50,8 +56,9 @@ struct NameTester<'a> {
 }
 
 impl<'a> NameTester<'a> {
-    /// The app's names to test: those of its handlers, and each bare domain or `www` name that a CNAME ties to one of
-    /// them.
+    /// The app's names to test. These are the names that its handlers update. If `www.example.com` is a CNAME of
+    /// `example.com` and only one of the two is listed, the other is added. The names in the app's `untested_names` are
+    /// left out.
     fn names_of(&mut self, app: &check::Config) -> Vec<Managed<'a>> {
         let mut names = lookup::managed(self.config);
         names.retain(|name| name.handler.has_app(&app.name));
@@ -90,6 +97,7 @@ impl<'a> NameTester<'a> {
         let advice = format!("{remedy}, or list it in the app's \"untested_names\"");
 
         let answer = self.client.look_up(name).unwrap_or_default();
+        // Visitors reach a proxied name through Cloudflare's proxy, and not at this server.
         if answer.is_proxied {
             return report
                 .note(&format!("{text}. The name is proxied, and the proxy may accept that. {advice}"));
@@ -110,6 +118,7 @@ impl<'a> NameTester<'a> {
         }
     }
 
+    /// This server's addresses for the app, from the configuration.
     fn own_addresses(&self, app: &str) -> &'a [IpAddr] {
         let agent = &self.config.agent;
         let own = self.config.servers.iter().find(|server| *server.name == *agent.membership.node);
@@ -137,6 +146,7 @@ impl<'a> NameTester<'a> {
         }
 
         for addr in others.into_iter().take(OTHERS_MAX) {
+            // The same request, sent to the other server. The two flags would let it fall back to this machine.
             let mut there = HttpTarget { is_localhost: false, is_published: false, ..request.clone() };
             there.addr.set_ip(addr);
             match (visit(&there, name), fault) {

@@ -1,5 +1,9 @@
-//! Finds what a passing check hides: a page cache, a page that is cut short, an old release that still runs, and private
-//! files that are served.
+//! Finds the faults that a passing check can hide:
+//!
+//! - A cache answers the check, so the application could fail unnoticed.
+//! - No check looks at the page's text, so an error page with status 200 would pass.
+//! - The application still runs an old release.
+//! - Visitors can download private files.
 
 use super::report::{DoctorReport, Test};
 use crate::check;
@@ -12,6 +16,7 @@ use crate::tools::visit::{
 };
 use crate::tools::web::WebServers;
 
+/// Prints a note for each such fault of the apps in `passed`, whose checks have passed.
 pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]) {
     let web_servers = WebServers::find(None);
     for app in passed {
@@ -37,6 +42,7 @@ pub fn all(report: &mut DoctorReport, config: &Config, passed: &[&check::Config]
             ));
         }
 
+        // The last two tests are only for an app that is released with `deploy --publish`.
         let Some(folder) = PublishedFolder::of(app) else { continue };
         if let Err(exposure) = folder.test_private_files(config) {
             report.note(&exposure);
@@ -55,7 +61,8 @@ pub enum RequiredText {
     OperatorsChoice,
 }
 
-/// Proposes a text that only a whole page has. `None` if a check has one already, or if there is no page to look at.
+/// Proposes a text for `body_contains` that only a complete page has. `None` if a check looks for a text already, or if
+/// there is no page to look at.
 pub fn text_to_require(app: &check::Config) -> Option<RequiredText> {
     if health_pages(app).any(|request| request.body != Body::Any) {
         return None;
@@ -66,6 +73,8 @@ pub fn text_to_require(app: &check::Config) -> Option<RequiredText> {
         return None;
     }
 
+    // A check reads at most `HTTP_BODY_MAX` bytes, so it would miss the closing tag of a page that has grown beyond
+    // that.
     let has_room_to_grow = page.body.len() < HTTP_BODY_MAX / 4;
     let text = String::from_utf8_lossy(&page.body);
     match ["</html>", "</HTML>"].into_iter().find(|tag| text.contains(tag)) {
@@ -74,10 +83,13 @@ pub fn text_to_require(app: &check::Config) -> Option<RequiredText> {
     }
 }
 
-/// Says what shows that a cache answers the app's checks. `None` if even one check reaches the application.
+/// If a cache answers every HTTP check of the app, returns the evidence for that as a text. `None` if even one check
+/// reaches the application.
 fn cache_before_every_page(app: &check::Config, web_servers: &WebServers) -> Option<String> {
     let mut evidence = None;
     for request in health_pages(app) {
+        // The web server's setting that caches this site's pages, if it has one. It counts only if the check asks for
+        // one of the site's own names.
         let directive = web_servers.page_cache(&request.host).filter(|_| app.names.is_asked_by(request));
         evidence = Some(cache_evidence(request, directive)?);
     }

@@ -20,7 +20,7 @@ const UDP_TRIES: u32 = 3;
 /// What is known about the other servers.
 #[derive(Clone, Copy, PartialEq)]
 pub enum PeerState {
-    /// The other servers may be dead, or not yet set up.
+    /// The other servers may be down, or not yet set up.
     Unknown,
     /// The other servers should have picored, but it may be stopped.
     Installed,
@@ -50,12 +50,14 @@ fn resolve(target: &Target) -> Option<SocketAddr> {
     }
 }
 
+/// Whether `addr` is this server's own gossip address.
 fn is_own(config: &Config, addr: SocketAddr) -> bool {
     let is_own_port = config.bind.iter().any(|bound| bound.port() == addr.port());
     let is_on_this_machine = is_own_port && advertise::is_own(addr.ip());
     config.advertise.map_or(is_on_this_machine, |own| own == addr)
 }
 
+/// Tests one server's gossip port, first over TCP and then over UDP.
 fn test_port(report: &mut DoctorReport, config: &Config, addr: SocketAddr, peers: PeerState) {
     let server = config.servers.iter().find(|server| server.gossip == Some(addr));
     report.begin(Test::Port, server.map_or("", |server| &server.name));
@@ -71,6 +73,7 @@ fn test_port(report: &mut DoctorReport, config: &Config, addr: SocketAddr, peers
         }
         Err(error) => {
             let text = format!("{addr} over TCP: {}", blocking::why(&error, PING_TIME_MAX));
+            // If the whole server may be down, the missing answer is only a note.
             let may_be_dead = peers == PeerState::Unknown
                 && !server.is_some_and(|server| has_open_web_port(config, server));
             if may_be_dead {
@@ -88,8 +91,8 @@ fn test_port(report: &mut DoctorReport, config: &Config, addr: SocketAddr, peers
     }
 }
 
-/// Whether the server accepts connections at an app's port. If so, it is up, and a gossip port that does not
-/// answer is due to a firewall.
+/// Whether the server accepts connections at the port of the first app that has a `verify`. If so, the server is up,
+/// and a firewall must be the reason why its gossip port does not answer.
 fn has_open_web_port(config: &Config, server: &Server) -> bool {
     let mut endpoints = config.agent.apps.iter().filter_map(|app| {
         app.policy.verify.as_ref()?.target(*server.addresses(&app.check.name).first()?).addr()
@@ -97,7 +100,7 @@ fn has_open_web_port(config: &Config, server: &Server) -> bool {
     endpoints.next().is_some_and(|addr| TcpStream::connect_timeout(&addr, PING_TIME_MAX).is_ok())
 }
 
-/// Sends a ping that a daemon with the same key answers.
+/// Sends a gossip ping, which a daemon with the same key and label answers. It succeeds if any reply comes.
 fn answers_ping(config: &Config, addr: SocketAddr) -> io::Result<()> {
     let any = if addr.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let own = config.bind.first().map(SocketAddr::ip).filter(|ip| ip.is_ipv4() == addr.is_ipv4());
@@ -109,7 +112,8 @@ fn answers_ping(config: &Config, addr: SocketAddr) -> io::Result<()> {
     let (mut builder, mut packet, mut nonce) = (Builder::default(), Vec::new(), [0; 12]);
     builder.push_message(&Message::Ping(Ping::default()));
     getrandom::fill(&mut nonce).map_err(|_| ErrorKind::Other)?;
-    builder.finish(&envelope, nonce, false, &mut packet);
+    let with_crc = false;
+    builder.finish(&envelope, nonce, with_crc, &mut packet);
 
     for _ in 0..UDP_TRIES {
         if socket.send_to(&packet, addr).is_ok() && socket.recv_from(&mut [0; 1]).is_ok() {

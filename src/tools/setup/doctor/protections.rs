@@ -1,5 +1,5 @@
-//! Reports each protection that the file leaves switched off. A missing witness or `retest` is not among them, because
-//! `check-config` already warns about those.
+//! Reports each protection that the file leaves switched off. Two are not reported here, because `check-config` already
+//! warns about them: a missing witness, and a handler without regular dry runs (`retest`).
 
 use std::path::Path;
 
@@ -11,6 +11,7 @@ use crate::safety::Waiver;
 use crate::text::alike;
 use crate::tools::web::HandOverPlan;
 
+/// Prints one note for each protection that some published sites lack.
 pub fn missing(report: &mut DoctorReport, path: &Path, config: &Config) {
     let handlers = &config.agent.handlers;
     let is_site = |app: &&AppConfig| {
@@ -20,13 +21,15 @@ pub fn missing(report: &mut DoctorReport, path: &Path, config: &Config) {
     let sites = Vec::from_iter(config.agent.apps.iter().filter(is_site));
 
     report.begin(Test::Protection, "");
+    // `outside` lets observers test the site's public endpoint. `version` lets picored notice an old copy.
     note_sites(report, &sites, NO_OUTSIDE, |app| app.policy.outside.is_none());
     note_sites(report, &sites, NO_VERSION, |app| app.check.version.is_none());
     note_sites(report, &sites, NO_ALERT, |app| {
         !handlers.iter().any(|handler| alerts_on_outages(handler, &app.check.name))
     });
-    // Without a plan file, no hand-over is set up, and that gets a note unless `safety.without` waives it. With one, the
-    // test of the hand-over reports what is missing.
+    // The set-up of the hand-over writes a plan file. If there is none, no site has the hand-over. That gets a note,
+    // unless the operator has opted out in `safety.without`. If there is one, the test of the hand-over reports what is
+    // missing.
     if matches!(HandOverPlan::read(path), Ok(None))
         && !config.agent.safety.without.contains(&Waiver::HandOver)
     {
@@ -43,6 +46,8 @@ fn note_sites(report: &DoctorReport, sites: &[&AppConfig], text: &str, lacks: im
     }
 }
 
+/// Whether the handler sends an alert when the app or its whole site goes down. An empty list of events means all
+/// events.
 fn alerts_on_outages(handler: &delivery::Config, app: &str) -> bool {
     let is_wanted = |event| handler.events.is_empty() || handler.events.contains(&event);
     handler.mode == Mode::Event

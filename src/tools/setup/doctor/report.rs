@@ -12,10 +12,12 @@ use crate::tools::commands::screen::padded;
 use crate::tools::commands::table::Tone;
 use crate::tools::web::CheckupReport;
 
-/// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
+/// After this many failures, no further checks and dry runs are tried. With many sites, each could cost a timeout.
 pub const FAILURES_MAX: usize = 8;
 
+/// Prints the results of `doctor`, and counts the failures.
 pub struct DoctorReport {
+    /// Whether each line is printed as JSON.
     pub json: bool,
     pub failures: usize,
     /// The number of dry runs that a provider's rate limit has postponed.
@@ -27,10 +29,15 @@ pub struct DoctorReport {
 }
 
 names! {
+    /// What a line is about. Its name is printed in the second column.
     pub enum Test {
+        /// The cron line or the service that starts picored.
         Supervisor = "supervisor",
+        /// The daemon's user, and its rights.
         User = "user",
+        /// The configuration file.
         File = "file",
+        /// This server's own addresses.
         Address = "address",
         Check = "check",
         /// What a passing check may hide, such as a cache.
@@ -47,8 +54,10 @@ names! {
         Port = "port",
         /// Another server's web port.
         Verify = "verify",
+        /// The relay, which lets any server renew a certificate.
         Renewal = "renewal",
         HandOver = "hand-over",
+        /// The standby's copy of the data.
         Copy = "copy",
         /// Safeguards that the file leaves switched off.
         Protection = "protection",
@@ -56,6 +65,7 @@ names! {
 }
 
 names! {
+    /// The result of one test. Only `Fail` makes `doctor` fail.
     pub enum DoctorVerdict {
         Ok = "ok",
         Note = "note",
@@ -72,6 +82,7 @@ pub struct DoctorFinding {
     /// The app for which a handler's dry run was made, if the text is that run's result. Otherwise it is empty.
     pub app: String,
     pub text: String,
+    /// What the operator should do about a failure, or empty.
     pub advice: String,
 }
 
@@ -152,6 +163,7 @@ impl DoctorReport {
         exit::done_if(failed == 0)
     }
 
+    /// Prints one result, with its advice on a second line. `app` is only for the field of that name in the JSON.
     fn print(&self, verdict: DoctorVerdict, app: &str, text: &str, advice: &str) {
         let [text, advice] = &[text, advice].map(|text| visible(&passwords::hidden(text)).into_owned());
         if self.json {
@@ -177,6 +189,7 @@ impl DoctorReport {
     }
 }
 
+/// Lets the tests of the relay and the hand-over, which are in `tools/web/`, print their results here.
 impl CheckupReport for DoctorReport {
     fn begin_relay(&mut self, server: &str) {
         self.begin(Test::Renewal, server);

@@ -15,9 +15,11 @@ use crate::driver::blocking;
 use crate::driver::os::clock::wait_until;
 use crate::safety::verify::PROBE_TIMEOUT;
 
-/// A connection attempt at one address of another server.
+/// A TCP connection attempt at one address of another server. It only finds out quickly whether the port is open. If it
+/// is, the real request follows.
 struct PortProbe<'a> {
     server: &'a str,
+    /// The app's `verify` request for this address.
     target: Target,
     stream: io::Result<TcpStream>,
 }
@@ -25,13 +27,14 @@ struct PortProbe<'a> {
 /// Tries each app's `verify` at each other server. A failure is only a note, because the operator may want a firewall
 /// that admits only a CDN. A closed port is reported once, even if several apps share it.
 pub fn others(report: &mut DoctorReport, config: &Config) {
-    let mut failed = Vec::new();
+    // The addresses with ports that did not answer, and are not tried again for another app.
+    let mut unreachable = Vec::new();
     for app in &config.agent.apps {
         let (name, Some(verify)) = (&app.check.name, &app.policy.verify) else { continue };
         let mut probes = Vec::new();
         for server in config.servers.iter().filter(|it| *it.name != *config.agent.membership.node) {
             for target in server.addresses(name).iter().map(|&addr| verify.target(addr)) {
-                let Some(addr) = target.addr().filter(|addr| !failed.contains(addr)) else { continue };
+                let Some(addr) = target.addr().filter(|addr| !unreachable.contains(addr)) else { continue };
                 probes.push(PortProbe { server: &server.name, target, stream: TcpStream::connect(addr) });
             }
         }
@@ -39,18 +42,18 @@ pub fn others(report: &mut DoctorReport, config: &Config) {
         wait_until(PROBE_TIMEOUT, &mut || probes.iter_mut().filter_map(PortProbe::pending).count() == 0);
         for of_server in probes.chunk_by_mut(|a, b| a.server == b.server) {
             report.begin(Test::Verify, of_server[0].server);
-            report_server(report, name, of_server, &mut failed);
+            report_server(report, name, of_server, &mut unreachable);
         }
     }
 }
 
 /// Reports the probes of one server. One address that answers is enough, as it is for the daemon. If none does, they
-/// are all added to `failed`.
+/// are all added to `unreachable`.
 fn report_server(
     report: &DoctorReport,
     app: &str,
     probes: &mut [PortProbe<'_>],
-    failed: &mut Vec<SocketAddr>,
+    unreachable: &mut Vec<SocketAddr>,
 ) {
     let mut failure = None;
     for probe in &mut *probes {
@@ -58,6 +61,7 @@ fn report_server(
         let text = format!("{}: {}", probe.target, outcome.text());
         match outcome {
             _ if outcome.passed() => return report.ok(&text),
+            // The port is open, but the answer is not the expected one. That is no fault of the firewall.
             Outcome::Wrong(_) | Outcome::Mismatch(..) | Outcome::NoStatus(_) => {
                 return report.ok(&format!("{text}, which counts if the other servers answer so too"));
             }
@@ -71,7 +75,7 @@ fn report_server(
             _ => {}
         }
     }
-    failed.extend(probes.iter().filter_map(|probe| probe.target.addr()));
+    unreachable.extend(probes.iter().filter_map(|probe| probe.target.addr()));
     report.note(&format!(
         "{}. If picored crashes on {}, that server is removed although {app} is healthy. Let the servers reach \
          each other's port in the firewall, or correct \"verify\"",
@@ -89,12 +93,14 @@ impl PortProbe<'_> {
         self.stream.as_ref().ok()?.peer_addr().err()
     }
 
+    /// Ends the connection attempt. If it has succeeded, this makes the real request, and returns its outcome.
     fn outcome(&mut self) -> Outcome {
         let timeout = || Err(ErrorKind::TimedOut.into());
         if self.pending().is_some() {
             self.stream = timeout();
         }
-        // Close the connection first, because a simple server answers one client at a time.
+        // Close the connection before the real request, because a simple server answers one client at a time. The error
+        // that takes its place is only a placeholder.
         match core::mem::replace(&mut self.stream, timeout()).map(drop) {
             Ok(()) => blocking::attempt(&self.target, PROBE_TIMEOUT),
             Err(error) => Outcome::Fail(blocking::why(&error, PROBE_TIMEOUT).into()),

@@ -1,16 +1,21 @@
-//! `--chat`: the handler `webhook`, with the template that fits a URL. No message shows the URL, which is as secret as
-//! a password.
+//! `init --chat URL`: makes the entry for the handler `webhook`, which posts alerts to a chat.
+//!
+//! The handler's *template* is the format of its messages, such as `slack`, and is chosen by the URL. The URL is as
+//! secret as a password, so it goes into a file of its own, and no message shows it.
 
 use core::cell::OnceCell;
 
 use super::chat_url::ChatUrl;
 
+/// The file on the servers that holds the URL.
 pub const SECRETS: &str = "/etc/picored/chat.env";
 
+/// The value of `--chat`.
 #[derive(Debug, PartialEq)]
 pub struct Chat {
     url: String,
-    /// Whether the server runs ntfy. The answer is kept, because `install` makes its file several times.
+    /// Whether the URL's server runs ntfy, a service for notifications. The answer is kept, because `install` generates
+    /// the configuration several times, and should ask the server only once.
     is_ntfy: OnceCell<bool>,
 }
 
@@ -32,7 +37,7 @@ impl Chat {
 
     /// The content of the file [`SECRETS`].
     pub fn secrets(&self) -> String {
-        // The file's reader refuses what a shell would expand, unless it has single quotes.
+        // picored refuses a `$` in a file of secrets, which a shell would expand, unless the value is in single quotes.
         let quote = if self.url.contains('$') { "'" } else { "" };
         format!("WEBHOOK_URL={quote}{}{quote}\n", self.url)
     }
@@ -44,8 +49,10 @@ impl Chat {
         (self.template() == Ok(None)).then_some(text)
     }
 
-    /// The value for `WEBHOOK_TEMPLATE`, or `None` for an unknown service. ntfy runs under any host name and would show
-    /// JSON as raw text, so a server that may be ntfy is asked.
+    /// The value for `WEBHOOK_TEMPLATE`, or `None` for an unknown service.
+    ///
+    /// ntfy can run under any host name, and would show JSON as raw text. So if the URL's path could be a topic of
+    /// ntfy, the server is asked whether it is one.
     fn template(&self) -> Result<Option<&'static str>, &'static str> {
         let url = ChatUrl::parse(&self.url)?;
         let known = url.known_template()?;

@@ -1,7 +1,7 @@
 //! Recognizes a chat service by its URL, so that `init --chat` can choose the format of the alerts, the webhook's *template*.
 //!
-//! For example, `https://hooks.slack.com/services/…` gets the template `slack`. ntfy can run under any host name, so it can
-//! only be recognized by asking the server.
+//! For example, `https://hooks.slack.com/services/…` gets the template `slack`. The notification service ntfy can run
+//! under any host name. Unless that begins with `ntfy.`, it can only be recognized by asking the server.
 
 use core::time::Duration;
 use std::net::ToSocketAddrs;
@@ -12,6 +12,7 @@ use crate::tools::host::page::Page;
 
 /// The timeout for asking one address of a server whether it runs ntfy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many of the server's addresses are tried.
 const PROBED_ADDRESSES_MAX: usize = 3;
 /// The domains of Microsoft Teams: those of Workflows, also in the national clouds, and those of the older connectors.
 const TEAMS: [&str; 8] = [
@@ -27,6 +28,7 @@ const TEAMS: [&str; 8] = [
 /// The ID of a hook has 26 letters and digits at Mattermost, and 17 or 24 at Rocket.Chat.
 const HOOK_ID_LENGTHS: [usize; 3] = [17, 24, 26];
 
+/// The parts of a chat's URL.
 pub struct ChatUrl<'a> {
     is_https: bool,
     /// The host and the port, without a login.
@@ -52,7 +54,8 @@ impl<'a> ChatUrl<'a> {
         Ok(url)
     }
 
-    /// The template that the URL alone points to. Fails if the URL is not enough for its service.
+    /// The template that can be told from the URL alone, or `None` for an unknown service. Fails if the service needs
+    /// more than this URL provides.
     pub fn known_template(&self) -> Result<Option<&'static str>, &'static str> {
         if self.is_in(&["pagerduty.com"]) {
             return Err("PagerDuty needs a key beside its URL, so add its handler by hand; see alerts.md");
@@ -109,6 +112,7 @@ impl<'a> ChatUrl<'a> {
     /// Whether the server answers `/v1/health` as ntfy does. That page needs no login, so the request has no secret in
     /// it.
     pub fn answers_as_ntfy(&self) -> bool {
+        // An IPv6 address in brackets has colons too, so only what follows it counts.
         let has_port = self.server.rsplit(']').next().is_some_and(|end| end.contains(':'));
         let default_port = if self.is_https { 443 } else { 80 };
         let place = if has_port { self.server.into() } else { format!("{}:{default_port}", self.server) };

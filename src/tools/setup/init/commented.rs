@@ -10,6 +10,7 @@ use crate::driver::disk::files::INSTALL_HANDLERS;
 pub fn text(options: &InitOptions, keys: &str) -> String {
     let node = match &options.node {
         Some(node) => format!("\"node\": {},", quote(node)),
+        // JSON has no comments, but the configuration ignores a key that begins with `//`.
         None => "\"//node\": \"fra1\",".into(),
     };
     let join: Vec<String> = options.join.iter().map(|peer| quote(peer)).collect();
@@ -22,12 +23,14 @@ pub fn text(options: &InitOptions, keys: &str) -> String {
     text.replace("@NODE@", &node).replace("@SERVERS@", &servers)
 }
 
+/// The part about the servers if `--nodes` is not given.
 const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
   "join": [@JOIN@],
 
   "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
   "//publish": ["203.0.113.10", "2001:db8::10"],"#;
 
+/// The part about the servers if `--nodes` is given.
 const NODES: &str = r#""// nodes": "All servers by host name, with their addresses in DNS. The others reach a server at its first one. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
   "nodes": {
     @NODES@

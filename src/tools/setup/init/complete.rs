@@ -12,12 +12,15 @@ use super::site::{SiteUrl, page_to_check};
 use super::{DNS_SECRETS, InitOptions, NewFile, dns_handler, families, quote, separate_sites};
 use crate::text::typed;
 
+/// The advice for a file with a status page.
 const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show the names, write in "status_page":
   "show": ["apps", "servers"]
 "#;
 
-/// Makes the file. `keys` is the JSON list with the gossip key, and `earlier` has the sites of the file that is replaced.
+/// Makes the file. `keys` is the JSON list with the gossip key. `earlier` gives the site of each DNS name in the file
+/// that is replaced, so that the sites keep their names.
 pub(super) fn file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Result<NewFile, String> {
+    // Check the options.
     let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
     let provider = Provider::named(dns.trim())?;
     if options.nodes.is_empty() {
@@ -28,6 +31,8 @@ pub(super) fn file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Re
         return Err("with --each, --refuse would close the port for all sites".into());
     }
 
+    // `sites_setting` is the text of the setting `sites`, which only `--each` needs. `checked` is the URL that the
+    // health check requests.
     let (sites_setting, checked) = if options.each {
         let separate = separate_sites::group(&sites, earlier)?;
         (separate.setting, separate.page)
@@ -39,6 +44,7 @@ pub(super) fn file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Re
     handlers.extend(optional_handlers(options, checked.port)?);
     let handlers = handlers.join(",\n    ");
 
+    // Make the other parts, and put the text together.
     let nodes = node_entries(&options.nodes);
     let app = app_settings(&checked, options) + &standby_settings(options)?;
     let status_page = status_page_setting(options);
@@ -66,7 +72,8 @@ pub(super) fn file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Re
     Ok(NewFile { text, advice: warnings + &next_steps(options, &provider, &sites, &checked) })
 }
 
-/// The entries of `handlers` for `--refuse`, `--mail` and `--chat`. `port` is the one that the site listens on.
+/// The entries of `handlers` for `--refuse`, `--mail` and `--chat`. The handler `refuse` closes the site's `port` while
+/// the app fails.
 fn optional_handlers(options: &InitOptions, port: u16) -> Result<Vec<String>, String> {
     let mut handlers = Vec::new();
     if options.refuse {
@@ -101,6 +108,7 @@ fn mail_handler(recipients: &[String]) -> Result<String, String> {
     ))
 }
 
+/// The line with `status_page`, or nothing without `--status-page`.
 fn status_page_setting(options: &InitOptions) -> String {
     let Some(folder) = &options.status_page else { return String::new() };
     let folder = quote(folder.trim_end_matches('/'));
@@ -114,11 +122,13 @@ fn next_steps(
     sites: &[SiteUrl],
     checked: &SiteUrl,
 ) -> String {
+    // `secrets` has the lines for dns.env, and `source` describes what the operator must fill in.
     let Provider { secrets, source, .. } = provider;
     let name = if options.each { "each site" } else { &checked.name };
     let servers = options.nodes.len();
     let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
     let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
+    // `bare` is a name without `www.` or `*.`.
     let has_other_domains = !options.each && sites.iter().any(|site| site.bare != checked.bare);
     let hint = if has_other_domains { " If the other names are separate sites, add --each." } else { "" };
     let page_hint = if options.status_page.is_some() { PAGE_HINT } else { "" };

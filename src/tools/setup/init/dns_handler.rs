@@ -25,7 +25,8 @@ pub fn entry(
     ))
 }
 
-/// The entries of `"env"`. Each optional one is either empty, or brings its own comma.
+/// The entries of `"env"` as JSON text. An optional entry is an empty string if it is not needed, and otherwise
+/// includes its comma.
 fn env(options: &InitOptions, provider: &Provider<'_>, sites: &[SiteUrl]) -> Result<String, String> {
     let mut names: Vec<&str> = Vec::new();
     for site in sites {
@@ -37,12 +38,14 @@ fn env(options: &InitOptions, provider: &Provider<'_>, sites: &[SiteUrl]) -> Res
     let zone = zone_variable(options, &names)?;
     let server = server_variable(options, provider)?;
     let types = families::record_types(&options.nodes);
-    // A `www` name may be a CNAME of a bare domain that is not listed. `DNS_FOLLOW_WWW` lets the handler write that domain.
+    // `www.example.com` may be a CNAME of `example.com`, which may not be among the names. `DNS_FOLLOW_WWW` lets the
+    // handler write the records of `example.com` in that case.
     let lacks_bare =
         names.iter().filter_map(|name| name.strip_prefix("www.")).any(|bare| !names.contains(&bare));
     let follow = if lacks_bare { r#", "DNS_FOLLOW_WWW": "1""# } else { "" };
     let ttl = options.ttl.map(|secs| format!(r#", "DNS_TTL": "{secs}""#)).unwrap_or_default();
     let lower = if options.lowers_ttl { r#", "CLOUDFLARE_LOWER_TTL": "1""# } else { "" };
+    // With `--each`, the entry is a template, in which the configuration replaces `{site}` and `{names}` for each site.
     let names = if options.each { "{names}".into() } else { names.join(" ") };
     Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}"{ttl}{lower}{follow}"#))
 }
@@ -72,6 +75,7 @@ fn server_variable(options: &InitOptions, provider: &Provider<'_>) -> Result<Str
         ("powerdns", Some(url)) => Ok(format!("\"POWERDNS_URL\": {}, ", quote(url))),
         (_, Some(_)) => Err(format!("--dns {} takes no --dns-server", provider.handler)),
         (_, None) => {
+            // The handler `lexicon` serves many providers, and must be told which.
             Ok(provider.lexicon.map(|name| format!("\"LEXICON_PROVIDER\": \"{name}\", ")).unwrap_or_default())
         }
     }

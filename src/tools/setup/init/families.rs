@@ -1,4 +1,5 @@
-//! What depends on whether the servers have IPv4, IPv6 or both.
+//! The parts of a new configuration that depend on whether the servers have IPv4, IPv6 or both: the gossip addresses,
+//! the witnesses and the types of DNS record. IPv4 and IPv6 are the two *families*.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -15,7 +16,8 @@ impl IpFamily {
         if addr.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 
-    /// The family in which the servers gossip, if all of them have one in common.
+    /// The family in which the servers gossip. It is IPv6 if every server lists an IPv6 address first. Otherwise it is
+    /// a family that all have, preferably IPv4, or `None` if there is no such family.
     fn common(nodes: &[Node]) -> Option<Self> {
         let is_ipv6_first = nodes.iter().all(|node| node.addrs.first().is_some_and(IpAddr::is_ipv6));
         if is_ipv6_first && !nodes.is_empty() {
@@ -47,8 +49,11 @@ pub fn advertise(node: &Node, all: &[Node]) -> Option<IpAddr> {
     IpFamily::common(all)?.address_of(node).filter(|addr| node.addrs.first() != Some(addr))
 }
 
-/// The entries of `safety.witness`. They use the same IP family as the gossip. Otherwise a server that lost only that family
-/// would still reach its witnesses, and conclude that the other servers are dead.
+/// The entries of `safety.witness`, as JSON text: two public resolvers, and the operator's `name_server` if it is
+/// outside the cluster.
+///
+/// They use the same family as the gossip. Otherwise a server that lost only that family would still reach its
+/// witnesses, and conclude that the other servers are dead.
 pub fn witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let families = IpFamily::common(nodes).map_or(vec![IpFamily::V4, IpFamily::V6], |family| vec![family]);
     let name_server = name_server.filter(|addr| families.contains(&IpFamily::of(*addr)));
@@ -60,6 +65,8 @@ pub fn released_witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String
     witnesses_in(vec![IpFamily::V4], nodes, name_server)
 }
 
+/// The entries for the public resolvers of these families. `name_server` comes first, unless it is one of the servers
+/// or a loopback address.
 fn witnesses_in(families: Vec<IpFamily>, nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let mut endpoints = Vec::new();
     if let Some(addr) = name_server

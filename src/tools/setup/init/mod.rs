@@ -33,23 +33,29 @@ use nodes::Node;
 pub use output::write_private;
 pub use provider::Provider;
 
+/// The file on the servers that holds the DNS provider's secrets.
 pub const DNS_SECRETS: &str = "/etc/picored/dns.env";
 
+/// The options of `init`. `install` fills them in from the answers to its questions.
 #[derive(Debug, Default, PartialEq)]
 pub struct InitOptions {
     /// The site's names. The first may be the URL of the page to check.
     pub names: Vec<String>,
     /// The file to write instead of standard output. If it exists, its gossip key is kept.
     pub output: Option<String>,
+    /// The name of the DNS provider.
     pub dns: Option<String>,
     /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
     pub dns_server: Option<String>,
+    /// The DNS zone of the names. Without it, the handler asks the provider.
     pub zone: Option<String>,
     /// The records' TTL in seconds. The handler's dry run tests whether the provider allows it.
     pub ttl: Option<u32>,
     /// Whether the handler may lower the TTL at Cloudflare. Only `install` sets it, after asking the operator.
     pub lowers_ttl: bool,
+    /// The addresses that get alerts by mail.
     pub mail: Vec<String>,
+    /// The chat that gets alerts.
     pub chat: Option<Chat>,
     /// The text that the check looks for. Only `install` sets it, because it can fetch the page.
     pub body_contains: Option<String>,
@@ -69,6 +75,7 @@ pub struct InitOptions {
     pub nodes: Vec<Node>,
     /// This server's name, by default the host name. Like `join`, it is used only if no site is given.
     pub node: Option<String>,
+    /// The addresses of the servers, for the setting `join`.
     pub join: Vec<String>,
 }
 
@@ -97,11 +104,14 @@ pub fn init(options: &InitOptions) -> u8 {
     let mut code = exit::DONE;
     if let Some(path) = &options.output {
         match output::replace(path, &text) {
+            // `true` means that there was an earlier file.
             Ok(true) => advice += &format!("The gossip key was kept. Your earlier file is now {path}.old.\n"),
             Ok(false) => {}
             Err(error) => return fail(exit::SYSTEM, &format!("{}: {}", typed(path), files::reason(&error))),
         }
     } else {
+        // A file for a given site is installed as it is, and has the key in it. So if the output is redirected to a
+        // file, only its owner may read that.
         if !options.names.is_empty() {
             output::protect_stdout();
         }
@@ -116,9 +126,12 @@ pub fn text(options: &InitOptions) -> Result<String, String> {
     new_file(options).map(|file| file.text)
 }
 
+/// Makes and validates the new file, but writes nothing. With `--output`, it takes over the key of the existing file,
+/// and fails if edits to that file would be lost.
 fn new_file(options: &InitOptions) -> Result<NewFile, String> {
     let keys = format!("[\"{}\"]", keygen(None)?);
     let earlier_path = options.output.as_deref().filter(|path| output::has_content(path));
+    // The earlier file's site for each DNS name, so that the sites keep their names.
     let site_names = earlier_path.and_then(|path| Earlier::read(path).ok()).map(|file| file.site_names());
     let mut file = if options.names.is_empty() {
         NewFile { text: commented::text(options, &keys), advice: String::new() }
@@ -133,6 +146,7 @@ fn new_file(options: &InitOptions) -> Result<NewFile, String> {
         if output::has_content(path) {
             file.text = as_replacement_of(path, &file.text, &keys)?;
         }
+        // Add the hashes by which a later `init` can tell whether the file was edited.
         file.text = earlier::stamped(&file.text);
     }
     Ok(file)
@@ -153,14 +167,16 @@ fn as_replacement_of(path: &str, text: &str, keys: &str) -> Result<String, Strin
 fn validate(text: &str, keys: &str) -> Result<Config, String> {
     let mut read_secret =
         |path: &str| Ok(if [DNS_SECRETS, CHAT_SECRETS].contains(&path) { "" } else { keys }.into());
+    // "fra1" is a stand-in for the node's default name, and `Ok(())` says that the file's permissions allow it to hold
+    // keys.
     Config::parse(text, "fra1", Ok(()), &mut read_secret).map_err(|problems| {
         let lines: String = problems.iter().map(|it| format!("\n  {}: {}", it.path, it.text)).collect();
         format!("these options would make an invalid file:{lines}")
     })
 }
 
-/// A key in base64: 32 random bytes, or the bytes of `from_raw`, as the original PicoRed's
-/// configuration had them (16, 24 or 32 characters).
+/// Returns a gossip key in base64. It has 32 random bytes, unless `from_raw` is given. That is a key as plain text of
+/// 16, 24 or 32 characters, the form in which picored's predecessor PicoRed had it.
 pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
     if let Some(raw) = from_raw {
         return match raw.len() {

@@ -5,6 +5,7 @@ use core::net::IpAddr;
 use crate::config::address;
 use crate::text::typed;
 
+/// One server, with the addresses that it publishes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
     pub name: String,
@@ -28,6 +29,7 @@ pub fn read(entries: &[String]) -> Result<Vec<Node>, String> {
     Ok(nodes)
 }
 
+/// Parses one entry, and adds its addresses to a new node or to the one that has its name.
 fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
     let (name, rest) = entry.split_once('=').ok_or("write NAME=ADDRESS, or NAME=USER@ADDRESS")?;
     // The user may stand before the name or before the addresses: `admin@fra1=ADDRESS` or `fra1=admin@ADDRESS`.
@@ -39,7 +41,9 @@ fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
     if index == nodes.len() {
         nodes.push(Node { name: name.into(), addrs: Vec::new(), ssh: None });
     }
-    // The number of addresses that earlier entries have given this name. Only those must differ in family from the new ones.
+    // A name may come twice only with addresses of different families, IPv4 and IPv6. Within one entry, any addresses
+    // may be joined with `+`. So new addresses are compared only with those from earlier entries, which are counted
+    // here.
     let earlier = nodes[index].addrs.len();
     for addr in addrs.split('+') {
         let addr = address::public_ip(addr)?;

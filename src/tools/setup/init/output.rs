@@ -20,11 +20,12 @@ pub fn replace(path: &str, text: &str) -> io::Result<bool> {
     fs::rename(new, path).map(|()| existed)
 }
 
-/// Whether replacing the path would lose something. An empty file does not count.
+/// Whether something exists at `path` that replacing it would lose. An empty file does not count.
 pub fn has_content(path: &str) -> bool {
     Path::new(path).metadata().is_ok_and(|file| file.len() > 0 || !file.is_file())
 }
 
+/// Creates a file that only its owner may read. Fails if it exists.
 pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(text.as_bytes())
 }
@@ -36,7 +37,7 @@ pub fn keep_chat_url(chat: &Chat, output: Option<&str>) -> io::Result<String> {
         return Ok("Beside the file, write chat.env with your chat's URL:\n  WEBHOOK_URL=URL\n".into());
     };
 
-    // The operator may have added a token.
+    // A file that has this URL already is left alone, because the operator may have added a token to it.
     let path = Path::new(output).with_file_name("chat.env");
     if !fs::read_to_string(&path).is_ok_and(|text| text.contains(&chat.secrets())) {
         replace(&path.to_string_lossy(), &chat.secrets())?;

@@ -17,8 +17,8 @@ pub const PROVIDERS: [(&str, &str, &str); 7] = [
     ("nsupdate", "DNS_TSIG=hmac-sha256:picored:SECRET", "the secret of a key from `tsig-keygen picored`"),
     ("powerdns", "POWERDNS_API_KEY=KEY", "the api-key from pdns.conf"),
 ];
-/// The names of the credentials for each provider that lexicon.md lists, from the source of dns-lexicon. For any other
-/// provider, the handler's dry run lists them.
+/// The providers that the manual page lexicon.md lists, each with the names of its credentials. Those come from the
+/// source of dns-lexicon. For any other provider, the operator learns the names from the handler's dry run.
 const LEXICON: [(&str, &str); 14] = [
     ("godaddy", "AUTH_KEY AUTH_SECRET"),
     ("inwx", "AUTH_USERNAME AUTH_PASSWORD"),
@@ -38,6 +38,7 @@ const LEXICON: [(&str, &str); 14] = [
 
 /// The DNS provider that `--dns` names.
 pub struct Provider<'a> {
+    /// The name of the handler's program.
     pub handler: &'a str,
     /// The provider's name in dns-lexicon, if the handler is `lexicon`.
     pub lexicon: Option<&'a str>,
@@ -48,6 +49,7 @@ pub struct Provider<'a> {
 }
 
 impl<'a> Provider<'a> {
+    /// Looks up the value of `--dns`, such as `hetzner`, `route53` or `lexicon:route53`.
     pub fn named(dns: &'a str) -> Result<Self, String> {
         let dns = if ["bind", "knot"].contains(&dns) { "nsupdate" } else { dns };
         let lexicon = match dns.strip_prefix("lexicon:") {
@@ -55,12 +57,13 @@ impl<'a> Provider<'a> {
             None if LEXICON.iter().any(|(name, _)| *name == dns) => Some(dns),
             None => None,
         };
+        // picored's own handler for this provider, if it has one.
         let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
         match (own, lexicon.filter(|name| is_lexicon_name(name))) {
             (Some((handler, secret, source)), None) => {
                 Ok(Self { handler, lexicon: None, secrets: secret.into(), source: source.into() })
             }
-            // The library reaches PowerDNS too, but needs more settings for that.
+            // `lexicon:NAME` is refused if picored has its own handler. For PowerDNS, lexicon would also need more settings.
             (Some((own, ..)), Some(_)) => {
                 Err(format!("picored has its own handler for that: write --dns {own}"))
             }
@@ -73,14 +76,17 @@ impl<'a> Provider<'a> {
         }
     }
 
+    /// Whether the names of this provider's secrets are known, so that `secrets` has no placeholder for a name.
     pub fn has_known_secrets(&self) -> bool {
         self.lexicon.is_none_or(|name| LEXICON.iter().any(|(known, _)| *known == name))
     }
 
+    /// The provider with this name in dns-lexicon.
     fn of_lexicon(name: &'a str) -> Self {
         let known = LEXICON.into_iter().find(|(known, _)| *known == name).map(|(_, words)| words);
         let line = |word| format!("LEXICON_{}_{word}=…", name.to_ascii_uppercase());
         let lines: Vec<_> = known.unwrap_or("…").split(' ').map(line).collect();
+        // Some providers need another package, or a newer lexicon.
         let more = match name {
             "route53" => " and python3-boto3",
             "ionos" | "linode" | "scaleway" => ", newer than Debian 12's: see lexicon.md",

@@ -10,9 +10,11 @@ use super::site::{SiteUrl, page_to_check};
 use super::{InitOptions, quote};
 use crate::text::cut;
 
-/// The longest key that is made from a domain. It leaves room for `dns-` and a number.
+/// The longest key in `sites` that is made from a domain. It leaves room for the `dns-` in the name of the site's
+/// handler, and for a number.
 const KEY_LENGTH_MAX: usize = 56;
 
+/// The result of [`group`].
 pub struct SeparateSites {
     /// The JSON text of the setting `sites`.
     pub setting: String,
@@ -26,6 +28,7 @@ pub fn group(all: &[SiteUrl], earlier: &SiteNames) -> Result<SeparateSites, Stri
     let mut lines = String::new();
     let mut common_page: Option<SiteUrl> = None;
 
+    // Each round takes the first remaining name, with all others that have the same bare name.
     while let Some(SiteUrl { bare, .. }) = rest.first().cloned() {
         let site: Vec<SiteUrl> = rest.iter().filter(|url| url.bare == bare).cloned().collect();
         rest.retain(|url| url.bare != bare);
@@ -43,6 +46,7 @@ pub fn group(all: &[SiteUrl], earlier: &SiteNames) -> Result<SeparateSites, Stri
             }
         }
 
+        // The number of remaining names differs in each round, so it can make a key unique.
         let key = choose_key(&site, earlier, &lines, rest.len());
         lines += &format!(",\n    {}: \"{}\"", quote(&key), names_of(&site, checked));
     }
@@ -50,6 +54,7 @@ pub fn group(all: &[SiteUrl], earlier: &SiteNames) -> Result<SeparateSites, Stri
     Ok(SeparateSites { setting: format!("\n  \"sites\": {{{}\n  }},", lines.trim_start_matches(',')), page })
 }
 
+/// Whether both URLs would give the same settings for the app.
 fn have_same_check(one: &SiteUrl, other: &SiteUrl) -> bool {
     let options = InitOptions::default();
     app_settings(one, &options) == app_settings(other, &options)
@@ -66,10 +71,10 @@ fn names_of(site: &[SiteUrl], checked: &SiteUrl) -> String {
     names
 }
 
-/// The site's key in `sites`, which must not occur in the `lines` written so far.
+/// The site's key in `sites`, such as `a-com`. It must not occur in the `lines` written so far.
 ///
-/// The uptime history is kept under that key, so the earlier file's key is preferred. A new one is made from the domain, and
-/// gets the `unique_number` if it is taken.
+/// The uptime history is kept under that key, so the key from the earlier file is preferred. A new one is made from the
+/// domain. If that is taken, `unique_number` is appended.
 fn choose_key(site: &[SiteUrl], earlier: &SiteNames, lines: &str, unique_number: usize) -> String {
     if let Some(key) = site.iter().find_map(|url| earlier.get(&url.name))
         && !lines.contains(&quote(key))

@@ -14,6 +14,7 @@ pub fn node_entries(nodes: &[Node]) -> String {
     Vec::from_iter(nodes.iter().map(|node| node_entry(node, nodes))).join(",\n    ")
 }
 
+/// One server's line in `nodes`. It gets `advertise` only if its gossip address is not its first address.
 fn node_entry(node: &Node, nodes: &[Node]) -> String {
     let Node { name, addrs, ssh } = node;
     let advertise = families::advertise(node, nodes)
@@ -27,6 +28,8 @@ fn node_entry(node: &Node, nodes: &[Node]) -> String {
 /// The settings of the app whose health check requests `site`.
 pub fn app_settings(site: &SiteUrl, options: &InitOptions) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
+    // Both kinds of check connect to `{addr}`, this server's own address, and ask for the site's name. An HTTPS check
+    // has the name in its URL, and an HTTP check in `host`.
     let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
     let url = quote(&format!("{origin}{port}{path}"));
     let check = match site.is_https {
@@ -41,13 +44,15 @@ pub fn app_settings(site: &SiteUrl, options: &InitOptions) -> String {
     for (key, value) in &options.check_settings {
         more += &format!(r#", "{key}": {value}"#);
     }
-    // Only an unusual port needs a `verify` of its own.
+    // `port` is empty for 80 and 443. Only another port gets a `verify`, the request with which the peers test this
+    // server from outside.
     let verify =
         if port.is_empty() { String::new() } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
     format!(r#""checks": [{{ {check}{more} }}]{verify}, "outside": "auto""#)
 }
 
-/// The further settings of an app with a primary.
+/// The further settings of the app for `--primary` and `--copy`, beginning with a comma. Without those options it is
+/// empty.
 pub fn standby_settings(options: &InitOptions) -> Result<String, String> {
     let Some(primary) = &options.primary else {
         return if options.copy.is_empty() {

@@ -4,6 +4,7 @@ use core::net::IpAddr;
 
 use crate::text::{passwords, typed};
 
+/// A site's name or URL, taken apart. A plain name counts as HTTPS, unless it has the port 80.
 #[derive(Clone)]
 pub struct SiteUrl {
     /// The host name in lower case, without a final dot.
@@ -24,6 +25,7 @@ impl SiteUrl {
         })
     }
 
+    /// Like [`Self::parse`], without the error message.
     fn read(text: &str) -> Option<Self> {
         let text = text.split('#').next()?;
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
@@ -42,6 +44,7 @@ impl SiteUrl {
         let is_label =
             |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
         let labels = name.strip_prefix("*.").unwrap_or(&name);
+        // A name needs at least two labels, and must not be an IP address. It may begin with `*.`.
         let is_name =
             labels.contains('.') && labels.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
@@ -59,8 +62,8 @@ fn usual_port(is_https: bool) -> u16 {
     if is_https { 443 } else { 80 }
 }
 
-/// The URL that gets the health check: the one with a path, or else the first. Of the other names, the daemon tests
-/// only the certificates.
+/// The URL that gets the health check: the one with a path, or else the first. Wildcards are skipped. For the other
+/// names, the daemon tests only the certificates.
 pub fn page_to_check(sites: &[SiteUrl]) -> Result<&SiteUrl, &'static str> {
     let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
     let mut pages = plain.clone().filter(|site| site.path != "/");

@@ -5,7 +5,8 @@
 //! the server again. Such a file is recognized because it is closer to an earlier version than to the live one.
 //!
 //! A *version* of a file is a set of hashes: those of each setting, or one for a whole file of secrets. The *distance*
-//! between two versions is the number of hashes that only one of them has.
+//! between two versions is the number of hashes that only one of them has. A [`Wanted`] holds the configuration and the files
+//! of secrets that are being installed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,7 +25,9 @@ use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::plan::changes;
 use crate::tools::setup::survey::read_text;
 
+/// The file that stores the history.
 const PATH: &str = "/etc/picored/.deployed/history";
+/// How many versions are kept, of all files together.
 const VERSIONS_MAX: usize = 100;
 
 /// One version of a file, as a set of hashes.
@@ -44,7 +47,8 @@ impl History {
         json::read(&fs::read_to_string(PATH).unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Says what `wanted` would undo, if one of its files goes back to an earlier version.
+    /// Says which later changes an install of `wanted` would undo, if one of its files goes back to an earlier version.
+    /// `live` is the installed configuration.
     pub fn undone_by(&self, live: &Value, wanted: &Wanted) -> Option<String> {
         let new = wanted.settings();
         if live.is_object() && self.is_old(&absolute(&wanted.source), &of_settings(live), &of_settings(&new))
@@ -55,6 +59,8 @@ impl History {
             )));
         }
 
+        // The configuration is fine. Look for a file of secrets that differs from the live one, but has been live
+        // before.
         let (path, _) = secrets(wanted).find(|(path, text)| {
             fs::read_to_string(path).is_ok_and(|live| live != **text)
                 && self.versions.contains(&(path.to_string(), of_text(text)))
@@ -92,10 +98,13 @@ impl History {
         if is_working_copy { is_closer_than_live && closest == 0 } else { is_closer_than_live }
     }
 
-    /// Adds the replaced and the newly installed files, and stores the history. A failure to store it is ignored,
-    /// because it only weakens this guard. The file is private, because its hashes could confirm a guessed secret.
+    /// Adds the configuration that was `replaced` and the newly installed files, and stores the history.
+    ///
+    /// A failure to store it is ignored, because the only harm is that an outdated copy may go unnoticed. The file is
+    /// private, because its hashes could confirm a guessed secret.
     pub fn record(mut self, shell: &mut Shell, replaced: &Value, wanted: &Wanted) {
         let live = of_settings(&wanted.settings());
+        // `source` is the operator's file. If that is the installed file itself, there is no working copy to remember.
         if wanted.source != Path::new(CONFIG) {
             self.source = Some((absolute(&wanted.source), live.clone()));
         }
@@ -107,6 +116,7 @@ impl History {
         for (path, text) in secrets(wanted) {
             self.add(path, of_text(text));
         }
+        // The installed files of secrets that this install has left as they were.
         for path in &wanted.kept_secrets {
             if let Ok(text) = read_text(path.as_ref()) {
                 self.add(path, of_text(&text));
@@ -114,6 +124,7 @@ impl History {
         }
         self.versions.drain(..self.versions.len().saturating_sub(VERSIONS_MAX));
 
+        // The shell function `stage` creates `PATH.new`, which is then renamed into place.
         if shell.stage("stage", PATH, &json::text(&self)).is_ok() {
             let _ = fs::rename(format!("{PATH}.new"), PATH);
         }
@@ -127,6 +138,7 @@ impl History {
     }
 }
 
+/// The path and the text of each file of secrets that is being installed.
 fn secrets(wanted: &Wanted) -> impl Iterator<Item = (&String, &String)> {
     wanted.files.iter().filter(|(path, _)| *path != CONFIG)
 }
@@ -135,6 +147,7 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_default()
 }
 
+/// The version of the file at `path` that has this text.
 fn version_of(path: &str, text: &str) -> FileVersion {
     match json::read(text) {
         Ok(settings) if path == CONFIG => of_settings(&settings),
@@ -152,6 +165,7 @@ fn of_settings(settings: &Value) -> FileVersion {
     version
 }
 
+/// Adds the hashes of `value` and of everything in it. `path` is its place in the JSON, such as `/apps/web`.
 fn add_hashes(path: &str, value: &Value, version: &mut FileVersion) {
     // The path gets a hash too, so that an added setting counts as much as a changed value.
     version.extend(of_text(path));
@@ -168,7 +182,8 @@ fn add_hashes(path: &str, value: &Value, version: &mut FileVersion) {
     }
 }
 
-/// The settings without `node` and `safety.retired`, which `install` adds to a server's copy.
+/// The settings without the two that `install` itself adds on each server: the server's name in `node`, and the list of
+/// removed servers in `safety.retired`.
 fn without_own_settings(settings: &Value) -> Value {
     let mut shared = settings.clone();
     if let Some(top) = shared.as_object_mut() {

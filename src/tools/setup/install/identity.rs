@@ -19,6 +19,8 @@ pub fn find(
     chosen: Option<&str>,
     in_file: Option<&str>,
 ) -> Result<String, String> {
+    // The candidates are the entries with an address of this machine. Behind NAT there are none, and then all entries
+    // are candidates.
     let by_address = entries_with_own_address(config);
     let candidates = if by_address.is_empty() { Vec::from_iter(&config.servers) } else { by_address.clone() };
     let names = alike::few(&Vec::from_iter(candidates.iter().map(|entry| entry.name.to_string())));
@@ -28,6 +30,8 @@ pub fn find(
         None => Err(format!("this server cannot be {}; by \"nodes\", the choice is: {names}", typed(name))),
     };
 
+    // Take the first of these: `--node`, the only entry with an address of this machine, or the name of the running
+    // daemon.
     if let Some(name) = chosen {
         return require(name);
     }
@@ -38,7 +42,8 @@ pub fn find(
         return require(&entry.name);
     }
 
-    // Behind NAT, only the names can tell. An entry whose picored answers belongs to another machine.
+    // The addresses have not decided it, as happens behind NAT. So try the host name, and then the file's `node`. An
+    // entry is ruled out if a picored answers at its gossip address, because that is taken to be another machine.
     let by_host_name =
         candidates.iter().find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
     let mut hinted = by_host_name.into_iter().chain(in_file.and_then(named));
@@ -47,6 +52,7 @@ pub fn find(
         return require(&entry.name);
     }
 
+    // Nothing has helped, so ask the operator.
     let problem = "no single entry in \"nodes\" has an address of this server";
     if !terminal::exists() {
         return Err(format!("{problem}. Correct the file, or behind NAT name one of {names} with --node"));
@@ -57,17 +63,20 @@ pub fn find(
     require(&terminal::ask(&format!("Which of {names} is this"), "")?)
 }
 
+/// The entries of `nodes` that have an address of this machine.
 fn entries_with_own_address(config: &Config) -> Vec<&config::Server> {
     let own = advertise::interface_addresses();
     let is_own = |addr| own.contains(addr) || advertise::is_own(*addr);
     config.servers.iter().filter(|entry| entry.addrs.iter().any(is_own)).collect()
 }
 
-/// Whether this machine has a different public address than the entry, which rules out NAT.
+/// Whether this machine has a public address, but not the entry's. It is then not behind NAT, so the entry cannot be
+/// its own.
 fn has_other_address(entry: &config::Server) -> bool {
     entry.addrs.first().is_some_and(|&addr| advertise::public_successor(addr).is_some())
 }
 
+/// Whether something accepts connections at this gossip address.
 fn answers(gossip: SocketAddr) -> bool {
     TcpStream::connect_timeout(&gossip, PING_TIME_MAX).is_ok()
 }

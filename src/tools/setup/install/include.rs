@@ -16,11 +16,12 @@ use crate::tools::setup::facts::CONFIG;
 use crate::tools::visit::{Grade, HomePage, TIMEOUT, Website};
 use crate::tools::web::{HandOverPlan, LineRemoval, SiteEdit, WebServers};
 
-/// What visitors get from this server.
+/// What visitors get from this server before the edit, for the comparison after it.
 struct Answers<'a> {
     /// Each site with its home page.
     pages: Vec<(Website<'a>, HomePage)>,
-    /// Each name's status at port 80, which usually redirects.
+    /// A plain HTTP request to port 80 for each name, with its status, which is usually a redirect. `None` if no answer
+    /// came.
     plain: Vec<(HttpTarget, Option<u16>)>,
 }
 
@@ -28,6 +29,7 @@ struct Answers<'a> {
 pub fn offer(plan: &HandOverPlan) -> Vec<SiteEdit> {
     let edits = WebServers::find(plan.addr()).edits(plan);
     let Some(SiteEdit { web_server, obstacle, .. }) = edits.first() else { return Vec::new() };
+    // `obstacle` says why the line cannot be added automatically.
     if let Some(obstacle) = obstacle {
         say(&format!("Note: {obstacle}"));
         return Vec::new();
@@ -80,16 +82,19 @@ pub fn take_out(
     }
 }
 
+/// Makes the edits, writes picored's files for the web server, and reloads it.
 fn write_with_line(shell: &mut Shell, config: &Config, edits: &[SiteEdit]) -> Result<WebFiles, String> {
     write(shell, edits)?;
 
-    // What the web server gets from picored depends on the blocks that have the line.
-    let mut files = WebFiles::plan(config, CONFIG, false)?;
+    // picored's files depend on which of the operator's blocks have the line, so they are made again after the edits.
+    let may_ask_operator = false;
+    let mut files = WebFiles::plan(config, CONFIG, may_ask_operator)?;
     files.update.add_reload(&edits[0].web_server);
     files.write(shell)?;
     Ok(files)
 }
 
+/// Makes the edits and deletions that take the line out, and reloads the web server.
 fn write_without_line(shell: &mut Shell, line: &LineRemoval) -> Result<(), String> {
     write(shell, &line.edits)?;
     for path in &line.deletions {
@@ -98,11 +103,13 @@ fn write_without_line(shell: &mut Shell, line: &LineRemoval) -> Result<(), Strin
     shell.call(&["reload_web_server", &line.web_server]).map(drop)
 }
 
+/// Replaces each of the operator's files with its edited text. Fails if one has changed since the edit was planned.
 fn write(shell: &mut Shell, edits: &[SiteEdit]) -> Result<(), String> {
     for SiteEdit { web_server, path, before, after, .. } in edits {
         if fs::read_to_string(path).ok().as_ref() != Some(before) {
             return Err(format!("{} has changed meanwhile", path.display()));
         }
+        // `edit_path` names a temporary file, `stage` fills it with the new text, and `edit_site` puts it in place.
         let staged = shell.call(&["edit_path"])?;
         shell.stage("stage", &staged, after)?;
         shell.call(&["edit_site", &path.to_string_lossy(), web_server])?;
@@ -111,6 +118,7 @@ fn write(shell: &mut Shell, edits: &[SiteEdit]) -> Result<(), String> {
 }
 
 impl<'a> Answers<'a> {
+    /// Visits the sites now.
     fn of(config: Option<&'a Config>, plan: Option<&HandOverPlan>) -> Self {
         let mut pages = Vec::new();
         if let Some(config) = config {
@@ -123,6 +131,7 @@ impl<'a> Answers<'a> {
         let mut plain = Vec::new();
         for site in plan.iter().flat_map(|plan| &plan.sites) {
             for name in &site.names {
+                // `is_published` lets the request go to localhost if this server is behind NAT.
                 let request =
                     HttpTarget { is_published: true, ..HttpTarget::new((site.addr, 80).into(), name, "/") };
                 let status = status_of(&request);

@@ -14,6 +14,7 @@ pub fn ssh_port() -> Option<u16> {
         let environment = fs::read(format!("/proc/{process}/environ")).ok()?;
         let environment = String::from_utf8_lossy(&environment);
         if let Some(value) = environment.split('\0').find_map(|entry| entry.strip_prefix("SSH_CONNECTION=")) {
+            // The value is the client's address and port, and then the server's address and port.
             return value.rsplit(' ').next()?.parse().ok();
         }
 

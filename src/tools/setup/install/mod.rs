@@ -1,7 +1,8 @@
-//! `install` and `uninstall`: all that one server needs, from the program alone.
+//! `install` and `uninstall`: set up one server or remove picored from it, with nothing but this program.
 //!
-//! `steps/` leads through the phases. This folder adds the questions, and what the operator must do on the other servers.
-//! `removal.rs` has the order of `uninstall`.
+//! `steps/` has the order of `install`, and calls the phases of a set-up that `tools/setup/mod.rs` describes.
+//! `removal.rs` has the order of `uninstall`. The other files of this folder ask the operator questions, make the
+//! changes, and say what is left to do on the other servers.
 
 mod history;
 mod identity;
@@ -39,8 +40,9 @@ use steps::Stop;
 /// The exit code of an install that has changed the server, but could not finish.
 const UNFINISHED: u8 = 2;
 
-/// Runs `install`, and returns the exit code.
+/// Runs `install`, and returns the exit code. `sources` has the files that are embedded in this program.
 pub fn install(options: &InstallOptions, sources: Sources) -> u8 {
+    // The installed files get the usual permissions, whatever the operator's umask is.
     umask(Mode::from_raw_mode(0o022));
     match require_root().map_err(Stop::from).and_then(|()| steps::run(options, sources)) {
         Ok(()) => exit::DONE,
@@ -51,6 +53,7 @@ pub fn install(options: &InstallOptions, sources: Sources) -> u8 {
     }
 }
 
+/// Runs `uninstall` with the options in `removal`, and returns the exit code.
 pub fn uninstall(removal: &Removal, sources: Sources) -> u8 {
     match require_root().and_then(|()| removal::run(removal, sources)) {
         Ok(()) => exit::DONE,

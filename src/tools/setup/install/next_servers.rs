@@ -37,18 +37,22 @@ pub struct Origin {
     folder: PathBuf,
     /// The program's name on the operator's machine.
     program: String,
-    /// The path of the installed program, if that is the one running now. The operator may then have no copy of it to
-    /// send on.
+    /// The path of the installed program, if the operator has started `install` by that path. The operator may then
+    /// have no copy of the program, so the commands fetch it from here.
     installed: Option<String>,
 }
 
 impl Origin {
+    /// Works out the login and the paths. `folder` has the files to send on, and `installed` is the path of the
+    /// installed program, or empty.
     pub fn find(folder: &str, installed: &str, has_dropbear: bool) -> Self {
         let user = std::env::var("SUDO_USER").unwrap_or("root".into());
         let folder = std::path::absolute(folder).unwrap_or_default();
+        // scp's relative paths begin in the user's home folder.
         let folder = folder.strip_prefix(home_of(&user).unwrap_or_default()).unwrap_or(&folder).into();
 
-        // An upgrade has replaced the file of a program that was started by the installed path.
+        // If an upgrade has just replaced the running program, Linux appends ` (deleted)` to its path. So only the
+        // beginning of the path is compared.
         let own = std::env::current_exe().unwrap_or_default().to_string_lossy().into_owned();
         let installed = (!installed.is_empty() && own.starts_with(installed)).then(|| installed.to_owned());
         let program = match installed {
@@ -77,6 +81,7 @@ impl NextServers {
         self.absent.is_empty() && self.behind.is_empty() && self.unsure.is_empty()
     }
 
+    /// The text with all commands. `wanted` is the configuration that was just installed.
     pub fn commands(&self, wanted: &Wanted, origin: &Origin) -> String {
         let (config, settings) = (&wanted.config, wanted.settings());
         let logins = |names: &[String]| {
@@ -102,6 +107,7 @@ impl NextServers {
     }
 }
 
+/// The user and the address for logging in to one server.
 struct SshLogin {
     user: String,
     addr: IpAddr,
@@ -116,6 +122,7 @@ impl SshLogin {
         Some(Self { user: user.into(), addr })
     }
 
+    /// The login as scp wants it before a path, such as `root@[2001:db8::1]:`.
     fn for_scp(&self) -> String {
         if self.addr.is_ipv6() {
             format!("{}@[{}]:", self.user, self.addr)
@@ -129,8 +136,9 @@ impl SshLogin {
     }
 }
 
-/// The commands, one per line. They first fetch the folder from this server, `own`. Then they install it on the `running`
-/// servers, so that those expect the new ones. The `absent` servers come last, and get the program too.
+/// The commands, one per line. They first fetch the folder from this server, `own`. Then they install it on the
+/// `running` servers, so that those know of the new servers before these join. The `absent` servers come last, and get
+/// the program too. `options` is added to `install` on the running servers.
 fn lines(
     origin: &Origin,
     own: Option<&SshLogin>,
@@ -155,9 +163,10 @@ fn lines(
         lines.push(format!("{ssh} {user}@{addr} \"{}picored install{options} {folder}\"", login.sudo()));
     }
 
-    // A browser may have named the download `picored (1)`.
+    // The program's name may need quotes, because a browser may have named the download `picored (1)`.
     let local_program = quoted(program.as_ref());
     let remote_program = if is_plain(program) { program.clone() } else { format!("'{program}'") };
+    // `install` finds a folder with the usual name by itself.
     let argument = if folder == FOLDER { String::new() } else { format!(" {folder}") };
     for login @ SshLogin { user, addr } in absent {
         lines.push(format!("{scp} {local_program} {folder} {}", login.for_scp()));
@@ -169,6 +178,7 @@ fn lines(
     lines
 }
 
+/// The path in double quotes, if a shell needs them.
 fn quoted(path: &Path) -> String {
     let path = path.to_string_lossy();
     if is_plain(&path) { path.into() } else { format!("\"{path}\"") }

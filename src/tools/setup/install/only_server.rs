@@ -7,8 +7,11 @@ use crate::safety::ranking::Rank;
 use crate::text::alike;
 use crate::tools::setup::daemon;
 
-/// Returns a note if this server must stop without leaving the cluster, because it is the only one that works. Its
-/// address would stay in DNS anyway, but nobody checks a server that has left, so the site would be reported as down.
+/// Returns a note for the operator if this server is the only one on which a site works. picored must then stop without
+/// leaving the cluster.
+///
+/// Leaving would not take the address out of DNS, because no other server could replace it. But nobody checks a server
+/// that has left, so the site would be reported as down although it works.
 pub fn why_stay() -> Option<String> {
     let status = daemon::status()?;
     let node = &status.node;
@@ -26,6 +29,8 @@ pub fn why_stay() -> Option<String> {
     ))
 }
 
+/// Whether the app works on `node` and is in the desired set there, while it fails on at least one other server and
+/// works on none.
 fn is_only_working_server(app: &App, node: &str) -> bool {
     let (own, others): (Vec<_>, Vec<_>) = app.instances.iter().partition(|server| server.node == node);
 
@@ -34,13 +39,14 @@ fn is_only_working_server(app: &App, node: &str) -> bool {
         && !others.iter().any(|other| works(other))
 }
 
-/// Whether the instance serves the site, even if badly. Ranks are ordered from best to worst, and `Mismatch` is the first
-/// that does not count as working.
+/// Whether the instance serves the site, even if badly. Ranks are ordered from best to worst. `Mismatch`, for a page
+/// that lacks the check's text, is the first that does not count as working.
 fn works(server: &Instance) -> bool {
     server.verdict.known().is_some_and(|verdict| verdict.rank() < Rank::Mismatch)
 }
 
-/// Whether the instance does not work. One that is excluded, or whose verdict is unknown, neither works nor fails.
+/// Whether the instance does not work. One that the operator has taken out (`Excluded`), or whose verdict is unknown,
+/// neither works nor fails.
 fn fails(server: &Instance) -> bool {
     !works(server) && server.verdict.known().is_some_and(|verdict| verdict.rank() != Rank::Excluded)
 }

@@ -19,25 +19,27 @@ use crate::tools::setup::facts::is_running;
 use crate::tools::setup::plan::members::Former;
 use crate::tools::setup::verify::{self, Expected};
 
-/// How long to wait for `settle`, the first checks, `hold_up` and a handler's run.
+/// How long to wait for all that must happen before this server is published: the new daemon's `settle` time, in which
+/// it makes no changes, the first checks, the hold of a server that has just come up, and a handler's run.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// How long to wait for a daemon or a name server that works normally.
 const SHORT_PATIENCE: Duration = Duration::from_secs(20);
 /// How long to wait for a new server's admission, which takes a quorum, the first checks and two probes.
 const ADMISSION_PATIENCE: Duration = Duration::from_secs(45);
 
-/// Makes the daemon forget the former servers. Errors are ignored, because it refuses that for a member that still
-/// runs.
+/// Runs `picored forget` for each former server. Errors are ignored, because the daemon refuses to forget a member that
+/// still runs.
 pub fn forget(server: &mut LocalServer, former: &[Former]) {
     for Former { name, .. } in former {
         let _ = server.shell.call(&["ask", "forget", name]);
     }
 }
 
-/// Waits until the servers in `answered`, whose picored has answered the tests, are running members.
+/// Waits until this server has joined the servers in `answered`, whose picored has answered `doctor`'s tests before the
+/// change.
 pub fn wait_to_join(answered: &[String]) -> Result<(), String> {
     retry(SHORT_PATIENCE, || {
-        status()?;
+        status()?; // Fails while the daemon does not answer.
         let peers = daemon::peers();
         let is_met = |name: &&String| peers.iter().any(|peer| peer.name == **name && is_running(peer));
         match answered.iter().find(|name| !is_met(name)) {
@@ -49,6 +51,7 @@ pub fn wait_to_join(answered: &[String]) -> Result<(), String> {
 
 /// Waits until another server has reached this server's web port. It returns at once unless this server is new.
 pub fn wait_for_admission() -> Result<(), String> {
+    // A server has the tag `Newcomer` until its admission.
     let is_waiting =
         |member: &Member| member.is_self && member.tags.get(&Name::Newcomer.to_string()).is_some();
     retry(ADMISSION_PATIENCE, || {
@@ -56,14 +59,16 @@ pub fn wait_for_admission() -> Result<(), String> {
     })
 }
 
-/// Waits until DNS has what the file asks for. A slow provider is not a failure, because it may take minutes and the
-/// daemon keeps comparing.
+/// Waits until the handlers have published what the file asks for, which is `expected`, and prints what DNS answers. It
+/// is no failure if the name servers still have the old records, because a provider may take minutes, and the daemon
+/// keeps watching them.
 pub fn wait_for_dns(server: &mut LocalServer, expected: &Expected) -> Result<(), String> {
     say("Waiting for the checks and for DNS.");
     if wait_for(&has_settled)? == WaitEnd::PeerIsDown {
         return Ok(());
     }
-    // A reload alone does not run a handler whose settings have changed.
+    // A daemon that ran before the install was perhaps only reloaded, which does not run a handler whose settings have
+    // changed. So `picored sync` is run.
     if server.facts.status.is_some() {
         let _ = server.shell.call(&["ask", "sync"]);
     }
@@ -97,7 +102,7 @@ enum WaitEnd {
     PeerIsDown,
 }
 
-/// Repeats `test` until it passes. It gives up early if another server is down.
+/// Repeats `test` until it passes. If another server is down, it gives up after [`SHORT_PATIENCE`], without an error.
 fn wait_for(test: &dyn Fn() -> Result<(), String>) -> Result<WaitEnd, String> {
     let began = Instant::now();
     retry(PATIENCE, || match test() {
@@ -125,6 +130,7 @@ fn has_settled() -> Result<(), String> {
     Ok(())
 }
 
+/// Prints the output of `picored status`, if the daemon answers.
 pub fn show_status() {
     if let Some(status) = daemon::ask(&Request::Status { verbose: false }) {
         print(&format!("\n{}", screen::status(&status, false, has_colour())));

@@ -19,13 +19,13 @@ pub fn absent(config: &Config) -> Vec<String> {
     others.filter(|name| peers.iter().all(|peer| peer.name != *name)).collect()
 }
 
-/// The file's other servers that are running members.
+/// The file's other servers that are running members. There are none if the file has no `nodes`.
 pub fn running_servers(config: &Config) -> Vec<String> {
     let running = daemon::peers().into_iter().filter(is_running).map(|peer| peer.name);
     running.filter(|name| !config.servers.is_empty() && wanted::lists(config, name)).collect()
 }
 
-/// The running servers of the file whose set-up or settings for DNS differ from this one's.
+/// The file's running servers whose configuration differs from this server's, as far as their tags show.
 pub fn with_other_file(config: &Config) -> Vec<String> {
     let members = daemon::members();
     let Some(own) = members.iter().find(|member| member.is_self) else { return Vec::new() };

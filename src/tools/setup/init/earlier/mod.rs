@@ -1,8 +1,9 @@
 //! The file that `init --output` replaces, and the edits that would be lost with it.
 //!
-//! init leaves a `stamp` in the file, which shows whether the file was edited since. An unedited file may be replaced with any
-//! options. In an edited one, init cannot tell which settings the operator wrote and which came from the earlier options. So
-//! it refuses to lose or change any of them, except those that are `replaceable`.
+//! init leaves a *stamp* in its file: a comment with hashes that show whether the file was edited since (`stamp.rs`).
+//! An unedited file may be replaced with any options, unless that would lose its settings for standbys. In an edited
+//! file, init cannot tell which settings the operator wrote and which came from the earlier options. So it refuses to
+//! lose or change any of them. `replaceable.rs` has the exceptions, such as the servers.
 
 mod replaceable;
 mod stamp;
@@ -27,6 +28,7 @@ pub struct Earlier(Value);
 pub type SiteNames = BTreeMap<String, String>;
 
 impl Earlier {
+    /// Reads the file at `path`, without validating its settings.
     pub fn read(path: &str) -> Result<Self, String> {
         let (text, _) = files::read_config(Path::new(path))?;
         json::read(&text).map(Self).map_err(|error| error.to_string())
@@ -77,6 +79,9 @@ impl Earlier {
             return Vec::new();
         }
 
+        // Start with all settings, and take away those that may be replaced: what init has derived from the servers,
+        // what older versions of init wrote differently, and the servers themselves unless the operator has edited
+        // them.
         let mut must_stay = stamp::settings(&self.0);
         replaceable::drop_derived(&mut must_stay);
         replaceable::drop_forms_of_released_versions(&mut must_stay, new);
@@ -101,7 +106,8 @@ fn has_setting(file: &Value, key: &str) -> bool {
     file["apps"].as_object().is_some_and(|apps| apps.values().any(|app| app.get(key).is_some()))
 }
 
-/// Adds to `lost` the path of each value in `old` that `new` lacks or changes.
+/// Adds to `lost` the path of each value in `old` that `new` lacks or changes. A list of DNS names may grow, so there
+/// only the missing names count.
 fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     let is_list_of_names = path.starts_with("sites.") || path.ends_with(".DNS_NAME");
     match (old, new) {

@@ -1,8 +1,11 @@
 //! The settings that `init --output` may replace even in a file that the operator has edited.
 //!
-//! Those are the servers, the values that init has derived from them, and what a released version wrote differently. Each
-//! function removes such settings from the `old` file's JSON. The `new` file must then have all that is left. For example,
-//! `"DNS_TYPES": "A"` is removed if init would have written that for the old servers, and stays if the operator has chosen it.
+//! Those are the servers, the values that init has derived from them, and what older versions of init wrote
+//! differently. Each function removes such settings from the `old` file's JSON. The caller then requires that the `new`
+//! file has all settings that are left.
+//!
+//! For example, `"DNS_TYPES": "A"` is removed if init would have written that for the old servers. If init would have
+//! written something else, the operator must have chosen it, and it stays.
 
 use serde_json::{Value, json};
 
@@ -11,7 +14,7 @@ use crate::encoding::json::{self, is_comment, members};
 use crate::tools::setup::init::families;
 use crate::tools::setup::init::nodes::Node;
 
-/// The one comment that versions 0.3 and 0.4 worded differently.
+/// The comment on `checks` as versions 0.3 and 0.4 wrote it. It is the only comment whose wording has changed.
 const RELEASED_COMMENT: &str = concat!(
     "All must pass. This one requests the page from the local web server, whatever DNS says. ",
     r#"A redirect counts as a failure. Other kinds: {"tcp": "127.0.0.1:5432"}, {"unix": "/run/app.sock"}, "#,
@@ -25,6 +28,7 @@ pub fn drop_servers(old: &mut Value, new: &Value) {
         remove(old, "", "join");
     }
     let Some(nodes) = old.get_mut("nodes").and_then(Value::as_object_mut) else { return };
+    // A server that the new file lacks may go. Comments stay, so that their loss is reported.
     nodes.retain(|name, _| is_comment(name) || new["nodes"].get(name).is_some());
 
     let address_count = |node: &Value| node["publish"].as_array().map_or(1, Vec::len);
@@ -47,6 +51,8 @@ pub fn drop_derived(old: &mut Value) {
         remove_if_equal(old, &format!("/nodes/{}", node.name), "advertise", &advertise);
     }
 
+    // The handler is called `dns`, or `dns-{site}` with `--each`. Its `DNS_SERVER` is noted, because init makes it a
+    // witness.
     let mut name_server = None;
     for handler in ["dns", "dns-{site}"] {
         let server = old["handlers"][handler]["env"]["DNS_SERVER"].as_str();
@@ -55,6 +61,8 @@ pub fn drop_derived(old: &mut Value) {
         remove_if_equal(old, &format!("/handlers/{handler}/env"), "DNS_TYPES", &types);
     }
 
+    // The witnesses, as this version or an older one would have written them. `//witness` is the setting as a comment,
+    // in the file that init prints for editing.
     let list = |entries: String| json::read(&format!("[{entries}]")).unwrap_or_default();
     remove_if_equal(old, "/safety", "//witness", &list(families::witnesses(&nodes, None)));
     remove_if_equal(old, "/safety", "//witness", &list(families::released_witnesses(&nodes, None)));
@@ -62,13 +70,15 @@ pub fn drop_derived(old: &mut Value) {
     remove_if_equal(old, "/safety", "witness", &list(families::released_witnesses(&nodes, name_server)));
 }
 
-/// Removes from `old` what released versions wrote differently for the same options.
+/// Removes from `old` what older versions of init wrote differently for the same options.
 pub fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
-    // `door` is the earlier name of the handler `refuse`.
+    // Older versions called the handler `refuse` by the name `door`.
     remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
 
-    // Version 0.3 checked at localhost, and guessed the zone.
+    // Version 0.3 sent the check to localhost, and guessed the zone. So the new check is rewritten into that old form.
+    // If the old file has exactly that check and a `DNS_ZONE`, the check may be replaced, and so may a zone that equals
+    // the guess.
     let mut checks = new["apps"]["web"]["checks"].clone();
     remove(&mut checks, "/0", "address");
     if let Some(Value::String(url)) = checks.pointer_mut("/0/http") {
@@ -82,7 +92,7 @@ pub fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
     }
 }
 
-/// The zone that version 0.3 guessed for a name.
+/// The zone that version 0.3 guessed for a name: its last two labels, or three for a name such as `example.co.uk`.
 fn guessed_zone(name: &str) -> String {
     let labels: Vec<&str> = name.split('.').collect();
     let length = match labels[..] {
@@ -92,6 +102,7 @@ fn guessed_zone(name: &str) -> String {
     labels[labels.len().saturating_sub(length)..].join(".")
 }
 
+/// The servers in the file's `nodes`, with their addresses.
 fn nodes_of(file: &Value) -> Vec<Node> {
     let mut nodes = Vec::new();
     for (name, node) in members(&file["nodes"]) {
@@ -102,6 +113,7 @@ fn nodes_of(file: &Value) -> Vec<Node> {
     nodes
 }
 
+/// Removes `key` from the object at the JSON pointer `parent`, if it has this value.
 fn remove_if_equal(file: &mut Value, parent: &str, key: &str, value: &Value) {
     if file.pointer(parent).is_some_and(|object| object[key] == *value) {
         remove(file, parent, key);
